@@ -3,7 +3,10 @@
 #[cfg(feature = "agent")]
 mod agent;
 mod check_config;
+mod cluster;
 pub mod command;
+mod context;
+mod help;
 pub mod load;
 mod manual;
 #[cfg(feature = "migrate")]

@@ -1,7 +1,7 @@
 //! The `nacre` command. See `nacre --help`.
 
 use clap::Parser;
-use nacre::cli::command::Command;
+use nacre::cli::command::{Command, Tool};
 use nacre::cli::{load, offline};
 use nacre::settings::source;
 use nacre::startup::prepare;
@@ -31,7 +31,8 @@ fn main() -> ExitCode {
 fn run_command() -> Result<ExitCode, FatalError> {
     let command = Command::parse();
     let environment = source::environment();
-    if let Some(subcommand) = &command.subcommand {
+    if let Some(subcommand) = command.subcommand.as_ref().filter(|it| !matches!(it, Tool::Serve(_)))
+    {
         return offline::run(subcommand, &command, environment);
     }
     let settings = load::load_settings_for_node(&command, environment)?;

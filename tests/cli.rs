@@ -1,9 +1,11 @@
 //! Tests of the CLI commands that use the HTTP API, against real servers.
 
+mod administration;
 mod changes;
 mod cluster;
 mod configs;
 mod connection;
+mod diagnosis;
 mod directory;
 mod messages;
 mod namespaces;

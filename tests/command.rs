@@ -86,7 +86,9 @@ fn help_and_version_are_printed() {
     let help = sandbox.run(&["--help"]);
     assert_eq!(help.status.code(), Some(0));
     let text = String::from_utf8_lossy(&help.stdout);
-    assert!(text.contains("Exit codes:") && text.contains("nacos.server.main.port"), "{text}");
+    assert!(text.contains("Exit codes:") && text.lines().count() < 150, "{text}");
+    let settings = String::from_utf8(sandbox.run(&["settings"]).stdout).expect("text");
+    assert!(settings.contains("nacos.server.main.port = 8848"), "{settings}");
     let name = format!("nacre {}\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(sandbox.run(&["-V"]).stdout, name.as_bytes());
     let version = String::from_utf8(sandbox.run(&["--version"]).stdout).expect("text");

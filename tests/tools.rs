@@ -8,6 +8,7 @@ mod consul;
 mod dapr;
 mod dns;
 mod envoy;
+mod frameworks;
 mod health;
 mod oidc;
 pub mod prometheus;

@@ -4,7 +4,7 @@ mod abuse;
 mod address_server;
 mod at_rest;
 mod audit;
-mod auth;
+pub mod auth;
 mod auth_attacks;
 mod auth_console;
 mod auth_directory;

@@ -23,7 +23,7 @@ clusterSecret: nacre-cluster
 # /var/lib/kubelet/seccomp/nacre.json on each machine, and Linux 6.13 or newer.
 engine: epoll
 
-# Lines of application.properties. `nacre --help` lists the keys.
+# Lines of application.properties. `nacre settings` lists the keys.
 settings: {}
 #  nacos.config.retention.days: 90
 

@@ -4,6 +4,7 @@
 //! loop. The response to a longer list has a cursor for the next query.
 
 pub mod clients;
+pub(crate) mod diagnosis;
 mod health;
 pub(crate) mod rollout;
 
@@ -28,7 +29,7 @@ use crate::naming::services::{InstanceCounts, Service};
 use crate::owner::OwnerState;
 use crate::time::{Now, expand_deadline};
 
-impl Connections {
+impl HomeState {
     pub(crate) fn inspect_clients(
         &self,
         run_time_ms: u64,
@@ -36,13 +37,13 @@ impl Connections {
         filter: &RowFilter,
     ) -> InspectionReply {
         let mut rows = Vec::new();
-        let end = self.table().slot_count();
+        let end = self.cx.conns.table().slot_count();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
         while slot < last && rows.len() < filter.capped_limit() {
-            let connection = self.at(slot);
+            let connection = self.cx.conns.at(slot);
             if let Some(connection) = connection.filter(|it| it.congested || !filter.congested) {
-                let row = self.client_row(connection, run_time_ms);
+                let row = self.client_row(slot, connection, run_time_ms);
                 rows.extend(matches_filter(&row, filter).then_some(row));
             }
             slot += 1;
@@ -50,8 +51,8 @@ impl Connections {
         InspectionReply::Clients { rows, next: (slot < end).then_some(slot) }
     }
 
-    fn client_row(&self, connection: &Connection, run_time_ms: u64) -> ClientRow {
-        let profile = self.try_profile(connection);
+    fn client_row(&self, slot: u32, connection: &Connection, run_time_ms: u64) -> ClientRow {
+        let profile = self.cx.conns.try_profile(connection);
         let text = |part: fn(&ClientProfile) -> &Box<str>| {
             profile.map(|profile| part(profile).clone()).unwrap_or_default()
         };
@@ -63,6 +64,8 @@ impl Connections {
             app: text(|profile| &profile.app),
             module: profile.map_or("", |profile| profile.module.name()),
             tenant: text(|profile| &profile.tenant),
+            namespace: self.namespace_of(connection).unwrap_or_default().into(),
+            user: self.cx.conns.client_at(slot).map_or("", |client| client.user).into(),
             publishes: links.map_or(0, |links| links.published.len() as u32),
             subscribes: connection.subscriptions.count,
             listens: links.map_or(0, |links| links.listeners.count),
@@ -71,6 +74,23 @@ impl Connections {
         }
     }
 
+    fn namespace_of<'a>(&'a self, connection: &'a Connection) -> Option<&'a str> {
+        fn first<'a, M: PushModule>(all: &'a Subscriptions<M>, of: &Connection) -> Option<&'a str> {
+            let record = all.records().get(M::subscription_list(of).first)?;
+            Some(M::namespace(&all.topics()[record.topic].key))
+        }
+
+        let tenant = self.cx.conns.try_profile(connection).map(|profile| &*profile.tenant);
+        let published = || connection.resources.as_ref()?.published.slice(0, 1).first();
+        tenant
+            .filter(|tenant| !tenant.is_empty())
+            .or_else(|| published().map(ServiceKey::namespace))
+            .or_else(|| first(&self.subscriptions, connection))
+            .or_else(|| first(self.listeners.subscriptions(), connection))
+    }
+}
+
+impl Connections {
     fn connection_trace(
         &self,
         connection: &Connection,
@@ -223,10 +243,10 @@ impl HomeState {
 }
 
 fn matches_filter(row: &ClientRow, filter: &RowFilter) -> bool {
-    let in_namespace = filter.namespace.as_deref().is_none_or(|tenant| *row.tenant == *tenant);
+    let in_namespace = filter.namespace.as_deref().is_none_or(|it| *row.namespace == *it);
     let text = filter.text.as_str();
     let contains = |field: &str| CaseSensitivity::Insensitive.contains(field, text);
-    in_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
+    in_namespace && [&*row.id, &row.ip, &row.app, &row.user].into_iter().any(contains)
 }
 
 /// Converts the shard's run-time timestamps and deadlines to Unix time.

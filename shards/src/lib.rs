@@ -33,6 +33,7 @@ pub mod limits;
 pub mod message;
 pub mod naming;
 pub mod owner;
+pub mod problems;
 pub mod response;
 pub mod settings;
 pub mod shard;

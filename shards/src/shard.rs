@@ -25,6 +25,7 @@ use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::owner;
 use crate::owner::OwnerState;
+use crate::problems::{Client, Problems};
 use crate::settings::Settings;
 use crate::time::Now;
 use ahash::RandomState;
@@ -290,6 +291,15 @@ impl Shard {
     }
 
     /// Returns true if the connection has completed its ConnectionSetup.
+    /// Describes the client of a connection; `None` if it is closed.
+    pub fn client(&self, conn: ConnKey) -> Option<Client<&str>> {
+        self.home.cx.conns.client(conn)
+    }
+
+    pub fn problems(&self) -> &Problems {
+        self.home.cx.env.tables.problems()
+    }
+
     pub fn is_registered(&self, conn: ConnKey) -> bool {
         let stage = self.home.cx.conns.get(conn).map(|connection| connection.stage);
         stage == Some(crate::home::conns::connection::Stage::Registered)
@@ -500,9 +510,7 @@ fn inspect(
         Inspection::Instances { from, filter: selection } => {
             owner.inspect_instances(*from, selection)
         }
-        Inspection::Clients { from, filter } => {
-            home.cx.conns.inspect_clients(run_time_ms, *from, filter)
-        }
+        Inspection::Clients { from, filter } => home.inspect_clients(run_time_ms, *from, filter),
         Inspection::SubscriberCounts { services } => home.subscriptions.count_subscribers(services),
         Inspection::ListenerCounts { configs } => home.listeners.count_listeners(configs),
         Inspection::SubscriberTrace { topic, from } => {
@@ -537,6 +545,9 @@ fn inspect(
         }
         Inspection::CountSubscribers { filter: service_filter, at } => {
             clients::count_matching_subscribers(home, owner, service_filter, *at)
+        }
+        Inspection::Diagnosis(query) => {
+            InspectionReply::Diagnosis(crate::inspect::diagnosis::respond(home, owner, query))
         }
         Inspection::Rollout(query) => {
             InspectionReply::Rollout(crate::inspect::rollout::respond(home, owner, query))

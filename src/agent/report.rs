@@ -93,7 +93,7 @@ impl Report {
 
     pub fn mark_recovered(&self, component: Component, subject: &str) {
         if self.remove_problem(component, subject) {
-            tracing::info!(target: LOG, component = component.name(), subject, "recovered");
+            tracing::warn!(target: LOG, component = component.name(), subject, "recovered");
         }
     }
 

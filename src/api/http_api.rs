@@ -11,6 +11,7 @@ mod audit;
 mod catalog;
 mod changes;
 mod client;
+mod client_problems;
 mod cluster;
 mod config;
 mod console_api;
@@ -315,7 +316,7 @@ impl Api {
         if let Some(disabled) = self.response_if_disabled(route, head.uri.path()) {
             return disabled;
         }
-        if let Some(limited) = admission::rate_limit(self, route).await {
+        if let Some(limited) = admission::rate_limit(self, route, (conn.peer.ip(), head)).await {
             return limited;
         }
         let version = route.version();
@@ -360,6 +361,7 @@ impl Api {
             audit::start_audit_record(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
+            client_problems::record_route_denial(self, route, &input, denial);
             if route.operation.is_poll() || denial.status() == 503 {
                 // Delay the denial, because some clients retry at once (`http-api.md` 15.2).
                 pause(REJECT_DELAY).await;
@@ -394,7 +396,10 @@ impl Api {
     ) -> Reply {
         let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,
-            Err(rejection) => delayed_error_reply(rejection, input.version).await,
+            Err(rejection) => {
+                client_problems::record_rejection(self, route, input, &rejection);
+                delayed_error_reply(rejection, input.version).await
+            }
         };
         // Await a deferred reply here, because the audit and monitoring logs need its status.
         if (audited.is_some() || self.info.limits.monitored.is_monitored(|| Some(input.source)))

@@ -15,6 +15,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod admin_channel;
 mod changes;
 mod console;
 mod denial;

@@ -14,6 +14,7 @@ mod labels;
 pub mod lists;
 pub mod offline;
 pub mod recover;
+pub mod remote;
 pub mod reset;
 pub mod restore;
 pub mod schedule;

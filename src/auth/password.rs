@@ -86,6 +86,15 @@ pub fn generate() -> Password {
     Password(String::from_utf8(bytes).expect("ASCII"))
 }
 
+/// Generates a password of letters and digits, which needs no quotes in a shell or in YAML.
+pub fn generate_plain() -> Password {
+    const LENGTH: usize = 24;
+
+    let (mut rng, characters) = (rand::rng(), CHAR_CLASSES[..3].concat());
+    let pick = |_| char::from(*characters.choose(&mut rng).expect("there are characters"));
+    Password((0..LENGTH).map(pick).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -217,6 +217,11 @@ impl TokenSigner {
         }
     }
 
+    /// The user of a token with a valid signature, even if it has expired.
+    pub fn subject(&self, token: &str) -> Option<String> {
+        Some(self.verify_and_parse(token).ok()?.sub.to_string())
+    }
+
     fn verify_and_parse(&self, token: &str) -> Result<ParsedPayload, Denial> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Denial::InvalidToken);

@@ -1,5 +1,7 @@
 //! The command line: a few flags as short forms of common keys, and `-D` for every key.
 
+use crate::cli::context::ContextCommand;
+use crate::cli::help;
 use crate::settings::keys;
 use crate::startup::version;
 use clap::{Args, Parser, Subcommand};
@@ -18,8 +20,9 @@ use std::path::PathBuf;
     long_about = "A Nacos-compatible service registry and configuration centre.\n\n\
         Without arguments, runs a standalone node on all CPUs, with HTTP on 127.0.0.1:8848, gRPC \
         on 127.0.0.1:9848 and data in ./data.",
-    after_help = "Use --help for examples, all settings and exit codes.",
-    after_long_help = long_help(),
+    help_template = help::template(Tool::has_subcommand),
+    after_help = help::SHORT_FOOTER,
+    after_long_help = help::LONG_FOOTER,
     args_conflicts_with_subcommands = true
 )]
 pub struct Command {
@@ -27,7 +30,7 @@ pub struct Command {
     #[command(subcommand)]
     pub subcommand: Option<Tool>,
 
-    /// Data directory (nacre.data)
+    /// Data directory of a node on this host (nacre.data)
     #[arg(long, value_name = "DIRECTORY", global = true)]
     pub data: Option<String>,
 
@@ -62,6 +65,20 @@ pub struct ServerFlags {
 /// Tools for operators.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Tool {
+    /// Run a node, as nacre does without a command
+    Serve(ServerFlags),
+    /// List the settings, with their defaults
+    Settings {
+        /// Only those whose name or description contains this text
+        filter: Option<String>,
+    },
+    /// Save and select the servers, CA, namespace and login of a cluster
+    Context {
+        #[command(subcommand)]
+        command: ContextCommand,
+    },
+    /// Print the version
+    Version,
     /// Validate the settings without starting a node, and show their values, their sources and what
     /// is ignored; exit code 0: valid, 3: invalid
     CheckConfig {
@@ -136,15 +153,15 @@ pub enum Tool {
     },
 }
 
-/// Tools for one node, which is identified by its data directory. They ask the running node through
-/// its socket there, or read the files of a stopped one.
+/// Tools that administer nodes. With a data directory, they ask the running node through its socket
+/// there, or read the files of a stopped one. With a server, they cover the whole cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum NodeCommand {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
     /// 1: needs attention, 2: no running node
     ///
-    /// With --server, shows the readiness and the members of remote servers. NACRE_SERVER has the
-    /// same effect unless --data or NACRE_DATA is set.
+    /// With --server or a context, shows the whole cluster; administrators also see each node.
+    /// NACRE_SERVER has the same effect unless --data or NACRE_DATA is set.
     Status {
         /// Print JSON
         #[arg(long)]
@@ -160,6 +177,8 @@ pub enum NodeCommand {
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Show the notifications sent to each client and their acknowledgements
     Trace {
@@ -168,11 +187,13 @@ pub enum NodeCommand {
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Stream instance and config changes until interrupted
     Events {
         /// Only this namespace; may be repeated
-        #[arg(long = "namespace", value_name = "NAMESPACE")]
+        #[arg(long = "namespace", short = 'n', value_name = "NAMESPACE")]
         namespaces: Vec<String>,
         /// Only this kind, such as instance-removed; may be repeated
         #[arg(long = "kind", value_name = "KIND")]
@@ -183,16 +204,22 @@ pub enum NodeCommand {
         /// Print JSON, one event per line
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Add and remove users, set passwords
     User {
         #[command(subcommand)]
         action: UserAction,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Manage the members and the leader of the cluster, or recover it from quorum loss
     Cluster {
         #[command(subcommand)]
         action: ClusterAction,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Manage the Kubernetes sync; run it on the leader
     Kubernetes {
@@ -207,6 +234,8 @@ pub enum NodeCommand {
         /// Print JSON
         #[arg(long)]
         json: bool,
+        #[command(flatten)]
+        connection: Box<ConnectionArgs>,
     },
     /// Check every page and checksum of a stopped node's files, or of a backup; exit code 0:
     /// intact, 1: corrupt, 2: cannot be checked, 7: an intact backup that may be stale
@@ -214,6 +243,42 @@ pub enum NodeCommand {
         /// Directory of a backup to check instead of the node's files
         backup: Option<PathBuf>,
     },
+}
+
+impl NodeCommand {
+    /// The options that select a cluster; `None` if the command has none.
+    pub fn connection(&self) -> Option<&ConnectionArgs> {
+        match self {
+            Self::Status { connection, .. }
+            | Self::Inspect { connection, .. }
+            | Self::Trace { connection, .. }
+            | Self::Events { connection, .. }
+            | Self::User { connection, .. }
+            | Self::Cluster { connection, .. }
+            | Self::Backup { connection, .. } => Some(connection),
+            Self::Kubernetes { .. } | Self::Verify { .. } => None,
+        }
+    }
+
+    /// Whether the command works only on a node's host.
+    pub fn is_local(&self) -> bool {
+        match self {
+            Self::Inspect { action, .. } => matches!(action, Some(InspectAction::Backups { .. })),
+            Self::User { action, .. } => matches!(action, UserAction::Admin(_)),
+            Self::Cluster { action, .. } => {
+                matches!(action, ClusterAction::Recover | ClusterAction::Reset)
+            }
+            other => other.connection().is_none(),
+        }
+    }
+
+    pub fn is_write(&self) -> bool {
+        match self {
+            Self::User { action, .. } => !matches!(action, UserAction::List { .. }),
+            Self::Cluster { action, .. } => *action != ClusterAction::Status,
+            _ => false,
+        }
+    }
 }
 
 /// The subcommands of `nacre inspect`.
@@ -225,7 +290,7 @@ pub enum InspectAction {
     Clients(ListOptions),
     /// List configs
     Configs(ListOptions),
-    /// List the backups in a directory, and whether they may be stale
+    /// List the backups in a directory, and whether they may be stale (local)
     Backups {
         /// A directory with backups, such as nacre.backup.directory
         directory: PathBuf,
@@ -236,9 +301,9 @@ pub enum InspectAction {
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ListOptions {
     /// Only the namespace with this ID
-    #[arg(long, value_name = "ID")]
+    #[arg(long, short, value_name = "ID")]
     pub namespace: Option<String>,
-    /// Only names that contain this text (for clients: id, address, application)
+    /// Only names that contain this text (for clients: id, address, application, user)
     #[arg(long, default_value = "")]
     pub name: String,
     /// Maximum number of rows
@@ -257,22 +322,22 @@ pub enum TraceAction {
         /// Service name
         name: String,
         /// Group of the service
-        #[arg(long, default_value = "DEFAULT_GROUP")]
+        #[arg(long, short, default_value = "DEFAULT_GROUP")]
         group: String,
-        /// Namespace ID
-        #[arg(long, default_value = "public")]
-        namespace: String,
+        /// Namespace ID [default: that of the context, or public]
+        #[arg(long, short)]
+        namespace: Option<String>,
     },
     /// Show the notifications to a config's listeners
     Config {
         /// Data ID of the config
         data_id: String,
         /// Group of the config
-        #[arg(long, default_value = "DEFAULT_GROUP")]
+        #[arg(long, short, default_value = "DEFAULT_GROUP")]
         group: String,
-        /// Namespace ID
-        #[arg(long, default_value = "public")]
-        namespace: String,
+        /// Namespace ID [default: that of the context, or public]
+        #[arg(long, short)]
+        namespace: Option<String>,
     },
 }
 
@@ -280,7 +345,7 @@ pub enum TraceAction {
 /// input. They are never flags, because every user of the machine can read a command line.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum UserAction {
-    /// Create the first administrator, `nacos`
+    /// Create the first administrator, `nacos` (local)
     Admin(PasswordSource),
     /// Add a user without permissions
     Add {
@@ -302,6 +367,7 @@ pub enum UserAction {
         name: String,
     },
     /// List all users and their roles
+    #[command(visible_alias = "ls")]
     List {
         /// Print JSON
         #[arg(long)]
@@ -346,13 +412,13 @@ pub enum ClusterAction {
         address: String,
     },
     /// After permanent quorum loss, make a stopped member the first member of a new cluster, with
-    /// its data. Start the other nodes with empty data directories afterwards
+    /// its data. Start the other nodes with empty data directories afterwards (local)
     Recover,
     /// End the wait of locks after `restore` or `recover`, on all nodes. Run it only when all
     /// clients that held a lock in the previous cluster have stopped
     UnblockLocks,
     /// Move the data of a stopped node to DATA/replaced-TIME, so that it joins its cluster as a new
-    /// member. An encrypted node stays encrypted
+    /// member. An encrypted node stays encrypted (local)
     Reset,
 }
 
@@ -368,7 +434,11 @@ impl Command {
     /// The server flags, taken from the subcommand if it has its own.
     pub fn server_flags(&self) -> &ServerFlags {
         match &self.subcommand {
-            Some(Tool::CheckConfig { server, .. } | Tool::Restore { server, .. }) => server,
+            Some(
+                Tool::CheckConfig { server, .. }
+                | Tool::Restore { server, .. }
+                | Tool::Serve(server),
+            ) => server,
             _ => &self.server,
         }
     }
@@ -404,86 +474,6 @@ fn parse_key_value(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Builds the long help from the key table, so that it lists only keys that have an effect.
-fn long_help() -> String {
-    let mut help = String::from(EXAMPLES);
-    help.push_str("\nKeys (file, then environment, then command line; later wins):\n");
-    for key in keys::USED {
-        help.push_str("  ");
-        help.push_str(key.name);
-        if !key.default.is_empty() {
-            help.push_str(" = ");
-            help.push_str(key.default);
-        }
-        help.push_str("\n      ");
-        help.push_str(key.help);
-        help.push_str(" (");
-        help.push_str(&key.value_type.describe());
-        help.push_str(")\n");
-    }
-    help.push_str(SOURCES_HELP);
-    help.push_str(EXIT_CODES);
-    help
-}
-
-const EXAMPLES: &str = "\
-Examples:
-  nacre
-      Serve local clients on 127.0.0.1:8848.
-  nacre --host 0.0.0.0
-      Serve remote clients, with authentication. Create the first administrator on this host:
-      nacre user admin
-  nacre --host 0.0.0.0 -D nacos.core.auth.enabled=false
-      Serve remote clients without authentication. Use this only on a trusted network.
-  nacre --cores 0,1 --data /var/lib/nacre
-      Run on two cores, with a custom data directory.
-  nacre --config /opt/nacos/conf/application.properties
-      Use the settings of an existing Nacos. Unsupported settings are reported.
-  nacre check-config --config /opt/nacos/conf/application.properties
-      Show the effective and the ignored settings, without starting a node.
-  nacre status --data /var/lib/nacre
-      Show that node's status. inspect, trace, user and backup find the node in the same way.
-  nacre config get app.yaml --server nacre-1,nacre-2 --user alice
-      Read a config from a remote cluster. service, instance, namespace and status take the same
-      options.
-  NACOS_SERVER_MAIN_PORT=8849 nacre -D nacre.log=info
-      Set any key in the environment or on the command line.
-";
-
-const SOURCES_HELP: &str = "
-In the environment, write a key as it is or in upper case with underscores for dots and dashes:
-nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
-Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
-Every ignored setting is logged at startup and listed by nacre check-config. An unknown key under
-nacos.core.auth. aborts startup, because authentication may depend on it.
-";
-
-const EXIT_CODES: &str = "
-Exit codes:
-  0  graceful shutdown
-  1  runtime failure; see the log
-  2  invalid command line
-  3  invalid setting; the key, its value, its source and the allowed values are printed
-  4  unmet host requirement (kernel, io_uring, resource limits); the remedy is printed
-  5  the data directory is unusable or in use by another process
-  6  cannot listen on an address
-
-Exit codes of the tools (all subcommands):
-  0  success, or healthy
-  1  negative result: damage was found, the node needs attention, or the user already exists
-  2  the command could not run: missing directory, no running node, directory in use by another
-     process, or invalid command line
-  7  backup, verify: the backup is complete, but may lack acknowledged writes
-  3  invalid setting
-  4  remote commands: authentication failed or permission denied
-  5  remote commands: conflict with a change on the server or in the directory
-  6  remote commands: the change was published, but --wait timed out
-
-SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown. A cluster node first keeps serving for
-nacre.stop.delay-ms. Then clients are redirected, the node waits up to nacre.stop.drain-ms for them
-and exits with code 0. A second signal stops it immediately.
-";
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -515,18 +505,18 @@ mod tests {
 
     #[test]
     fn invalid_arguments_are_rejected() {
-        for arguments in [&["-D", "novalue"][..], &["-D", "=x"], &["--prot", "1"], &["serve"]] {
+        for arguments in [&["-D", "novalue"][..], &["-D", "=x"], &["--prot", "1"], &["srve"]] {
             let all = std::iter::once(&"nacre").chain(arguments);
             assert!(Command::try_parse_from(all).is_err(), "{arguments:?}");
         }
     }
 
     #[test]
-    fn help_lists_every_key_and_the_exit_codes() {
+    fn help_lists_every_command_and_the_exit_codes() {
         Command::command().debug_assert();
         let help = Command::command().render_long_help().to_string();
-        for key in keys::USED {
-            assert!(help.contains(key.name), "{}", key.name);
+        for command in Command::command().get_subcommands() {
+            assert!(help.contains(&format!("\n  {} ", command.get_name())), "{command}");
         }
         for part in ["Examples:", "Exit codes:", "0.0.0.0 -D nacos.core.auth.enabled=false"] {
             assert!(help.contains(part), "{part}");

@@ -1,13 +1,15 @@
-//! Runs the command-line tools. Node commands query the node that runs on the data directory. If
-//! none does, they read its files while holding the directory's lock.
+//! Runs the command-line tools. Node commands query a cluster, or the node that runs on the data
+//! directory. If none does, they read its files while holding the directory's lock.
 
+use crate::cli::cluster::Cluster;
 use crate::cli::command::{
     ClusterAction, Command, InspectAction, KubernetesAction, ListOptions, NodeCommand,
     PasswordSource, Tool, TraceAction, UserAction,
 };
 use crate::cli::ownership::LockedDirectory;
-use crate::cli::{check_config, load, manual, prompt, remote};
+use crate::cli::{check_config, context, help, load, manual, prompt, remote};
 use crate::startup::saved_instances::carry_over;
+use clap::CommandFactory;
 use nacre_api::local_admin::wire::{
     CommandError, EventSelection, Hash, ListRequest, MemberChange, Request, Sink, TraceTarget,
     UserChange,
@@ -20,11 +22,13 @@ use nacre_auth::password::{self, Password};
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
+use nacre_remote::variable::{self, get_variable};
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::FatalError;
+use nacre_shards::key::PUBLIC;
 use nacre_storage::raft::{DIR, check};
 use nacre_transport::tls;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -47,11 +51,12 @@ pub fn run(
         #[cfg(feature = "agent")]
         Tool::Lock(options) => return super::agent::run_lock(options, command, &environment),
         Tool::Remote(tool) => return remote::run(tool, command, &environment),
-        Tool::Node(NodeCommand::Status { connection, json })
-            if remote::is_remote_status(connection, command, &environment) =>
-        {
-            return remote::run_status(connection, *json, command, &environment);
+        Tool::Serve(_) => unreachable!("main starts the node"),
+        Tool::Context { command } => {
+            return remote::into_exit_code(context::run(command, &environment).map(|()| EXIT_OK));
         }
+        Tool::Settings { filter } => Ok((help::settings(filter.as_deref().unwrap_or("")), EXIT_OK)),
+        Tool::Version => Ok((Command::command().render_long_version(), EXIT_OK)),
         Tool::CheckConfig { all, json, .. } => {
             Ok((check_config::run(command, environment, *json, *all)?, EXIT_OK))
         }
@@ -84,13 +89,36 @@ pub fn run(
             };
             run_restore(directory, &settings.data, options)
         }
-        Tool::Node(tool) => {
-            let path = load::data_directory(command, environment.clone())?;
-            let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
-            silence_file_check_panics();
-            run_node_command(tool, &path, kms)
-        }
+        Tool::Node(tool) => return dispatch_node_command(tool, command, environment),
     };
+    print_result(result)
+}
+
+fn dispatch_node_command(
+    tool: &NodeCommand,
+    command: &Command,
+    environment: Vec<(String, String)>,
+) -> Result<ExitCode, FatalError> {
+    let fatal = |error: nacre_remote::Error| FatalError::new(error.exit_code(), error.to_string());
+    let data = || load::data_directory(command, environment.clone());
+    let selected = remote::select_cluster(tool, command, &environment, || data().ok());
+
+    let Some(resolved) = selected.map_err(fatal)? else {
+        let path = data()?;
+        let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
+        silence_file_check_panics();
+        return print_result(run_local_command(tool, &path, kms));
+    };
+
+    let client = remote::connect(tool, &resolved).map_err(fatal)?;
+    if let NodeCommand::Status { json, .. } = tool {
+        return remote::run_status(&client, *json);
+    }
+    let namespace = get_variable(&resolved.environment, variable::NAMESPACE).unwrap_or(PUBLIC);
+    print_result(run_node_command(tool, &Target::Cluster(Cluster(&client)), namespace))
+}
+
+fn print_result(result: ToolResult) -> Result<ExitCode, FatalError> {
     let (text, exit) = result.map_err(|failure| FatalError::new(failure.exit, failure.text))?;
     print!("{}", nacre_runtime::escape::multiline(&text));
     Ok(ExitCode::from(exit))
@@ -163,15 +191,30 @@ fn check_data_dir_exists(path: &Path) -> Result<(), CommandError> {
         return Ok(());
     }
     Err(CommandError::cannot_run(format!(
-        "data directory {}: not found; run the command where the node was started, or specify its \
-         directory with --data",
+        "data directory {}: not found; run the command where the node was started, specify its \
+         directory with --data, or use --server",
         path.display()
     )))
 }
 
-/// Runs a command that administers a node. `kms` loads `nacre.data.kms` lazily, because most
-/// commands need no settings and must work even if the settings are invalid.
-fn run_node_command(
+/// Where the requests of a node command go.
+enum Target<'a> {
+    Node(&'a Path),
+    Cluster(Cluster<'a>),
+}
+
+impl Target<'_> {
+    fn send(&self, request: &Request, sink: &mut dyn Sink) -> Result<Value, CommandError> {
+        match self {
+            Self::Node(path) => send_request(path, request, sink),
+            Self::Cluster(cluster) => cluster.send(request, sink),
+        }
+    }
+}
+
+/// Runs a command on the node in `path`. `kms` loads `nacre.data.kms` lazily, because most commands
+/// need no settings and must work even if the settings are invalid.
+fn run_local_command(
     tool: &NodeCommand,
     path: &Path,
     kms: impl FnOnce() -> Result<Option<Kms>, FatalError>,
@@ -186,31 +229,6 @@ fn run_node_command(
         check_data_dir_exists(path)?;
     }
     match tool {
-        NodeCommand::Status { json, .. } => {
-            let (_, status) = collect_parts(path, &Request::Status)?;
-            let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            Ok((to_output(*json, &status, || status::format_text(&status)), exit))
-        }
-        NodeCommand::Inspect { action: None, json } => show_store_state(path, *json),
-        NodeCommand::Inspect { action: Some(action), json } => {
-            show_inspection_list(path, action, *json)
-        }
-        NodeCommand::Trace { action, json } => {
-            let (parts, head) = collect_parts(path, &Request::Trace(trace_target(action)))?;
-            let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            let output = trace::trace_json(&parts, &head);
-            Ok((to_output(*json, &output, || trace::format_trace(&parts, &head)), exit))
-        }
-        NodeCommand::Events { namespaces, kinds, after, json } => {
-            let (namespaces, kinds) = (split_list_flags(namespaces), kinds.clone());
-            watch_events(path, EventSelection { namespaces, kinds, resume: after.clone() }, *json)
-        }
-        NodeCommand::User { action } => run_user_command(path, action),
-        NodeCommand::Cluster { action } => run_cluster_command(action, path, kms),
-        NodeCommand::Kubernetes { action: KubernetesAction::ConfirmDeletions } => {
-            send_write_request(path, &Request::ConfirmKubernetesDeletions)
-        }
-        NodeCommand::Backup { directory, json } => run_backup(path, directory, *json),
         NodeCommand::Verify { backup: Some(backup) } => {
             verify::verify_backup(backup, kms()?.as_ref())
         }
@@ -221,17 +239,59 @@ fn run_node_command(
             let data = lock_directory(path)?;
             Ok(verify::verify_data_dir(&data.path().join(DIR)))
         }
+        NodeCommand::Cluster { action: ClusterAction::Recover, .. } => {
+            let data = lock_directory(path)?;
+            Ok((recover::recover(data.path(), clock::wall_ms())?, EXIT_OK))
+        }
+        NodeCommand::Cluster { action: ClusterAction::Reset, .. } => {
+            let (kms, data) = (kms()?, lock_directory(path)?);
+            let reset = || reset::reset(data.path(), kms.as_ref(), clock::wall_ms());
+            Ok((carry_over(data.path(), kms.as_ref(), reset)?, EXIT_OK))
+        }
+        _ => run_node_command(tool, &Target::Node(path), PUBLIC),
     }
 }
 
-fn run_cluster_command(
-    action: &ClusterAction,
-    path: &Path,
-    kms: impl FnOnce() -> Result<Option<Kms>, CommandError>,
-) -> ToolResult {
+/// Runs a command that consists of requests. `namespace` is the default one.
+fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) -> ToolResult {
+    match tool {
+        NodeCommand::Status { json, .. } => {
+            let (_, status) = collect_parts(target, &Request::Status)?;
+            let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            Ok((to_output(*json, &status, || status::format_text(&status)), exit))
+        }
+        NodeCommand::Inspect { action: None, json, .. } => match target {
+            Target::Node(path) => show_store_state(path, *json),
+            Target::Cluster(cluster) => show_store_states(cluster, *json),
+        },
+        NodeCommand::Inspect { action: Some(action), json, .. } => {
+            show_inspection_list(target, action, *json)
+        }
+        NodeCommand::Trace { action, json, .. } => {
+            let request = Request::Trace(trace_target(action, namespace));
+            let (parts, head) = collect_parts(target, &request)?;
+            let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            let output = trace::trace_json(&parts, &head);
+            Ok((to_output(*json, &output, || trace::format_trace(&parts, &head)), exit))
+        }
+        NodeCommand::Events { namespaces, kinds, after, json, .. } => {
+            let (namespaces, kinds) = (split_list_flags(namespaces), kinds.clone());
+            watch_events(target, EventSelection { namespaces, kinds, resume: after.clone() }, *json)
+        }
+        NodeCommand::User { action, .. } => run_user_command(target, action),
+        NodeCommand::Cluster { action, .. } => run_cluster_command(action, target),
+        NodeCommand::Kubernetes { action: KubernetesAction::ConfirmDeletions } => {
+            send_write_request(target, &Request::ConfirmKubernetesDeletions)
+        }
+        NodeCommand::Backup { directory, json, .. } => run_backup(target, directory, *json),
+        NodeCommand::Verify { .. } => unreachable!("a local command"),
+    }
+}
+
+fn run_cluster_command(action: &ClusterAction, target: &Target<'_>) -> ToolResult {
     let change = match action.clone() {
         ClusterAction::Status => {
-            let (_, status) = collect_parts(path, &Request::Status)?;
+            let (_, status) = collect_parts(target, &Request::Status)?;
             return Ok((status::format_members(&status), EXIT_OK));
         }
         ClusterAction::Add { address } => MemberChange::Add { address, replaces: None },
@@ -240,18 +300,10 @@ fn run_cluster_command(
         }
         ClusterAction::Remove { address } => MemberChange::Remove { address },
         ClusterAction::TransferLeader { address } => MemberChange::TransferLeader { address },
-        ClusterAction::UnblockLocks => return send_write_request(path, &Request::UnblockLocks),
-        ClusterAction::Recover => {
-            let data = lock_directory(path)?;
-            return Ok((recover::recover(data.path(), clock::wall_ms())?, EXIT_OK));
-        }
-        ClusterAction::Reset => {
-            let (kms, data) = (kms()?, lock_directory(path)?);
-            let reset = || reset::reset(data.path(), kms.as_ref(), clock::wall_ms());
-            return Ok((carry_over(data.path(), kms.as_ref(), reset)?, EXIT_OK));
-        }
+        ClusterAction::UnblockLocks => return send_write_request(target, &Request::UnblockLocks),
+        ClusterAction::Recover | ClusterAction::Reset => unreachable!("a local command"),
     };
-    send_write_request(path, &Request::Member(change))
+    send_write_request(target, &Request::Member(change))
 }
 
 fn to_output(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String {
@@ -284,15 +336,18 @@ fn send_request(
     offline::handle(data.path(), request, sink)
 }
 
-fn collect_parts(path: &Path, request: &Request) -> Result<(Vec<Value>, Value), CommandError> {
+fn collect_parts(
+    target: &Target<'_>,
+    request: &Request,
+) -> Result<(Vec<Value>, Value), CommandError> {
     let mut parts = Vec::new();
-    let result = send_request(path, request, &mut parts)?;
+    let result = target.send(request, &mut parts)?;
     Ok((parts, result))
 }
 
-fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolResult {
+fn watch_events(target: &Target<'_>, selection: EventSelection, as_json: bool) -> ToolResult {
     let mut printer = events::EventPrinter::new(io::stdout(), as_json);
-    let result = send_request(path, &Request::Events(selection), &mut printer);
+    let result = target.send(&Request::Events(selection), &mut printer);
     match result {
         Err(_) if printer.is_closed => Ok((String::new(), EXIT_OK)),
         result => result.map(|_| (String::new(), EXIT_OK)),
@@ -310,7 +365,20 @@ fn show_store_state(path: &Path, as_json: bool) -> ToolResult {
     Ok((to_output(as_json, &store, || inspect::to_text(&store)), EXIT_OK))
 }
 
-fn show_inspection_list(path: &Path, action: &InspectAction, as_json: bool) -> ToolResult {
+fn show_store_states(cluster: &Cluster<'_>, as_json: bool) -> ToolResult {
+    let (mut nodes, mut sections) = (Vec::new(), Vec::new());
+    for (address, result) in cluster.send_to_all(&Request::Store)? {
+        let (node, text) = match result {
+            Ok(store) => (json!({ "address": address, "store": store }), inspect::to_text(&store)),
+            Err(it) => (json!({ "address": address, "error": it.text }), format!("{}\n", it.text)),
+        };
+        nodes.push(node);
+        sections.push(if address.is_empty() { text } else { format!("{address}:\n{text}") });
+    }
+    Ok((to_output(as_json, &json!({ "nodes": nodes }), || sections.join("\n")), EXIT_OK))
+}
+
+fn show_inspection_list(target: &Target<'_>, action: &InspectAction, as_json: bool) -> ToolResult {
     let (name, rows, request) = match action {
         InspectAction::Services(rows) => {
             ("services", rows, Request::Services(to_list_request(rows)))
@@ -319,11 +387,11 @@ fn show_inspection_list(path: &Path, action: &InspectAction, as_json: bool) -> T
         InspectAction::Configs(rows) => ("configs", rows, Request::Configs(to_list_request(rows))),
         InspectAction::Backups { directory } => {
             let rows = backup::list_backups(directory)?;
-            let all = serde_json::json!({ "backups": rows });
+            let all = json!({ "backups": rows });
             return Ok((to_output(as_json, &all, || backup::format_table(&rows)), EXIT_OK));
         }
     };
-    let (parts, done) = collect_parts(path, &request)?;
+    let (parts, done) = collect_parts(target, &request)?;
     let text = match as_json {
         true => format!("{:#}\n", lists::format_list_json(name, parts, &done)),
         false if parts.is_empty() && rows.namespace.is_some() => {
@@ -335,8 +403,8 @@ fn show_inspection_list(path: &Path, action: &InspectAction, as_json: bool) -> T
     Ok((text, EXIT_OK))
 }
 
-fn send_write_request(path: &Path, request: &Request) -> ToolResult {
-    let (_, result) = collect_parts(path, request)?;
+fn send_write_request(target: &Target<'_>, request: &Request) -> ToolResult {
+    let (_, result) = collect_parts(target, request)?;
     Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))
 }
 
@@ -345,23 +413,24 @@ fn to_list_request(rows: &ListOptions) -> ListRequest {
     ListRequest { namespace, name, limit, from }
 }
 
-fn trace_target(action: &TraceAction) -> TraceTarget {
+fn trace_target(action: &TraceAction, default_namespace: &str) -> TraceTarget {
+    let or_default = |id: Option<String>| id.unwrap_or_else(|| default_namespace.to_owned());
     match action.clone() {
         TraceAction::Service { name, group, namespace } => {
-            TraceTarget::Service { namespace, group, name }
+            TraceTarget::Service { namespace: or_default(namespace), group, name }
         }
         TraceAction::Config { data_id, group, namespace } => {
-            TraceTarget::Config { namespace, group, data_id }
+            TraceTarget::Config { namespace: or_default(namespace), group, data_id }
         }
     }
 }
 
-fn run_user_command(path: &Path, action: &UserAction) -> ToolResult {
+fn run_user_command(target: &Target<'_>, action: &UserAction) -> ToolResult {
     let (change, generated) = match action {
         UserAction::List { json } => {
-            let (parts, _) = collect_parts(path, &Request::Users)?;
+            let (parts, _) = collect_parts(target, &Request::Users)?;
             let all: Value = parts.iter().filter_map(Value::as_array).flatten().cloned().collect();
-            let all = serde_json::json!({ "users": all });
+            let all = json!({ "users": all });
             return Ok((to_output(*json, &all, || users::format_table(&parts)), EXIT_OK));
         }
         UserAction::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
@@ -378,7 +447,7 @@ fn run_user_command(path: &Path, action: &UserAction) -> ToolResult {
             (UserChange::Password { name: name.clone(), hash }, generated)
         }
     };
-    let (_, result) = collect_parts(path, &Request::User(change))?;
+    let (_, result) = collect_parts(target, &Request::User(change))?;
     let mut text = format!(
         "{}: {}\n",
         result["user"].as_str().unwrap_or_default(),
@@ -396,7 +465,7 @@ fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), C
         CommandError::cannot_run(format!("failed to read the password: {error}"))
     };
     let password = match source.generate {
-        true => password::generate(),
+        true => password::generate_plain(),
         false => Password(prompt::prompt_new_password().map_err(read_error)?),
     };
     password::validate(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
@@ -405,10 +474,15 @@ fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), C
     Ok((Hash(hash), source.generate.then_some(password)))
 }
 
-fn run_backup(path: &Path, directory: &Path, as_json: bool) -> ToolResult {
-    let mut writer = backup::BackupWriter::for_node(path, directory)?;
-    let done = send_request(path, &Request::Backup, &mut writer)?;
-    let manifest = writer.finish(&done, clock::wall_ms(), database_marker::read(path))?;
+fn run_backup(target: &Target<'_>, directory: &Path, as_json: bool) -> ToolResult {
+    let (mut writer, database) = match target {
+        Target::Node(path) => {
+            (backup::BackupWriter::for_node(path, directory)?, database_marker::read(path))
+        }
+        Target::Cluster(_) => (backup::BackupWriter::new(directory, None)?, None),
+    };
+    let done = target.send(&Request::Backup, &mut writer)?;
+    let manifest = writer.finish(&done, clock::wall_ms(), database)?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();
     Ok((
         to_output(as_json, &value, || backup::summary_text(&manifest, directory)),

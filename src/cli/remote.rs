@@ -1,16 +1,23 @@
 //! Runs the CLI commands that use a server's HTTP API, with credentials and a format checker.
 
-use crate::cli::command::Command;
+use crate::cli::cluster::{Cluster, NodeResult};
+use crate::cli::command::{Command, NodeCommand};
+use crate::cli::context::{self, Resolved};
 use crate::cli::prompt;
+use nacre_api::local_admin::status;
+use nacre_api::local_admin::wire::Request;
 use nacre_node::hooks::format;
 use nacre_node::jobs::Deadline;
 use nacre_remote::args::{ConnectionArgs, RemoteCommand};
+use nacre_remote::client::Client;
 use nacre_remote::http::Auth;
 use nacre_remote::variable::{self, Environment};
-use nacre_remote::{Context, Error};
+use nacre_remote::{Context, Error, NodeStatuses};
 use nacre_runtime::process::failure::FatalError;
+use nacre_storage::raft::DIR;
+use serde_json::json;
 use std::io::{self, IsTerminal};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -21,33 +28,79 @@ pub fn run(
     command: &Command,
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
-    let needs_password = matches!(tool, RemoteCommand::Login { .. });
-    let context = build_context(tool.connection(), needs_password, command, environment);
-    into_exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
+    let run = || {
+        let resolved = resolve(tool.connection(), command, environment)?;
+        if tool.is_write() {
+            resolved.announce();
+        }
+        let needs_password = matches!(tool, RemoteCommand::Login { .. });
+        nacre_remote::run(tool, &build_context(tool.connection(), needs_password, &resolved)?)
+    };
+    into_exit_code(run())
 }
 
-/// Returns true if `nacre status` should query remote servers instead of the local node.
-pub fn is_remote_status(
-    connection: &ConnectionArgs,
+/// Returns the environment with which a node command reaches a cluster; `None` if it is for the
+/// node in `data`.
+///
+/// Without an option that selects either, `NACRE_SERVER` or a context selects the cluster, unless
+/// the default data directory has a node.
+pub fn select_cluster(
+    tool: &NodeCommand,
     command: &Command,
     environment: &Environment,
-) -> bool {
+    data: impl FnOnce() -> Option<PathBuf>,
+) -> Result<Option<Resolved>, Error> {
+    let Some(connection) = tool.connection() else { return Ok(None) };
     let is_set = |name| variable::get_variable(environment, name).is_some();
-    let is_local = command.data.is_some() || is_set("NACRE_DATA");
-    *connection != ConnectionArgs::default() || is_set(variable::SERVER) && !is_local
+
+    if *connection != ConnectionArgs::default() {
+        if tool.is_local() {
+            return Err(Error::Input("this command runs on a node's host; use --data".to_owned()));
+        }
+        return resolve(connection, command, environment).map(Some);
+    }
+    if tool.is_local() || command.data.is_some() || is_set("NACRE_DATA") {
+        return Ok(None);
+    }
+
+    let has_local_node = data().is_some_and(|data| data.join(DIR).is_dir());
+    let is_status_of_server =
+        matches!(tool, NodeCommand::Status { .. }) && is_set(variable::SERVER);
+    if has_local_node && !is_status_of_server && !is_set(variable::CONTEXT) {
+        return Ok(None);
+    }
+    let resolved = resolve(connection, command, environment)?;
+    Ok((resolved.name.is_some() || is_set(variable::SERVER)).then_some(resolved))
 }
 
-pub fn run_status(
-    connection: &ConnectionArgs,
-    json: bool,
-    command: &Command,
-    environment: &Environment,
-) -> Result<ExitCode, FatalError> {
-    let context = build_context(connection, false, command, environment);
-    into_exit_code(context.and_then(|context| nacre_remote::status(connection, json, &context)))
+/// Returns a client for a node command that [`select_cluster`] has directed at a cluster.
+pub fn connect(tool: &NodeCommand, resolved: &Resolved) -> Result<Client, Error> {
+    if tool.is_write() {
+        resolved.announce();
+    }
+    let connection = tool.connection().cloned().unwrap_or_default();
+    nacre_remote::connect(&connection, &build_context(&connection, false, resolved)?)
 }
 
-fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
+pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
+    // Only administrators may read the nodes, and only those of this release.
+    let nodes = || Cluster(client).send_to_all(&Request::Status).ok().map(summarize_nodes);
+    into_exit_code(nacre_remote::status(client, json, nodes))
+}
+
+fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
+    let entry = |(address, result): NodeResult| match result {
+        Ok(status) => json!({ "address": address, "status": status }),
+        Err(error) => json!({ "address": address, "error": error.text }),
+    };
+    let nodes: Vec<_> = nodes.into_iter().map(entry).collect();
+
+    // The members' states already show a node that is down.
+    let are_healthy = nodes.iter().all(|node| node["status"]["fine"] != false);
+    NodeStatuses { are_healthy, text: status::format_nodes(&nodes), json: nodes.into() }
+}
+
+pub fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     match result {
         Ok(code) => Ok(code.into()),
         // The reader of the pipe, such as `head`, has exited.
@@ -56,16 +109,23 @@ fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     }
 }
 
-fn build_context<'a>(
+fn resolve(
     connection: &ConnectionArgs,
-    needs_password: bool,
     command: &Command,
-    environment: &'a Environment,
-) -> Result<Context<'a>, Error> {
+    environment: &Environment,
+) -> Result<Resolved, Error> {
     if command.data.is_some() {
         let text = "--data selects a local node, but this command uses HTTP; use --server";
         return Err(Error::Input(text.to_owned()));
     }
+    context::resolve(connection, environment)
+}
+
+fn build_context<'a>(
+    connection: &ConnectionArgs,
+    needs_password: bool,
+    Resolved { environment, .. }: &'a Resolved,
+) -> Result<Context<'a>, Error> {
     let login = resolve_login(connection, needs_password, environment)?;
     Ok(Context { environment, login, check_format: find_format_problems })
 }

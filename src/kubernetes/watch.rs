@@ -121,7 +121,7 @@ impl Watch {
     fn report_established(&self) {
         if self.counts.problems.set_watch_error(self.id, None) {
             let (kind, namespace) = (self.kind.name(), self.namespace.as_deref().unwrap_or("*"));
-            tracing::info!(target: "nacre::kubernetes::known", kind, namespace, "Kubernetes watch has recovered");
+            tracing::warn!(target: "nacre::kubernetes::known", kind, namespace, "Kubernetes watch has recovered");
         }
     }
 

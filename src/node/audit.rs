@@ -142,6 +142,10 @@ impl Request {
         request
     }
 
+    pub fn set_operation(&self, operation: &'static str) {
+        self.change.borrow_mut().operation = operation;
+    }
+
     pub fn set_params(&self, params: String) {
         self.params.replace(params);
     }

@@ -24,6 +24,7 @@ pub mod hooks;
 pub mod jobs;
 pub mod kms;
 pub mod probe;
+pub mod problems;
 pub mod rate_limit;
 pub mod reactor;
 pub mod telemetry;

@@ -1,5 +1,6 @@
 //! The command lines of the remote commands.
 
+pub mod access;
 pub mod sharing;
 
 use crate::change::args::{ChangeCommand, PolicyCommand, ProposalArgs, TokenCommand};
@@ -7,11 +8,18 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::key::DEFAULT_GROUP;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 const TYPES: [&str; 7] = ["text", "yaml", "properties", "json", "xml", "html", "toml"];
 
 const SECONDS_MAX: u64 = 86_400;
+
+const ACCESS_EXAMPLE: &str = "\
+Example:
+  nacre user add orders --generate
+  nacre role assign shop-apps orders
+  nacre permission grant shop-apps --namespace shop --action rw";
 
 /// The commands that use a server's HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -78,6 +86,50 @@ pub enum RemoteCommand {
         #[command(subcommand)]
         command: sharing::SharingCommand,
     },
+    /// List the clients that do not get what they ask for, with the cause and its remedy; exit code
+    /// 1 if there are any
+    Problems {
+        /// Only the problems in this namespace [default: all that you may read]
+        #[arg(long, short, value_name = "ID")]
+        namespace: Option<String>,
+        /// Only the problems of this address, application or client ID
+        #[arg(long)]
+        client: Option<String>,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Show what a client receives for a config or service, and why; exit code 1 if it is nothing
+    Explain {
+        #[command(flatten)]
+        options: CommonArgs,
+        #[command(subcommand)]
+        command: ExplainCommand,
+    },
+    /// Give users roles
+    #[command(after_help = ACCESS_EXAMPLE)]
+    Role {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+        #[command(subcommand)]
+        command: access::RoleCommand,
+    },
+    /// Let roles read and write namespaces
+    #[command(after_help = ACCESS_EXAMPLE)]
+    Permission {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+        #[command(subcommand)]
+        command: access::PermissionCommand,
+    },
     /// Log in to a server and print an access token for NACRE_TOKEN
     Login {
         /// Print JSON
@@ -96,18 +148,73 @@ impl RemoteCommand {
             | Self::Policy { options, .. }
             | Self::Service { options, .. }
             | Self::Sharing { options, .. }
+            | Self::Explain { options, .. }
             | Self::Instance { options, .. } => &options.connection,
             Self::Namespace { connection, .. }
             | Self::Token { connection, .. }
+            | Self::Problems { connection, .. }
+            | Self::Role { connection, .. }
+            | Self::Permission { connection, .. }
             | Self::Login { connection, .. } => connection,
         }
     }
+
+    /// Whether the command can change something on the server.
+    pub fn is_write(&self) -> bool {
+        use ConfigCommand::{Apply, Delete, Put, Rollback};
+        use sharing::SharingCommand;
+
+        match self {
+            Self::Config { command, .. } => {
+                matches!(command, Put(_) | Delete { .. } | Rollback { .. } | Apply(_))
+            }
+            Self::Change { command, .. } => {
+                !matches!(command, ChangeCommand::List { .. } | ChangeCommand::Show { .. })
+            }
+            Self::Policy { command, .. } => *command != PolicyCommand::List,
+            Self::Token { command, .. } => *command != TokenCommand::List,
+            Self::Instance { command, .. } => !matches!(command, InstanceCommand::List(_)),
+            Self::Namespace { command, .. } => *command != NamespaceCommand::List,
+            Self::Sharing { command, .. } => {
+                !matches!(command, SharingCommand::List | SharingCommand::Sources(_))
+            }
+            Self::Role { command, .. } => *command != access::RoleCommand::List,
+            Self::Permission { command, .. } => {
+                !matches!(command, access::PermissionCommand::List { .. })
+            }
+            Self::Service { .. } | Self::Problems { .. } => false,
+            Self::Explain { .. } | Self::Login { .. } => false,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum ExplainCommand {
+    /// Show which content clients receive: their own, a link's, a gray release or a rollout
+    Config {
+        #[command(flatten)]
+        name: ConfigName,
+        /// IP address of the client
+        #[arg(long, value_name = "ADDRESS")]
+        client: Option<IpAddr>,
+    },
+    /// Show which instances clients can use, and why not the others
+    Service {
+        #[command(flatten)]
+        name: ServiceName,
+        /// IP address of the client
+        #[arg(long, value_name = "ADDRESS")]
+        client: Option<IpAddr>,
+    },
 }
 
 /// How to reach and log in to a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionArgs {
+    /// Context with the servers and the login (NACRE_CONTEXT; default: the selected one)
+    #[arg(long, value_name = "NAME", global = true, conflicts_with = "server")]
+    pub context: Option<String>,
     /// HOST, HOST:PORT or URL; separate the nodes of one cluster by commas (NACRE_SERVER; default
     /// 127.0.0.1:8848)
     #[arg(long, short, value_name = "ADDRESS", global = true)]
@@ -160,6 +267,7 @@ pub enum ConfigCommand {
         write: ConditionalWriteArgs,
     },
     /// List the configs of a namespace
+    #[command(visible_alias = "ls")]
     List(ListFilter),
     /// List the changes of a config. An entry stores the content that was created, replaced or
     /// deleted
@@ -343,6 +451,7 @@ pub struct ApplyArgs {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ServiceCommand {
     /// List the services of a namespace
+    #[command(visible_alias = "ls")]
     List(ListFilter),
     /// List the instances of a service, including disabled ones
     Get(ServiceName),
@@ -369,6 +478,9 @@ pub struct ServiceName {
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum InstanceCommand {
+    /// List the instances of a service, including disabled ones
+    #[command(visible_alias = "ls")]
+    List(ServiceName),
     /// Return instances to the list that clients receive
     Enable(InstanceSelector),
     /// Remove instances from the list that clients receive; they stay registered
@@ -396,6 +508,7 @@ pub struct InstanceSelector {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum NamespaceCommand {
     /// List the namespaces with their IDs and names
+    #[command(visible_alias = "ls")]
     List,
     /// Create a namespace; exit code 5 if it exists
     Create {

@@ -5,11 +5,13 @@ pub mod args;
 pub mod proposal;
 pub mod report;
 
-use crate::client::Session;
+use crate::client::{Session, parse_response};
 use crate::error::Error;
 use crate::http::Method;
 use crate::output::{format_time, note, table, to_cell};
 use args::{ChangeCommand, ChangeTarget, WaitArgs};
+use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
+use nacre_messages::to_json;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
@@ -30,8 +32,9 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         }
         ChangeCommand::Retry { target, wait } => return retry(session, target, wait),
         ChangeCommand::Delete(target) => {
-            send_action(session, target, "delete")?;
-            json!({ "id": target.id, "state": "deleted" })
+            post_action(session, target, "delete")?;
+            let json = json!({ "id": target.id, "state": "deleted" });
+            return session.output.print(&json, || format!("change {}: deleted\n", target.id));
         }
         ChangeCommand::Approve(target) => send_action(session, target, "approve")?,
         ChangeCommand::Reject(target) => send_action(session, target, "reject")?,
@@ -44,40 +47,33 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     print_outcome(session, change, None)
 }
 
-fn json_elements(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
-}
-
-fn format_json_time(unix_ms: &Value) -> String {
-    format_time(unix_ms.as_u64().unwrap_or(0))
-}
-
-fn change_id(change: &Value) -> u64 {
-    change["id"].as_u64().unwrap_or(0)
-}
-
-pub fn has_rollout(change: &Value) -> bool {
-    change["state"] == "rolling-out" || change["state"] == "paused"
-}
-
-fn status_text(change: &Value) -> String {
-    let (state, stages) =
-        (to_cell(&change["state"]), json_elements(&change["plan"]["stages"]).count());
-    match change["approvalsMissing"].as_u64() {
-        Some(missing @ 1..) => format!("{state} (missing approvals: {missing})"),
-        _ if has_rollout(change) => format!("{state} (stage {} of {stages})", change["stage"]),
-        _ => state,
+fn status_text(change: &Change) -> String {
+    let Change { state, stage, approvals_missing, .. } = change;
+    match approvals_missing {
+        1.. => format!("{state} (missing approvals: {approvals_missing})"),
+        _ if change.has_rollout() => {
+            format!("{state} (stage {stage} of {})", change.stages().len())
+        }
+        _ => state.clone(),
     }
 }
 
-pub fn get_change(session: &Session, id: u64) -> Result<Value, Error> {
+pub fn get_change(session: &Session, id: u64) -> Result<Change, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
 }
 
-pub fn send_action(session: &Session, target: &ChangeTarget, action: &str) -> Result<Value, Error> {
+pub fn send_action(
+    session: &Session,
+    target: &ChangeTarget,
+    action: &str,
+) -> Result<Change, Error> {
+    parse_response(PATH, post_action(session, target, action)?)
+}
+
+fn post_action(session: &Session, target: &ChangeTarget, action: &str) -> Result<Value, Error> {
     // Send the current stage, so that a retry on another node cannot advance a second time.
     let stage = (action == "advance").then(|| get_change(session, target.id)).transpose()?;
-    let stage = stage.map(|change| to_cell(&change["stage"])).unwrap_or_default();
+    let stage = stage.map(|change| change.stage.to_string()).unwrap_or_default();
     let pairs = [
         ("namespaceId", &*session.namespace),
         ("id", &*target.id.to_string()),
@@ -90,21 +86,21 @@ pub fn send_action(session: &Session, target: &ChangeTarget, action: &str) -> Re
 }
 
 fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
-    let is_completed = get_change(session, target.id)?["state"] == "completed";
+    let is_completed = get_change(session, target.id)?.state == "completed";
     let change = send_action(session, target, if is_completed { "revert" } else { "rollback" })?;
     print_outcome(session, change.clone(), None)?;
-    if change["state"] != "draft" {
+    if change.state != "draft" {
         return Ok(());
     }
     Err(Error::Conflict(format!(
         "nothing was reverted yet: draft {} needs a review, because it undoes a revert or its \
          configs have changed since",
-        change["id"]
+        change.id
     )))
 }
 
-fn print_started(session: &Session, change: Value, wait: &WaitArgs) -> Result<(), Error> {
-    if has_rollout(&change) {
+fn print_started(session: &Session, change: Change, wait: &WaitArgs) -> Result<(), Error> {
+    if change.has_rollout() {
         report::note_watched(&report::fetch_clients(session, &change));
     }
     print_outcome(session, change, wait.wait.then_some(wait.wait_timeout))
@@ -112,7 +108,7 @@ fn print_started(session: &Session, change: Value, wait: &WaitArgs) -> Result<()
 
 fn retry(session: &Session, target: &ChangeTarget, wait: &WaitArgs) -> Result<(), Error> {
     let change = send_action(session, target, "retry")?;
-    if change["state"] != "draft" {
+    if change.state != "draft" {
         return print_started(session, change, wait);
     }
 
@@ -122,73 +118,78 @@ fn retry(session: &Session, target: &ChangeTarget, wait: &WaitArgs) -> Result<()
 
 fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
-    let changes: Value = session.client.get(LIST_PATH, &pairs)?;
+    let changes: Vec<Change> = session.client.get(LIST_PATH, &pairs)?;
     crate::namespace::warn_if_unknown(session);
-    let row = |it: &Value| {
-        let [id, author, comment] = ["id", "author", "comment"].map(|field| to_cell(&it[field]));
-        let configs = json_elements(&it["items"]).count().to_string();
-        [id, status_text(it), author, configs, format_json_time(&it["modifyTime"]), comment]
+
+    let row = |it: &Change| {
+        let (id, configs) = (it.id.to_string(), it.items.len().to_string());
+        let modified = format_time(it.modify_time.unwrap_or(0));
+        [id, status_text(it), it.author.clone(), configs, modified, it.comment.clone()]
     };
-    let header = ["ID", "STATE", "AUTHOR", "CONFIGS", "MODIFIED", "COMMENT"];
-    session.output.print(&changes, || table(header, json_elements(&changes).map(row)))
+    let header = ["ID", "STATE", "AUTHOR", "CONFIGS", "MODIFIED (UTC)", "COMMENT"];
+    session.output.print(&to_json(&changes), || table(header, changes.iter().map(row)))
 }
 
 fn show_change(session: &Session, id: u64) -> Result<(), Error> {
     let mut change = get_change(session, id)?;
-    let digest = change["digest"].clone();
-    for item in change["items"].as_array_mut().into_iter().flatten() {
-        item["diff"] = item_diff(session, id, &digest, item)?.into();
-    }
-    let is_open =
-        has_rollout(&change) || change["state"] == "draft" || change["state"] == "approved";
-    if is_open && !change["plan"].is_null() {
-        change["clients"] = report::fetch_clients(session, &change);
+    let diffs = change.items.iter().map(|item| item_diff(session, &change, item));
+    let diffs = diffs.collect::<Result<Vec<_>, _>>()?;
+    if (change.has_rollout() || change.is_draft()) && change.plan.is_some() {
+        change.clients = Some(report::fetch_clients(session, &change));
     }
 
-    session.output.print(&change, || {
+    let mut json = to_json(&change);
+    for (index, diff) in diffs.iter().enumerate() {
+        json["items"][index]["diff"] = diff.as_str().into();
+    }
+    session.output.print(&json, || {
         let mut text = format!("change {id}: {}\n", status_text(&change));
-        for field in ["namespaceId", "author", "comment", "digest", "plan"] {
-            let value = Some(to_cell(&change[field])).filter(|value| !value.is_empty());
-            text.extend(value.map(|value| format!("{field}: {}\n", escape::one_line(&value))));
+        for (label, value) in [
+            ("namespaceId", &change.namespace_id),
+            ("author", &change.author),
+            ("comment", &change.comment),
+            ("digest", &change.digest),
+            ("plan", &to_cell(&to_json(&change.plan))),
+        ] {
+            text.extend(
+                (!value.is_empty()).then(|| format!("{label}: {}\n", escape::one_line(value))),
+            );
         }
-        let clients = &change["clients"];
-        let lines = report::stage_line(clients).into_iter().chain(report::watched_lines(clients));
-        text.extend(lines.map(|line| line + "\n"));
+        if let Some(clients) = &change.clients {
+            let lines =
+                report::stage_line(clients).into_iter().chain(report::watched_lines(clients));
+            text.extend(lines.map(|line| line + "\n"));
+        }
 
-        let row = |it: &Value| {
-            let [kind, user, reason, text] =
-                ["type", "user", "reason", "text"].map(|f| to_cell(&it[f]));
-            [format_json_time(&it["time"]), kind, user, reason, text]
-        };
-        let events = json_elements(&change["events"]).map(row);
-        text += &format!("\n{}\n", table(["TIME", "EVENT", "USER", "REASON", "DETAILS"], events));
-        text.extend(json_elements(&change["items"]).map(|item| to_cell(&item["diff"])));
-        text
+        let row = |it: ChangeEvent| [format_time(it.time), it.r#type, it.user, it.reason, it.text];
+        let events = change.events.iter().flatten().cloned().map(row);
+        let header = ["TIME (UTC)", "EVENT", "USER", "REASON", "DETAILS"];
+        format!("{text}\n{}\n{}", table(header, events), diffs.concat())
     })
 }
 
 /// Returns the unified diff of one item of a change, followed by its modified attributes.
-fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
-    let (id, group, data_id) =
-        (id.to_string(), to_cell(&item["groupName"]), to_cell(&item["dataId"]));
+fn item_diff(session: &Session, change: &Change, item: &ChangeItem) -> Result<String, Error> {
+    let (id, group, data_id) = (change.id.to_string(), &*item.group_name, &*item.data_id);
     let namespace = &*session.namespace;
     let pairs =
-        [("namespaceId", namespace), ("id", &id), ("groupName", &group), ("dataId", &data_id)];
-    let sides: Value = session.client.get(&format!("{PATH}/item"), &pairs)?;
-    if sides["digest"] != *digest {
+        [("namespaceId", namespace), ("id", &id), ("groupName", group), ("dataId", data_id)];
+    let ItemContents { digest, before, after } =
+        session.client.get(&format!("{PATH}/item"), &pairs)?;
+    if digest != change.digest {
         return Err(Error::Conflict(format!("change {id} was edited while it was read")));
     }
-    let (before, after) = (&sides["before"], &sides["after"]);
-    let label = |side: &Value| match side {
-        Value::Null => "/dev/null".to_owned(),
-        _ => format!("{group}/{data_id}"),
+
+    let label = |side: &Option<ItemVersion>| match side {
+        None => "/dev/null".to_owned(),
+        Some(_) => format!("{group}/{data_id}"),
     };
-    let stale = if item["stale"] == true { " (stale: the config has changed since)" } else { "" };
-    let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
-    text += &nacre_reconcile::diff::unified_diff(
-        &to_cell(&before["content"]),
-        &to_cell(&after["content"]),
-    );
+    let stale = if item.stale { " (stale: the config has changed since)" } else { "" };
+    let mut text = format!("--- {}{stale}\n+++ {}\n", label(&before), label(&after));
+    let [old, new] = [&before, &after].map(|side| side.as_ref().map_or("", |it| &it.content));
+    text += &nacre_reconcile::diff::unified_diff(old, new);
+
+    let (before, after) = (to_json(&before), to_json(&after));
     for (name, new) in after.as_object().into_iter().flatten() {
         if name != "content" && to_cell(new) != to_cell(&before[name]) {
             text += &format!("# {name}: {} -> {new}\n", before[name]);
@@ -200,36 +201,34 @@ fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result
 /// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.
 pub fn print_outcome(
     session: &Session,
-    mut change: Value,
+    mut change: Change,
     wait_seconds: Option<u64>,
 ) -> Result<(), Error> {
     let result =
         wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
-    session
-        .output
-        .print(&change, || format!("change {}: {}\n", change_id(&change), status_text(&change)))?;
+    let line = || format!("change {}: {}\n", change.id, status_text(&change));
+    session.output.print(&to_json(&change), line)?;
     result
 }
 
 /// Waits until the change completes, and reports each event. Fails if it ends in another way.
 pub fn await_rollout(
     session: &Session,
-    change: &mut Value,
+    change: &mut Change,
     timeout_seconds: u64,
 ) -> Result<(), Error> {
-    let stages = json_elements(&change["plan"]["stages"]);
-    let bake_seconds: u64 = stages.filter_map(|stage| stage["bakeSeconds"].as_u64()).sum();
-    let (clock, id, mut reported) = (Epoch::now(), change_id(change), String::new());
-    let describe = |change: &Value| {
-        let details = json_elements(&change["events"]).last().map(|event| to_cell(&event["text"]));
-        let text = format!("change {id}: {}: {}", status_text(change), details.unwrap_or_default());
+    let bake_seconds: u64 = change.stages().iter().map(|it| u64::from(it.bake_seconds)).sum();
+    let (clock, id, mut reported) = (Epoch::now(), change.id, String::new());
+    let describe = |change: &Change| {
+        let details = change.events.iter().flatten().last().map_or("", |event| &event.text);
+        let text = format!("change {id}: {}: {details}", status_text(change));
         escape::one_line(text.trim_end_matches([':', ' '])).into_owned()
     };
     let mut progress = describe(change);
-    let mut stage = json!(0);
+    let mut stage = 0;
     // A lagging node may still report the change as a draft.
-    while change["state"] != "completed" {
-        if ["rolled-back", "rejected", "withdrawn"].iter().any(|state| change["state"] == *state) {
+    while change.state != "completed" {
+        if matches!(&*change.state, "rolled-back" | "rejected" | "withdrawn") {
             return Err(Error::RolledBack(progress));
         }
         if clock.elapsed_us() / 1_000_000 >= bake_seconds + timeout_seconds {
@@ -240,12 +239,11 @@ pub fn await_rollout(
         if progress != reported {
             note(&progress);
         }
-        if change["stage"] != stage {
-            stage = change["stage"].clone();
+        if change.stage != stage {
+            stage = change.stage;
             let clients = report::fetch_clients(session, change);
-            let unreached =
-                json_elements(&clients["warnings"]).find(|it| it["code"] == "not-selected");
-            unreached.inspect(|it| note(&format!("stage {stage}: {}", to_cell(&it["text"]))));
+            let unreached = clients.warnings.iter().find(|it| it.code == "not-selected");
+            unreached.inspect(|it| note(&format!("stage {stage}: {}", it.text)));
         }
         std::thread::sleep(POLL_INTERVAL);
         let latest = match get_change(session, id) {

@@ -61,6 +61,7 @@ pub struct Client {
     cluster_id: OnceLock<String>,
     /// Authentication is on, but the first administrator has not been created.
     lacks_administrator: AtomicBool,
+    has_api_token: bool,
 }
 
 struct ClusterNode {
@@ -103,7 +104,13 @@ impl Client {
         };
         let nodes = endpoints.iter().map(node).collect();
         let (cluster_id, lacks_administrator) = (OnceLock::new(), false.into());
-        Ok(Self { nodes, current: 0.into(), cluster_id, lacks_administrator })
+        Ok(Self {
+            nodes,
+            current: 0.into(),
+            cluster_id,
+            lacks_administrator,
+            has_api_token: login.is_api_token(),
+        })
     }
 
     /// Whether any node has been reached and, if a password is set, has accepted it.
@@ -186,6 +193,9 @@ impl Client {
                 "; the server has no administrator yet: run `nacre user admin` on its host"
             }
             Some(DenialReason::LoginRequired) => "; use --user, or set NACRE_TOKEN",
+            Some(reason) if reason.is_token_rejected() && self.has_api_token => {
+                "; an administrator can create a new one with nacre token create"
+            }
             Some(reason) if reason.is_token_rejected() => "; get a new one with nacre login",
             _ => "",
         }
@@ -268,9 +278,16 @@ impl Client {
     }
 }
 
-fn parse_response<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
+pub(crate) fn parse_response<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Error> {
     serde_json::from_value(value)
         .map_err(|error| Error::Request(format!("unexpected response to {path}: {error}")))
+}
+
+/// Validates a list of server addresses without connecting.
+pub fn check_addresses(addresses: &str, has_ca: bool) -> Result<(), Error> {
+    list::words_or_whole_input(addresses)
+        .try_for_each(|address| parse_endpoint(address, None, has_ca).map(drop))
+        .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))
 }
 
 /// Parses an address and fills in the default scheme, port and context path. The result's `target`

@@ -7,6 +7,7 @@ pub mod delivery;
 use crate::args::{ConditionalWriteArgs, ConfigName, ListFilter, PutArgs, WriteModeArgs};
 use crate::client::Session;
 use crate::error::Error;
+use crate::links;
 use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{ContentValidator, FormatCheck};
@@ -21,8 +22,26 @@ const ROLLBACK_ENTRIES_MAX: usize = 500;
 
 pub fn print_config(session: &Session, name: &ConfigName) -> Result<(), Error> {
     let key = Key::from(name);
-    let config = api::get_config(session, &key)?.ok_or_else(|| not_found_error(session, &key))?;
-    session.output.print_content(&json!(config), &config.content)
+    match api::get_config(session, &key)? {
+        Some(config) => session.output.print_content(&json!(config), &config.content),
+        None => print_linked_config(session, &key),
+    }
+}
+
+/// Prints the content that clients receive through a link.
+fn print_linked_config(session: &Session, key: &Key) -> Result<(), Error> {
+    let sources = links::config_sources(session, key)?;
+    let active = sources.sources.iter().find(|source| source.active);
+    let Some((active, content)) = active.zip(sources.content.as_ref()) else {
+        return Err(not_found_error(session, key));
+    };
+
+    note(&format!("{key} is linked from {}", links::describe_source(&active.source, &key.group)));
+    let json = json!({
+        "group": key.group, "dataId": key.data_id, "content": content, "md5": active.md5,
+        "type": sources.r#type, "source": active.source, "link": sources.link,
+    });
+    session.output.print_content(&json, content)
 }
 
 pub fn print_config_list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
@@ -220,8 +239,8 @@ fn write_and_report(
     let pollers = mode.wait.then(|| LongPollSnapshot::read(session, &key, replaces)).transpose()?;
     let mut md5 = new.map(|(content, _)| content::md5_hex(content));
     if old != new {
-        if new.is_none() {
-            api::warn_about_sharing_links(session, &key);
+        if new.is_none() || old.is_none() {
+            links::note_write(session, &key, new.is_none());
         }
         match new {
             _ if mode.dry_run => api::dry_run_write(session, &key, new, replaces)?,
@@ -280,7 +299,14 @@ fn reject_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Re
 }
 
 fn not_found_error(session: &Session, key: &Key) -> Error {
-    Error::NotFound(format!("config {key} does not exist in namespace {}", session.namespace))
+    let text = format!("config {key} does not exist in namespace {}", session.namespace);
+    let sources = links::config_sources(session, key).unwrap_or_default();
+    Error::NotFound(match links::active_source(&sources) {
+        Some(source) => {
+            format!("{text}; it is linked from {}", links::describe_source(source, &key.group))
+        }
+        None => text,
+    })
 }
 
 fn operation_name(entry: &HistoryEntry) -> &str {

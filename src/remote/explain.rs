@@ -64,6 +64,7 @@ impl DenialReason {
             (Self::UnknownUser, _) => "its user does not exist",
             (Self::TokenExpired, _) => "it has expired",
             (Self::TokenRevoked, _) => "its user was deleted or has a new password",
+            (Self::TokenInvalid, _) if login.is_api_token() => "it was revoked, or is mistyped",
             (Self::TokenInvalid, _) => "it is malformed, or another server issued it",
         };
         let prefix = if self.is_token_rejected() { "the token was rejected: " } else { "" };

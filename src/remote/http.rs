@@ -4,12 +4,13 @@ use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
+use nacre_shards::auth::api_token;
 use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
 use nacre_transport::outbound::{Endpoint, TrustRoots};
 use rustls::{CertificateError::UnknownIssuer, InvalidMessage::InvalidContentType};
 use serde_json::Value;
 use std::fmt;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -31,8 +32,6 @@ const LOCAL_ERROR: u16 = 1;
 
 pub type Pair<'a> = (&'a str, &'a str);
 
-type BodyResult = Result<Vec<u8>, HttpError>;
-
 #[derive(Clone, Default)]
 pub enum Auth {
     #[default]
@@ -42,6 +41,12 @@ pub enum Auth {
         user: String,
         password: String,
     },
+}
+
+impl Auth {
+    pub(crate) fn is_api_token(&self) -> bool {
+        matches!(self, Self::Token(token) if token.starts_with(api_token::TEXT_PREFIX))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -255,8 +260,40 @@ impl HttpClient {
         self.parse_json_data(path, &text)
     }
 
+    /// Posts JSON and returns the body while it arrives; `None` if the server has no such route.
+    /// The client's timeout applies to the head of the response, and `timeout` to its body.
+    pub fn post_stream(
+        &self,
+        path: &str,
+        query: &[Pair<'_>],
+        body: &str,
+        timeout: Option<Duration>,
+    ) -> Result<Option<impl Read + use<>>, HttpError> {
+        self.with_token(&|token| {
+            let request = self.agent.post(format!("{}{path}", self.base)).config();
+            let head_timeout = self.agent.config().timeouts().global;
+            let request = request.timeout_global(None).timeout_recv_response(head_timeout);
+            let mut request = request.timeout_recv_body(timeout).build();
+            if let Some(token) = token {
+                request = request.header("Authorization", format!("Bearer {token}"));
+            }
+
+            let request = request.query_pairs(query.iter().copied());
+            let sent = request.content_type("application/json").send(body);
+            let response = sent.map_err(|error| self.transport_error(error))?;
+            match response.status().as_u16() {
+                200 => Ok(Some(response.into_body().into_reader())),
+                404 => Ok(None),
+                _ => self.read_body(response).map(|_| None),
+            }
+        })
+    }
+
     /// Calls `send` with the access token. If the token is rejected, retries with a new one.
-    fn with_token(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
+    fn with_token<T>(
+        &self,
+        send: &dyn Fn(Option<&String>) -> Result<T, HttpError>,
+    ) -> Result<T, HttpError> {
         if self.clock.elapsed_ms() >= self.renew_at_ms.load(Ordering::Relaxed) {
             self.renew_token();
         }

@@ -6,15 +6,18 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod access;
 pub mod args;
 mod change;
-mod client;
+pub mod client;
 mod config;
+mod diagnosis;
 mod error;
 mod explain;
 pub mod http;
+mod links;
 mod namespace;
-mod output;
+pub mod output;
 pub mod parallel;
 pub mod resolver;
 mod service;
@@ -33,6 +36,7 @@ use http::Auth;
 use nacre_shards::key::PUBLIC;
 use output::Output;
 use serde_json::json;
+pub use status::NodeStatuses;
 use std::time::Duration;
 use variable::Environment;
 
@@ -59,7 +63,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
             })?;
         }
         RemoteCommand::Token { json, connection, command } => {
-            let client = new_client(connection, Duration::ZERO, context)?;
+            let client = connect(connection, context)?;
             change::admin::run_token(&client, Output { json: *json }, command)?;
         }
         RemoteCommand::Service { options, command } => {
@@ -75,18 +79,33 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         }
         RemoteCommand::Instance { options, command } => {
             with_session(options, false, context, |session| {
-                service::set_instances_enabled(session, command)
+                service::run_instance_command(session, command)
             })?;
         }
         RemoteCommand::Namespace { json, connection, command } => {
-            let client = new_client(connection, Duration::ZERO, context)?;
+            let client = connect(connection, context)?;
             namespace::run(client, Output { json: *json }, command)?;
+        }
+        RemoteCommand::Problems { namespace, client, json, connection } => {
+            let filter = [("namespaceId", namespace), ("client", client)];
+            let filter = filter.map(|(name, value)| (name, value.as_deref().unwrap_or_default()));
+            let output = Output { json: *json };
+            return diagnosis::list_problems(&connect(connection, context)?, output, &filter);
+        }
+        RemoteCommand::Explain { options, command } => {
+            return diagnosis::explain(&new_session(options, Duration::ZERO, context)?, command);
+        }
+        RemoteCommand::Role { json, connection, command } => {
+            access::run_role(&connect(connection, context)?, Output { json: *json }, command)?;
+        }
+        RemoteCommand::Permission { json, connection, command } => {
+            access::run_permission(connect(connection, context)?, Output { json: *json }, command)?;
         }
         RemoteCommand::Login { connection, json } => {
             if !matches!(context.login, Auth::Password { .. }) {
                 return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
             }
-            let token = new_client(connection, Duration::ZERO, context)?.login_token()?;
+            let token = connect(connection, context)?.login_token()?;
             Output { json: *json }
                 .print(&json!({ "accessToken": token }), || format!("{token}\n"))?;
         }
@@ -94,8 +113,13 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
     Ok(SUCCESS)
 }
 
-pub fn status(connection: &ConnectionArgs, json: bool, context: &Context<'_>) -> Result<u8, Error> {
-    status::run(&new_client(connection, Duration::ZERO, context)?, Output { json })
+/// Runs `nacre status --server`. `nodes` reads each node's status, if the user is allowed to.
+pub fn status(
+    client: &Client,
+    json: bool,
+    nodes: impl FnOnce() -> Option<NodeStatuses>,
+) -> Result<u8, Error> {
+    status::run(client, Output { json }, nodes)
 }
 
 fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
@@ -119,12 +143,24 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
     Ok(SUCCESS)
 }
 
-fn new_client(
-    connection: &ConnectionArgs,
+/// Validates the options, and returns a client that connects with its first request.
+pub fn connect(connection: &ConnectionArgs, context: &Context<'_>) -> Result<Client, Error> {
+    Client::new(connection, context.environment, &context.login, Duration::ZERO)
+}
+
+fn new_session(
+    options: &CommonArgs,
     hold: Duration,
     context: &Context<'_>,
-) -> Result<Client, Error> {
-    Client::new(connection, context.environment, &context.login, hold)
+) -> Result<Session, Error> {
+    let inherited = variable::get_variable(context.environment, variable::NAMESPACE);
+    let session = Session {
+        client: Client::new(&options.connection, context.environment, &context.login, hold)?,
+        namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
+        output: Output { json: options.json },
+    };
+    namespace::check_session_namespace(&session)?;
+    Ok(session)
 }
 
 fn with_session<T>(
@@ -133,14 +169,8 @@ fn with_session<T>(
     context: &Context<'_>,
     command: impl FnOnce(&Session) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let inherited = variable::get_variable(context.environment, variable::NAMESPACE);
     let hold = if is_watch { watch::POLL_TIMEOUT } else { Duration::ZERO };
-    let session = Session {
-        client: new_client(&options.connection, hold, context)?,
-        namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
-        output: Output { json: options.json },
-    };
-    namespace::check_session_namespace(&session)?;
+    let session = new_session(options, hold, context)?;
     if is_watch {
         // Connect first, or both the namespace check and the command would try a wrong password.
         session.client.fetch_cluster_id()?;

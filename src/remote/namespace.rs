@@ -197,21 +197,37 @@ fn check_namespace_id(id: &str) -> Result<(), String> {
 }
 
 pub fn check_session_namespace(session: &Session) -> Result<(), Error> {
-    check_namespace_id(&session.namespace)
-        .map_err(|reason| Error::Input(display_name_hint(session).unwrap_or(reason)))
+    check_namespace_id(&session.namespace).map_err(|reason| {
+        Error::Input(display_name_hint(&session.client, &session.namespace).unwrap_or(reason))
+    })
 }
 
-fn display_name_hint(session: &Session) -> Option<String> {
-    let (input, all) = (&session.namespace, list_readable(&session.client).ok()?);
-    let ids: Vec<_> = all.iter().filter(|it| it.name == *input).map(|it| &*it.id).collect();
-    (!ids.is_empty() && all.iter().all(|it| it.id != *input)).then(|| {
+/// Rejects the name of a namespace where an option needs its ID, and warns about an unknown ID.
+pub fn check_referenced_namespace(session: &Session, id: &str) -> Result<(), Error> {
+    let all = list_readable(&session.client)?;
+    if id == PUBLIC || all.iter().any(|it| it.id == id) {
+        return Ok(());
+    }
+    match display_name_hint(&session.client, id) {
+        Some(hint) => Err(Error::Input(hint)),
+        None => {
+            note(&format!("warning: namespace {id} does not exist"));
+            Ok(())
+        }
+    }
+}
+
+fn display_name_hint(client: &Client, input: &str) -> Option<String> {
+    let all = list_readable(client).ok()?;
+    let ids: Vec<_> = all.iter().filter(|it| it.name == input).map(|it| &*it.id).collect();
+    (!ids.is_empty() && all.iter().all(|it| it.id != input)).then(|| {
         let ids = ids.join(" or ");
         format!("{input:?} is the name of a namespace; specify its ID: {}", escape::one_line(&ids))
     })
 }
 
 pub fn unknown_namespace_message(session: &Session) -> String {
-    let remedy = display_name_hint(session);
+    let remedy = display_name_hint(&session.client, &session.namespace);
     let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
@@ -231,10 +247,12 @@ pub fn add_namespace_hint(session: &Session, error: Error) -> Error {
         Error::NotFound(text) if is_unknown() => {
             Error::NotFound(format!("{text}\n{}", unknown_namespace_message(session)))
         }
-        Error::Denied(text) if is_unknown() => Error::Denied(match display_name_hint(session) {
-            Some(explanation) => explanation,
-            None => format!("{text}\n{}", unknown_namespace_message(session)),
-        }),
+        Error::Denied(text) if is_unknown() => {
+            Error::Denied(match display_name_hint(&session.client, &session.namespace) {
+                Some(explanation) => explanation,
+                None => format!("{text}\n{}", unknown_namespace_message(session)),
+            })
+        }
         error => error,
     }
 }

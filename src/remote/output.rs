@@ -5,6 +5,7 @@ use nacre_runtime::escape;
 use nacre_transport::http1::date::plain_date;
 use serde_json::Value;
 use std::io::{self, ErrorKind, IsTerminal, Write};
+use unicode_width::UnicodeWidthStr;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Output {
@@ -59,6 +60,7 @@ pub fn pluralize(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// The time in UTC, to the second. The caller names the zone.
 pub fn format_time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }
@@ -71,14 +73,13 @@ pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [Stri
     };
     let rows = std::iter::once(header.map(str::to_owned)).chain(rows.map(|row| row.map(escaped)));
     let rows: Vec<_> = rows.collect();
-    let widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
-    });
+    let widths: [usize; N] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].width()).max().unwrap_or(0));
     let mut text = String::new();
     for row in &rows {
         for (cell, width) in row.iter().zip(widths).take(N - 1) {
             text += cell;
-            text += &" ".repeat(width - cell.chars().count() + 2);
+            text += &" ".repeat(width - cell.width() + 2);
         }
         text += &row[N - 1];
         text.push('\n');

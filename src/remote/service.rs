@@ -1,11 +1,12 @@
 //! `nacre service` and `nacre instance`.
 
 use crate::args::{InstanceCommand, InstanceSelector, ListFilter, ServiceName};
-use crate::client::Session;
+use crate::client::{Session, parse_response};
 use crate::error::Error;
 use crate::http::{Method, Pair};
-use crate::namespace;
 use crate::output::{table, to_cell};
+use crate::{links, namespace};
+use nacre_messages::sharing::Source;
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,9 @@ pub struct Instance {
     ephemeral: bool,
     #[serde(default)]
     metadata: Value,
+    /// Set for an instance that a link supplies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<Source>,
 }
 
 impl Instance {
@@ -105,13 +109,27 @@ pub fn format_instances(instances: &[Instance]) -> String {
     table(["ADDRESS", "CLUSTER", "HEALTHY", "ENABLED", "EPHEMERAL", "WEIGHT", "METADATA"], rows)
 }
 
+/// Prints the service's own instances or, if it has none, those that it gets through a link.
 pub fn print_instances(session: &Session, name: &ServiceName) -> Result<(), Error> {
-    let all = fetch_instances(session, name)?;
+    let own = fetch_instances(session, name);
+    if own.as_ref().is_err_and(|error| !matches!(error, Error::NotFound(_))) {
+        return own.map(drop);
+    }
+    let sources = links::service_sources(session, name)?;
+    links::note_service(session, name, &sources);
+
+    let is_linked = sources.sources.iter().any(|source| source.active);
+    let all = match own {
+        Ok(own) if !own.is_empty() || !is_linked => own,
+        Err(error) if !is_linked => return Err(error),
+        _ => parse_response("the sources", json!(sources.instances))?,
+    };
     session.output.print(&json!(all), || format_instances(&all))
 }
 
-pub fn set_instances_enabled(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
+pub fn run_instance_command(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
     let (targets, enabled, is_guarded) = match command {
+        InstanceCommand::List(name) => return print_instances(session, name),
         InstanceCommand::Enable(instances) => (instances, true, false),
         InstanceCommand::Disable { instances, force } => (instances, false, !force),
     };

@@ -1,10 +1,18 @@
 //! `nacre sharing`: manages the exports and links that share resources between namespaces.
 
-use crate::args::sharing::{LinkArgs, ResourceSelector, SharingCommand, SharingRecordArgs};
+use crate::args::ServiceName;
+use crate::args::sharing::{LinkArgs, ResourceSelector, SharingCommand};
 use crate::client::Session;
+use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{table, to_cell};
+use crate::output::table;
+use crate::{links, namespace};
+use nacre_messages::sharing::{
+    DependentLink, ExportRequest, LinkRequest, LinkSource, Sharing, SharingRule, Source,
+    SourceRequest,
+};
+use nacre_messages::to_json;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v3/console/core/sharing";
@@ -13,78 +21,89 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
     match command {
         SharingCommand::List => print_sharing_list(session),
         SharingCommand::Export { record, to, ignore_in_rollouts, force } => {
-            let mut body = export_or_link_json(record);
-            body["consumers"] = json!(to);
-            if *ignore_in_rollouts {
-                body["countInRollouts"] = false.into();
-            }
+            let (kind, pattern) = kind_and_pattern(&record.selector);
+            let export = ExportRequest {
+                kind,
+                group_name: record.selector.group.clone(),
+                pattern,
+                comment: record.comment.clone().unwrap_or_default(),
+                consumers: to.clone(),
+                count_in_rollouts: ignore_in_rollouts.then_some(false),
+            };
+            to.iter().try_for_each(|id| namespace::check_referenced_namespace(session, id))?;
             if !force {
-                check_dependents(session, &record.name, &body)?;
+                check_dependents(session, &record.name, Some(&export))?;
             }
-            save_or_delete(session, "export", &record.name, Some(body))
+            save_or_delete(session, "export", &record.name, Some(to_json(&export)))
         }
         SharingCommand::Unexport { name, force } => {
             if !force {
-                check_dependents(session, name, &Value::Null)?;
+                check_dependents(session, name, None)?;
             }
             save_or_delete(session, "export", name, None)
         }
-        SharingCommand::Link(link) => {
-            save_or_delete(session, "link", &link.record.name, Some(link_json(link)))
+        SharingCommand::Link(args) => {
+            let link = link_request(args);
+            for source in &link.sources {
+                namespace::check_referenced_namespace(session, &source.namespace_id)?;
+            }
+            save_or_delete(session, "link", &args.record.name, Some(to_json(&link)))
         }
         SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None),
         SharingCommand::Sources(selector) => print_sources(session, selector),
     }
 }
 
-fn array_elements(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+fn kind_and_pattern(selector: &ResourceSelector) -> (String, String) {
+    let kind = if selector.service.is_some() { "service" } else { "config" };
+    (kind.to_owned(), selector.service.clone().or(selector.config.clone()).unwrap_or_default())
 }
 
-fn export_or_link_json(SharingRecordArgs { selector, comment, .. }: &SharingRecordArgs) -> Value {
-    json!({
-        "kind": if selector.service.is_some() { "service" } else { "config" },
-        "groupName": selector.group,
-        "pattern": selector.service.as_ref().or(selector.config.as_ref()),
-        "comment": comment.as_deref().unwrap_or_default(),
-    })
-}
-
-fn link_json(link: &LinkArgs) -> Value {
-    let source_list = link.from.iter().map(|source| {
+fn link_request(link: &LinkArgs) -> LinkRequest {
+    let (kind, pattern) = kind_and_pattern(&link.record.selector);
+    let sources = link.from.iter().map(|source| {
         let (namespace, group) = source.split_once('/').unwrap_or((source, ""));
-        json!({ "namespaceId": namespace, "groupName": group })
+        SourceRequest { namespace_id: namespace.to_owned(), group_name: Some(group.to_owned()) }
     });
-    let mut body = export_or_link_json(&link.record);
-    body["sources"] = source_list.collect();
-    body["mode"] = link.merge.then_some("merge").into();
-    body["minAvailable"] = link.min_available.into();
-    body["stableSeconds"] = link.stable_seconds.into();
-    body["bypassApproval"] = link.bypass_approval.into();
-    body
+
+    LinkRequest {
+        kind,
+        group_name: link.record.selector.group.clone(),
+        pattern,
+        comment: link.record.comment.clone().unwrap_or_default(),
+        sources: sources.collect(),
+        mode: link.merge.then(|| "merge".to_owned()),
+        min_available: link.min_available,
+        stable_seconds: link.stable_seconds,
+        bypass_approval: link.bypass_approval,
+    }
 }
 
-fn fetch_sharing_records(session: &Session) -> Result<Value, Error> {
+fn fetch_sharing_records(session: &Session) -> Result<Sharing, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace)])
 }
 
-fn namespaced_name(record: &Value) -> String {
-    format!("{}/{}", to_cell(&record["namespaceId"]), to_cell(&record["name"]))
+fn namespaced_name(link: &DependentLink) -> String {
+    format!("{}/{}", link.namespace_id, link.name)
 }
 
 /// Fails if replacing the export `name` with `new` could break the links that use it.
-fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
+fn check_dependents(
+    session: &Session,
+    name: &str,
+    new: Option<&ExportRequest>,
+) -> Result<(), Error> {
     let all = fetch_sharing_records(session)?;
-    let Some(old) = array_elements(&all["exports"]).find(|it| it["name"] == name) else {
-        return Ok(());
+    let Some(old) = all.exports.iter().find(|it| it.rule.name == name) else { return Ok(()) };
+
+    let covering = new.filter(|new| {
+        let patterns = [(&new.group_name, &old.rule.group_name), (&new.pattern, &old.rule.pattern)];
+        new.kind == old.rule.kind && patterns.iter().all(|(new, old)| new == old || *new == "*")
+    });
+    let is_lost = |link: &&DependentLink| {
+        covering.is_none_or(|it| !it.consumers.contains(&link.namespace_id))
     };
-    let covers =
-        ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
-    let is_kept = |link: &Value| {
-        covers && array_elements(&new["consumers"]).any(|it| *it == link["namespaceId"])
-    };
-    let affected: Vec<_> =
-        array_elements(&old["dependents"]).filter(|it| !is_kept(it)).map(namespaced_name).collect();
+    let affected: Vec<_> = old.dependents.iter().filter(is_lost).map(namespaced_name).collect();
     if affected.is_empty() {
         return Ok(());
     }
@@ -113,58 +132,64 @@ fn save_or_delete(
     session.output.print(&json, || format!("{verb}d {side} {name}\n"))
 }
 
-fn format_link_source(source: &Value) -> String {
-    let name = format!("{}/{}", to_cell(&source["namespaceId"]), to_cell(&source["groupName"]));
-    let warning = if source["exported"] == false { " (not exported)" } else { "" };
-    format!("{}{warning}", name.trim_end_matches('/'))
+fn format_source(source: &Source) -> String {
+    format!("{}/{}", source.namespace_id, source.group_name).trim_end_matches('/').to_owned()
+}
+
+fn format_link_source(link: &LinkSource) -> String {
+    format_source(&link.source) + if link.exported { "" } else { " (not exported)" }
 }
 
 fn print_sharing_list(session: &Session) -> Result<(), Error> {
     let all = fetch_sharing_records(session)?;
-    let join = |list, text: fn(&Value) -> String| {
-        array_elements(list).map(text).collect::<Vec<_>>().join(",")
+    let row = |side: &str, rule: &SharingRule, mode: &str, namespaces, dependents| {
+        let SharingRule { name, kind, group_name, pattern, .. } = rule.clone();
+        [side.to_owned(), name, kind, group_name, pattern, mode.to_owned(), namespaces, dependents]
     };
-    let mut rows = Vec::new();
-    for side in ["export", "link", "offer"] {
-        for record in array_elements(&all[format!("{side}s")]) {
-            let namespaces = match side {
-                "export" if record["countInRollouts"] == false => {
-                    format!("to {} (ignored in rollouts)", join(&record["consumers"], to_cell))
-                }
-                "export" => format!("to {}", join(&record["consumers"], to_cell)),
-                "link" => format!("from {}", join(&record["sources"], format_link_source)),
-                _ => format!("from {}", to_cell(&record["namespaceId"])),
-            };
-            let [name, kind, group, pattern, mode] =
-                ["name", "kind", "groupName", "pattern", "mode"].map(|it| to_cell(&record[it]));
-            let dependents = join(&record["dependents"], namespaced_name);
-            rows.push([side.to_owned(), name, kind, group, pattern, mode, namespaces, dependents]);
-        }
-    }
+
+    let exports = all.exports.iter().map(|export| {
+        let suffix =
+            if export.count_in_rollouts == Some(false) { " (ignored in rollouts)" } else { "" };
+        let namespaces = format!("to {}{suffix}", export.consumers.join(","));
+        let dependents = Vec::from_iter(export.dependents.iter().map(namespaced_name));
+        row("export", &export.rule, "", namespaces, dependents.join(","))
+    });
+    let links = all.links.iter().map(|link| {
+        let sources = Vec::from_iter(link.sources.iter().map(format_link_source));
+        row("link", &link.rule, &link.mode, format!("from {}", sources.join(",")), String::new())
+    });
+    let offers = all.offers.iter();
+    let offers =
+        offers.map(|it| row("offer", it, "", format!("from {}", it.namespace_id), String::new()));
+
     let header = ["TYPE", "NAME", "KIND", "GROUP", "PATTERN", "MODE", "NAMESPACES", "USED BY"];
-    session.output.print(&all, || table(header, rows.into_iter()))
+    session.output.print(&to_json(&all), || table(header, exports.chain(links).chain(offers)))
 }
 
 fn print_sources(session: &Session, selector: &ResourceSelector) -> Result<(), Error> {
-    let (path, name, [title, field]) = match (&selector.service, &selector.config) {
-        (Some(name), _) => {
-            ("ns/service", ("serviceName", &**name), ["AVAILABLE", "availableCount"])
-        }
-        (None, name) => {
-            ("cs/config", ("dataId", name.as_deref().unwrap_or_default()), ["MD5", "md5"])
-        }
+    let (group, (_, name)) = (selector.group.clone(), kind_and_pattern(selector));
+    let row = |source, link: &Option<String>, active: bool, value| {
+        [format_source(source), link.clone().unwrap_or_default(), active.to_string(), value]
     };
-    let pairs = [("namespaceId", &*session.namespace), ("groupName", &selector.group), name];
-    let found: Value = session.client.get(&format!("/v3/console/{path}/sources"), &pairs)?;
-    session.output.print(&found, || {
-        let row = |it: &Value| {
-            [
-                format_link_source(it),
-                to_cell(&found["link"]),
-                to_cell(&it["active"]),
-                to_cell(&it[field]),
-            ]
-        };
-        table(["SOURCE", "LINK", "ACTIVE", title], array_elements(&found["sources"]).map(row))
-    })
+
+    let (services, configs);
+    let (json, title, rows): (_, _, Vec<_>) = if selector.service.is_some() {
+        services = links::service_sources(session, &ServiceName { service: name, group })?;
+        let rows = services.sources.iter();
+        let rows = rows
+            .map(|it| row(&it.source, &services.link, it.active, it.available_count.to_string()));
+        (to_json(&services), "AVAILABLE", rows.collect())
+    } else {
+        configs = links::config_sources(session, &Key { group, data_id: name })?;
+        let rows = configs.sources.iter();
+        let rows = rows.map(|it| {
+            row(&it.source, &configs.link, it.active, it.md5.clone().unwrap_or_default())
+        });
+        (to_json(&configs), "MD5", rows.collect())
+    };
+
+    if rows.is_empty() && !session.namespace_exists()? {
+        return Err(Error::NotFound("the name has no sources".to_owned()));
+    }
+    session.output.print(&json, || table(["SOURCE", "LINK", "ACTIVE", title], rows.into_iter()))
 }

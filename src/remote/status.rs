@@ -3,12 +3,23 @@
 use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
 use crate::http::{HttpClient, Method};
-use crate::output::{Output, note, table, to_cell};
-use crate::parallel;
+use crate::output::{Output, note, pluralize, table, to_cell};
+use crate::{diagnosis, parallel};
 use nacre_runtime::escape;
 use serde_json::{Value, json};
 
-pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
+/// The status of every node, as only administrators can read it.
+pub struct NodeStatuses {
+    pub are_healthy: bool,
+    pub json: Value,
+    pub text: String,
+}
+
+pub fn run(
+    client: &Client,
+    output: Output,
+    nodes: impl FnOnce() -> Option<NodeStatuses>,
+) -> Result<u8, Error> {
     let cluster_id = client.fetch_cluster_id()?;
     let servers = parallel::map(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
@@ -19,12 +30,21 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
         }
         Err(error) => return Err(error),
     };
+    let nodes = members.is_some().then(nodes).flatten();
+    // Problems of clients do not make the cluster unhealthy. Earlier releases do not report them.
+    let problems = members.as_ref().and_then(|_| diagnosis::fetch_problems(client, &[]).ok());
+    let problems = problems.map(|problems| problems.total);
+
     let healthy = servers.iter().all(|server| server["ready"] == true)
+        && nodes.as_ref().is_none_or(|nodes| nodes.are_healthy)
         && members.as_ref().is_none_or(|members| {
             members.iter().all(|member| member["state"] == "UP")
                 && members.iter().any(|member| member["leader"] == true)
         });
-    let status = json!({ "healthy": healthy, "clusterId": cluster_id, "servers": servers, "members": members });
+    let status = json!({
+        "healthy": healthy, "clusterId": cluster_id, "servers": servers, "members": members,
+        "nodes": nodes.as_ref().map(|nodes| &nodes.json), "clientProblems": problems,
+    });
     output.print(&status, || {
         let verdict = if healthy { "healthy" } else { "needs attention" };
         let mut text = format!("Cluster {}: {verdict}\n\n", escape::one_line(&cluster_id));
@@ -41,6 +61,10 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
             let row = |it: &Value| ["address", "state", "leader"].map(|key| to_cell(&it[key]));
             text.push('\n');
             text += &table(["MEMBER", "STATE", "LEADER"], members.iter().map(row));
+        }
+        text.extend(nodes.map(|nodes| format!("\n{}", nodes.text)));
+        if let Some(count @ 1..) = problems {
+            text += &format!("\n{}; see nacre problems\n", pluralize(count, "client problem"));
         }
         text
     })?;

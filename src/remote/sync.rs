@@ -21,7 +21,7 @@ use crate::config::content::{self, ContentValidator, FormatCheck};
 use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
-use crate::parallel;
+use crate::{links, parallel};
 use directory::ConfigDirectory;
 use nacre_runtime::escape;
 use order::OutdatedReason;
@@ -171,7 +171,7 @@ pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) ->
     if mode.dry_run {
         open.superseded.iter().for_each(|it| note(&format!("apply would cancel change {}", it.id)));
         let result = match is_proposal {
-            true => proposal::check(session, &mut workspace, apply, open, &mut report).map(drop),
+            true => proposal::check(session, &mut workspace, apply, open, &mut report),
             false => check_writes(session, &mut workspace, apply, open, &mut report),
         };
         return report.summarize(result, &[]);
@@ -336,6 +336,11 @@ fn plan_apply(
         validator.check(&item.key, item.config_type.is_none(), config_type, content);
     }
     validator.finish()?;
+
+    let [created, deleted] = [Action::Create, Action::Delete].map(|action| {
+        Vec::from_iter(workspace.items.iter().filter(|it| it.action == action).map(|it| &it.key))
+    });
+    links::note_writes(session, &created, &deleted);
     if let Some(unsupported) = workspace.unsupported {
         let updated = workspace.items.iter().filter(|item| item.action == Action::Update);
         let unverified = updated.filter(|item| item.versions.record.base != item.versions.server);

@@ -7,9 +7,12 @@ pub const USER: &str = "NACRE_USER";
 pub const PASSWORD: &str = "NACRE_PASSWORD";
 pub const TOKEN: &str = "NACRE_TOKEN";
 pub const NAMESPACE: &str = "NACRE_NAMESPACE";
+pub const CONTEXT: &str = "NACRE_CONTEXT";
+pub const CONTEXTS_FILE: &str = "NACRE_CONTEXTS_FILE";
 
 /// All client environment variables. A server that inherits them does not report them as unknown.
-pub const ALL: [&str; 7] = [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE];
+pub const ALL: [&str; 9] =
+    [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE, CONTEXT, CONTEXTS_FILE];
 
 pub type Environment = [(String, String)];
 

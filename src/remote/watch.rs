@@ -49,7 +49,7 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
             let state = md5.map_or("does not exist", |md5| md5);
             format!(
                 "--- {} {key} {state}\n{}",
-                format_time(now_ms),
+                format_time(now_ms) + " UTC",
                 terminate_lines(content.map_or("", |it| it))
             )
         })
@@ -79,7 +79,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
     print_changes(count, next, |instances| {
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "instances": instances }), || {
-            format!("--- {}\n{}", format_time(now_ms), service::format_instances(instances))
+            format!("--- {} UTC\n{}", format_time(now_ms), service::format_instances(instances))
         })
     })
 }

@@ -132,7 +132,7 @@ keys! {
         "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
     LOG = "nacre.log", ["RUST_LOG"],
         ValueType::Text("levels such as info or warn,nacre=debug"), "",
-        "Log filter. By default, warnings, errors and one startup line are logged.";
+        "Log filter. It adds to the default: warnings, errors and one startup line.";
     LOG_FORMAT = "nacre.log.format", [], ValueType::OneOf(&["text", "json"]), "text",
         "Log format.";
     AUTH = "nacos.core.auth.enabled", ["NACOS_AUTH_ENABLE"], ValueType::Flag, "",

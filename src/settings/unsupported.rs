@@ -31,7 +31,7 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
         }
         let near = match keys::nearest_key(name) {
             Some(near) => format!("the nearest is {near}"),
-            None => "see nacre --help for valid keys".to_owned(),
+            None => "see nacre settings for valid keys".to_owned(),
         };
         let is_plain = keys::parse_bool(raw_value.raw.trim()).is_some();
         reader.push_error(SettingError {

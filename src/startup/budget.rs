@@ -69,7 +69,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
                 tracing::warn!(target: "nacre::boot::budget", alert = "memory", used, state_limit, "{ALERT}")
             }
             (true, false) => {
-                tracing::info!(target: "nacre::boot::budget", alert = "memory", "alert resolved")
+                tracing::warn!(target: "nacre::boot::budget", alert = "memory", "alert resolved")
             }
             (false, _) => {}
         }

@@ -19,6 +19,7 @@ use nacre_shards::distro::retention::Reach;
 use nacre_shards::message::reset::ServerAddr;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, RaftRole};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -49,6 +50,8 @@ pub struct ClusterMonitor {
     quorum_at: Option<Instant>,
     /// Members that were up earlier and are now down.
     lost: BTreeSet<u64>,
+    /// The alerts whose end must be logged too.
+    logged_alerts: RefCell<BTreeSet<&'static str>>,
     /// The memory limit that each member last reported. A member that is down keeps its entry,
     /// because the state must fit when it returns.
     memory_limits: BTreeMap<u64, u64>,
@@ -64,6 +67,7 @@ impl ClusterMonitor {
             transfer_at: now(),
             quorum_at: None,
             lost: BTreeSet::new(),
+            logged_alerts: RefCell::default(),
             memory_limits: BTreeMap::new(),
         }
     }
@@ -247,16 +251,19 @@ impl ClusterMonitor {
     }
 
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
+        let has_changed = self.node.shared.members.set_alert(name, alert.clone());
         // Do not log the quorum alert during startup, which logs its own progress.
         let is_logged = self.node.local_node.is_serving.get() || name != "quorum";
-        match (self.node.shared.members.set_alert(name, alert.clone()) && is_logged, alert) {
-            (true, Some(message)) => {
+        let mut logged = self.logged_alerts.borrow_mut();
+        match alert {
+            Some(message) if has_changed && is_logged => {
+                logged.insert(name);
                 tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
             }
-            (true, None) => {
-                tracing::info!(target: "nacre::boot::keeper", alert = name, "alert resolved")
+            None if logged.remove(name) => {
+                tracing::warn!(target: "nacre::boot::keeper", alert = name, "alert resolved")
             }
-            (false, _) => {}
+            _ => {}
         }
     }
 
@@ -365,7 +372,7 @@ fn format_member_addresses(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String
 fn log_reachability(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment: &Assessment) {
     if assessment.visibility == Reach::Complete {
         tracing::info!(target: "nacre::cluster::distro", "resumed the expiry of retained instances");
-    } else if previous.visibility == Reach::Complete {
+    } else if previous.visibility == Reach::Complete && !assessment.unreachable.is_empty() {
         tracing::info!(
             target: "nacre::cluster::distro",
             members = format_member_addresses(cluster, &assessment.unreachable),

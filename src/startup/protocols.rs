@@ -8,9 +8,11 @@ use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_shards::config::table::Tables;
+use nacre_shards::problems::{Client, Kind, Report};
 use nacre_transport::proxy_protocol::ProxyProtocol;
 use nacre_transport::tls::TlsPort;
-use nacre_transport::tls::handshakes::HandshakeStats;
+use nacre_transport::tls::handshakes::{FailureObserver, HandshakeStats};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 pub(super) struct PortProtocols {
@@ -30,7 +32,10 @@ impl PortProtocols {
         let grpc_tls = settings.tls.grpc.as_ref().map(|it| load_port("grpc", it)).transpose()?;
         let http_tls = settings.tls.http.as_ref().map(|it| load_port("http", it)).transpose()?;
 
-        let ports = grpc_tls.iter().chain(&http_tls).cloned().collect();
+        let ports: Vec<_> = grpc_tls.iter().chain(&http_tls).cloned().collect();
+        for port in &ports {
+            port.handshakes.set_observer(HandshakeProblems { tables: Arc::clone(tables), epoch });
+        }
         let expiries = Arc::new(Expiries { ports, tables: Arc::clone(tables), epoch });
         Ok(Self { proxy: Arc::new(settings.proxy_protocol.build()), grpc_tls, http_tls, expiries })
     }
@@ -55,6 +60,20 @@ fn load_port(
     let config = settings.read_files().and_then(|files| settings.build_config(&files));
     let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
     Ok(Arc::new(TlsPort::new(config, settings.allows_plaintext, HandshakeStats::new(name))))
+}
+
+#[derive(Debug)]
+struct HandshakeProblems {
+    tables: Arc<Tables>,
+    epoch: Epoch,
+}
+
+impl FailureObserver for HandshakeProblems {
+    fn on_failure(&self, port: &str, peer: IpAddr, reason: &str) {
+        let (kind, client) = (Kind::TlsHandshake, Client::at(peer));
+        let report = Report { kind, client, resource: None, detail: &format!("{port}: {reason}") };
+        self.tables.problems().record(&report, self.epoch.unix_ms());
+    }
 }
 
 #[derive(Debug)]

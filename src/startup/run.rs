@@ -21,6 +21,7 @@ use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::LeaderTransferSlot;
+use nacre_node::problems::ProblemMetrics;
 use nacre_node::rate_limit::RateLimits;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::report;
@@ -73,6 +74,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let protocols = PortProtocols::new(&settings, &tables, time.epoch)?;
     let config = protocols.add_metrics(metrics_config(&settings, (&limits, &key)));
     let config = kubernetes.add_metrics(webhook.add_metrics(config));
+    let config = config.with_source(ProblemMetrics::start(&tables));
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
     let saved_key = token_key::read_saved_key(&settings.data, &key.file_cipher());
@@ -312,6 +314,7 @@ fn new_node_info(
         limits: Arc::clone(limits),
         cluster_id: Arc::default(),
         rollouts: Default::default(),
+        admin: Default::default(),
         database: settings.database.as_ref().map(|database| database.targets[0].platform.name()),
     }
 }

@@ -14,6 +14,7 @@ use crate::startup::{ai, listen, passwords, shortages};
 use futures_lite::future;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
+use nacre_api::local_admin::remote;
 use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, ListCache, ServiceFeeds, TypedApi};
 use nacre_auth::AuthPolicy;
@@ -314,6 +315,14 @@ fn serve_admin_socket(
         confirm_deletions: kubernetes.deletion_confirmation(),
     };
     let Ok(handler) = AdminHandler::new(parts) else { return };
+
+    let (calls, remote_handler) = (shared.info.admin.open(), handler.clone());
+    let stop = shared.stop.clone();
+    executor::spawn(async move {
+        remote::serve(calls, remote_handler, stop.wait_for_request(core)).await;
+    })
+    .detach();
+
     let stop = shared.stop.clone();
     executor::spawn(async move {
         socket::serve(socket, handler, stop.wait_for_request(core)).await;

@@ -36,7 +36,7 @@ pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
                 );
             }
             (true, false) => {
-                tracing::info!(target: "nacre::boot::budget", alert = ALERT, "alert resolved");
+                tracing::warn!(target: "nacre::boot::budget", alert = ALERT, "alert resolved");
             }
             (false, _) => {}
         }

@@ -1,5 +1,6 @@
 //! Encryption of the data directory with a key from a key service (Kubernetes' KMS v2).
 
+use crate::wire::auth::AuthServer;
 use crate::wire::instances_file::{listed_addresses, register_and_save};
 use crate::wire::scheduled_backups as scheduled;
 use crate::wire::support::*;
@@ -11,10 +12,11 @@ use nacre_proto::services::key_management::{
 };
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::{send, send_ok};
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, binary};
 use nacre_testkit::tool::*;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -224,6 +226,26 @@ fn restore_and_reset_work_with_a_damaged_key_file_and_keep_encryption() {
     publish_secret(&server);
     server.terminate();
     assert_eq!(files_with_secrets(&dir.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+}
+
+#[test]
+fn remote_backup_of_an_encrypted_node_is_encrypted() {
+    let scratch = scratch_dir("at-rest-remote");
+    let service = MockKms::start(scratch.path());
+    let auth = AuthServer::start_with(&["-D", &service.kms_setting()]);
+    let published = auth.send("POST", CONFIG_PATH, &format!("content={SECRET}"), &auth.admin_token);
+    assert_eq!(published.status, 200);
+
+    let backup = scratch.path().join("backup");
+    let mut command = Command::new(binary());
+    command.env_clear().env("NACRE_TOKEN", &auth.admin_token);
+    run_ok(command.args(["backup", "--server", &auth.server.address()]).arg(&backup));
+    assert_eq!(files_with_secrets(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+
+    let restored = scratch.path().join("restored");
+    let setting = service.kms_setting();
+    run_tool(&restored, &["restore", backup.to_str().unwrap(), "-D", &setting]).expect_ok();
+    run_tool(&restored, &["inspect", "configs"]).assert_exit(0, "db");
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn is_public(path: &str) -> bool {
 
 /// Whether a route has a dedicated resource (`auth.md` 3.1), which no namespace permission covers.
 fn is_route_without_namespace(path: &str) -> bool {
-    const PARTS: [&str; 15] = [
+    const PARTS: [&str; 16] = [
         "/auth/",
         "/v1/console/",
         "/v2/console/",
@@ -172,6 +172,7 @@ fn is_route_without_namespace(path: &str) -> bool {
         "/copilot/",
         "/console/plugin",
         "/console/nacre/limits",
+        "/console/nacre/admin",
         "/v1/as/",
         "/v1/cmdb/",
         "/v0/",
@@ -186,7 +187,7 @@ fn is_route_without_namespace(path: &str) -> bool {
 
 /// Whether a route is open to every logged-in user, because the console needs it.
 fn needs_only_login(path: &str) -> bool {
-    const CONSOLE_PATHS: [&str; 12] = [
+    const CONSOLE_PATHS: [&str; 13] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
@@ -197,6 +198,7 @@ fn needs_only_login(path: &str) -> bool {
         "nacre/me",
         "nacre/services",
         "nacre/troubles",
+        "nacre/problems",
         "nacre/locks",
         "nacre/clients",
         "nacre/clients/one",

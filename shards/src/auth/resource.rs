@@ -1,6 +1,6 @@
 //! The resource that a request accesses, and the stored permissions that cover it (`auth.md` 3).
 
-use crate::key::{ConfigKey, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use crate::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
@@ -226,7 +226,10 @@ pub fn for_ai<'a>(namespace: &'a str, name: &'a str) -> Resource<'a> {
 }
 
 pub fn for_config(key: &ConfigKey) -> Resource<'_> {
-    let config = key.name();
+    for_config_name(key.name())
+}
+
+pub fn for_config_name(config: ConfigName<'_>) -> Resource<'_> {
     let (namespace, group, name) = (config.namespace, config.group, config.data_id);
     Resource::Item { namespace, group, kind: ResourceKind::Config, name }
 }

@@ -21,6 +21,7 @@ use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
+use crate::problems::Problems;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -84,6 +85,7 @@ pub struct Tables {
     sharing: SharingTable,
     namespace_revisions: Arc<NamespaceRevisions>,
     modules: ClusterFunctionModes,
+    problems: Box<Problems>,
 }
 
 impl Default for Tables {
@@ -112,6 +114,7 @@ impl Tables {
             sharing: SharingTable::default(),
             namespace_revisions: Arc::default(),
             modules: ClusterFunctionModes::default(),
+            problems: Box::default(),
         }
     }
 
@@ -130,6 +133,11 @@ impl Tables {
     }
 
     /// A revision counter per namespace, which increases when any of its services changes.
+    /// The recent problems of this node's clients. Unlike the rest, they are not replicated.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
+    }
+
     pub fn namespace_revisions(&self) -> &Arc<NamespaceRevisions> {
         &self.namespace_revisions
     }

@@ -8,6 +8,7 @@
 pub mod ability;
 pub mod connection;
 pub mod liveness;
+mod problems;
 pub mod published;
 pub mod setup;
 pub mod storm;

@@ -50,10 +50,10 @@ fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutRepl
     if end < all.len() {
         return RolloutReply::Listeners { rows, next: Some(end as u32) };
     }
-    home.listeners.polls().for_each_poller(key, |address, md5| {
-        let client = ClientId { address: address.to_owned(), source: None };
-        rows.push(Listener { client, md5, connected_ms: None });
-    });
+    rows.extend(home.listeners.polls().pollers(key).map(|(labels, md5)| {
+        let client = ClientId { address: labels.client_ip.to_owned(), source: None };
+        Listener { client, md5, connected_ms: None }
+    }));
     RolloutReply::Listeners { rows, next: None }
 }
 

@@ -1,6 +1,7 @@
 //! Read-only queries that operator tools and the HTTP API send to a shard, and their responses.
 
 pub mod clients;
+pub mod diagnosis;
 pub mod health;
 pub mod rollout;
 
@@ -107,6 +108,7 @@ pub enum Inspection {
         at: clients::Cursor,
     },
     Rollout(rollout::RolloutQuery),
+    Diagnosis(diagnosis::DiagnosisQuery),
     /// Requests this core's service changes, waiting up to [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventsRequest),
     /// Cancels the pending [`Inspection::Events`] request that has the same `Waiter`.
@@ -123,7 +125,8 @@ pub enum Inspection {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RowFilter {
     pub namespace: Option<String>,
-    /// A substring of the row's name or, ignoring case, of a client's id, address or application.
+    /// A substring of the row's name or, ignoring case, of a client's id, address, application
+    /// or user.
     pub text: String,
     /// Selects only congested clients, whose pushes are suspended.
     pub congested: bool,
@@ -173,6 +176,7 @@ pub enum InspectionReply {
     /// The reply to `SubscriberCounts` or `ListenerCounts`, in the order of the query.
     Numbers(Vec<u32>),
     Rollout(rollout::RolloutReply),
+    Diagnosis(diagnosis::DiagnosisReply),
     Events(EventPage),
     ListChange(u64),
     SubscriberTrace(Box<TopicTrace>),
@@ -246,6 +250,10 @@ pub struct ClientRow {
     pub app: Box<str>,
     pub module: &'static str,
     pub tenant: Box<str>,
+    /// `tenant`, or else the namespace of something that the client publishes or watches.
+    pub namespace: Box<str>,
+    /// Empty until the client has registered, subscribed or listened with credentials.
+    pub user: Box<str>,
     pub publishes: u32,
     pub subscribes: u32,
     pub listens: u32,

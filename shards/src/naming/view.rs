@@ -34,6 +34,10 @@ impl Filter {
         Self { clusters: Some("".into()), healthy_only: false }
     }
 
+    pub fn selects_cluster(&self, cluster: &str) -> bool {
+        self.selected_clusters().is_none_or(|mut all| all.any(|other| other == cluster))
+    }
+
     /// The clusters to select, or `None` for all (`naming.md` 5.2, step 1).
     fn selected_clusters(&self) -> Option<impl Iterator<Item = &str>> {
         let clusters = self.clusters.as_deref().filter(|clusters| !is_blank(clusters))?;
@@ -217,6 +221,15 @@ impl View {
     /// Returns true if the protect threshold is reached, so that all instances are reported as
     /// healthy. Applies only to services with metadata, and never to an empty list. With
     /// `healthy_only`, all selected instances are healthy anyway.
+    pub fn protect_threshold(&self) -> f32 {
+        self.metadata.map_or(0.0, |metadata| metadata.protect_threshold.max(0.0))
+    }
+
+    /// Whether a client with this filter is told that the unhealthy instances are healthy.
+    pub fn is_protected(&self, filter: &Filter) -> bool {
+        self.reaches_protect_threshold(&self.select_hosts(filter, true), filter.healthy_only)
+    }
+
     fn reaches_protect_threshold(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.is_healthy()).count();

@@ -4,17 +4,19 @@ use super::operation::prelude::*;
 use super::{Api, CallError};
 use crate::changes::{needs_upgrade, propose};
 use crate::names;
+use nacre_messages::{to_json, tokens};
 use nacre_shards::auth::api_token::{self, ApiToken};
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::durable::api_tokens::encode_create;
 use nacre_shards::durable::command::Command;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const NAME_BYTES_MAX: usize = 40;
 const TTL_SECONDS_MAX: i64 = 366 * 86_400;
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(create)
+        .returns("CreatedApiToken")
         .on("console/tokens")
         .requires(UserManagement)
         .takes(&["name! role! ttlSeconds!:i"])
@@ -24,21 +26,21 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/auth/token",
         WRITE,
     ),
-    handler!(|api, _| list(api)).on("console/tokens").requires(UserManagement).route(
-        Get,
-        "/v3/auth/token/list",
-        READ,
-    ),
+    handler!(|api, _| list(api))
+        .returns("ApiToken[]")
+        .on("console/tokens")
+        .requires(UserManagement)
+        .route(Get, "/v3/auth/token/list", READ),
 ];
 
-fn to_json(name: &str, token: &ApiToken) -> Value {
-    json!({
-        "name": name,
-        "role": token.role,
-        "createdBy": token.created_by,
-        "createTime": token.created_ms,
-        "expireTime": token.expires_ms,
-    })
+fn to_message(name: &str, token: &ApiToken) -> tokens::ApiToken {
+    tokens::ApiToken {
+        name: name.to_owned(),
+        role: token.role.clone(),
+        created_by: token.created_by.clone(),
+        create_time: token.created_ms,
+        expire_time: token.expires_ms,
+    }
 }
 
 fn token_name_param<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
@@ -54,7 +56,7 @@ fn token_name_param<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
 
 fn list(api: &Api) -> Value {
     let identities = api.tables.identities().load();
-    identities.api_tokens().iter().map(|(name, token)| to_json(name, token)).collect()
+    identities.api_tokens().iter().map(|(name, token)| to_json(&to_message(name, token))).collect()
 }
 
 async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
@@ -88,9 +90,7 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     }
     result?;
 
-    let mut json = to_json(name, &token);
-    json["token"] = text.into();
-    Ok(json)
+    Ok(to_json(&tokens::CreatedApiToken { info: to_message(name, &token), token: text }))
 }
 
 async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {

@@ -8,12 +8,14 @@ pub(super) mod local_survey;
 mod policies;
 mod survey;
 
-use super::config::batch::{ApplyLogEntry, BatchRequestItem, namespace};
+use super::config::batch::{namespace, parse_apply, parse_item};
 use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::{Api, CallError, memory, permissions};
 use crate::changes::{self, ChangeDraft, ChangeSession, parse_action, parse_digest};
+use nacre_messages::changes::{ChangeClients, DraftRequest, ItemContents};
+use nacre_messages::to_json;
 use nacre_node::jobs;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
@@ -24,10 +26,12 @@ use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_shards::message::result::ErrorKind;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 pub static OPERATIONS: &[Operation] = &[
     config!(|api, input| save_draft(api, input, false).await)
+        .accepts("DraftRequest")
+        .returns("Change")
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -36,6 +40,8 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/cs/change", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change", WRITE_CONSOLE),
     config!(|api, input| save_draft(api, input, true).await)
+        .accepts("DraftRequest")
+        .returns("Change")
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -44,6 +50,8 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Put, "/v3/admin/cs/change", WRITE_ADMIN)
         .route(Put, "/v3/console/cs/change", WRITE_CONSOLE),
     config!(check_draft)
+        .accepts("DraftRequest")
+        .returns("Change")
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
@@ -52,29 +60,34 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/cs/change/check", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/check", WRITE_CONSOLE),
     config!(attention::list)
+        .returns("WaitingChanges")
         .authenticated()
         .reads_configs()
         .route(Get, "/v3/admin/cs/change/attention", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/attention", READ_CONSOLE),
     config!(get_change)
+        .returns("Change")
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId id!:i"])
         .route(Get, "/v3/admin/cs/change", READ_ADMIN)
         .route(Get, "/v3/console/cs/change", READ_CONSOLE),
     config!(list_changes)
+        .returns("Change[]")
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId open:b"])
         .route(Get, "/v3/admin/cs/change/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/list", READ_CONSOLE),
     config!(get_change_item)
+        .returns("ItemContents")
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId id!:i groupName! dataId!"])
         .route(Get, "/v3/admin/cs/change/item", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/item", READ_CONSOLE),
     config!(list_change_clients)
+        .returns("ChangeClients")
         .authenticated()
         .takes(&["namespaceId id!:i"])
         .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
@@ -85,12 +98,15 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
     config!(policies::list_policies)
+        .returns("Policy[]")
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId"])
         .route(Get, "/v3/admin/cs/policy/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/policy/list", READ_CONSOLE),
     config!(policies::set_policy)
+        .accepts("PolicyRequest")
+        .returns("SavedPolicy")
         .on("console/policies")
         .takes(&["{} namespaceId"])
         .route(Put, "/v3/admin/cs/policy", WRITE_ADMIN)
@@ -101,15 +117,6 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/cs/policy", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/policy", WRITE_CONSOLE),
 ];
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DraftBody {
-    items: Vec<BatchRequestItem>,
-    comment: Option<String>,
-    plan: Option<json::RolloutPlanJson>,
-    apply: Option<ApplyLogEntry>,
-}
 
 /// Counts the elements of a draft without allocating them.
 #[derive(Deserialize)]
@@ -167,18 +174,18 @@ async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value
         false => None,
     };
     let draft = ChangeDraft { replaces, ..parse_draft(&session, input)? };
-    Ok(json::change_detail_json(&session, &session.save_draft(draft).await?.change))
+    Ok(to_json(&json::detail(&session, &session.save_draft(draft).await?.change)))
 }
 
 async fn check_draft(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Write).await?;
     let change = session.check_draft(parse_draft(&session, input)?).await?;
 
-    let mut json = json::change_summary_json(&api.tables, &change, &[]);
+    let mut checked = json::summary(&api.tables, &change, &[]);
     if change.plan.is_some() {
-        json["clients"] = survey_clients(api, change).await?;
+        checked.clients = Some(survey_clients(api, change).await?);
     }
-    Ok(json)
+    Ok(to_json(&checked))
 }
 
 fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeDraft, CallError> {
@@ -186,22 +193,21 @@ fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeD
     let plan_size =
         size.plan.map(|plan| (plan.stages.len(), plan.services.len(), plan.conditions.len()));
     session.check_limits(size.items.len(), plan_size)?;
-    let DraftBody { items, comment, plan, apply } = input.json_body::<DraftBody>()?;
+    let DraftRequest { items, comment, plan, apply } = input.json_body::<DraftRequest>()?;
     let batch = ConfigBatchRequest {
         namespace: session.namespace.to_owned(),
         source: input.string("source"),
-        apply: apply.map(ApplyLogEntry::into_request).transpose()?,
+        apply: apply.map(parse_apply).transpose()?,
         dry_run: false,
-        items: items.into_iter().map(|item| item.into_request(session.namespace)).collect(),
+        items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
     };
-    let plan =
-        plan.map(json::RolloutPlanJson::into_plan).transpose().map_err(CallError::invalid)?;
+    let plan = plan.map(json::parse_plan).transpose().map_err(CallError::invalid)?;
     Ok(ChangeDraft { replaces: None, comment: comment.unwrap_or_default(), plan, batch })
 }
 
 async fn get_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Read).await?;
-    Ok(json::change_detail_json(&session, &session.get(change_id_param(input)?).await?.change))
+    Ok(to_json(&json::detail(&session, &session.get(change_id_param(input)?).await?.change)))
 }
 
 async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
@@ -210,7 +216,7 @@ async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallErro
     for_each(all, |stored| rows.push((session.permitted_actions(&stored.change), stored))).await;
     let tables = api.tables.clone();
     Ok(Document::default().array(rows, move |(actions, stored)| {
-        Some(json::change_summary_json(&tables, &stored.change, &actions))
+        Some(to_json(&json::summary(&tables, &stored.change, &actions)))
     }))
 }
 
@@ -225,21 +231,23 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
     let before = changes::published_content(&stored.undo, name)?;
     let after = changes::published_content(&stored.batch, name)?;
     let bytes = before.iter().chain(&after).map(|(content, _)| content.len()).sum();
-    let mut item = json!({ "digest": hex::encode(stored.change.digest) });
-    (item["before"], item["after"]) =
-        (json::item_version_json(before), json::item_version_json(after));
-    Ok(Document::from(item).with_held_bytes(bytes))
+    let item = ItemContents {
+        digest: hex::encode(stored.change.digest),
+        before: before.map(json::item_version),
+        after: after.map(json::item_version),
+    };
+    Ok(Document::from(to_json(&item)).with_held_bytes(bytes))
 }
 
 async fn list_change_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
-    survey_clients(api, stored.change.clone()).await
+    Ok(to_json(&survey_clients(api, stored.change.clone()).await?))
 }
 
-async fn survey_clients(api: &Api, change: Change) -> Result<Value, CallError> {
+async fn survey_clients(api: &Api, change: Change) -> Result<ChangeClients, CallError> {
     let (observed, gate) = survey::observe(api, &change).await;
     memory::check_memory_for_rows(observed.clients.len())?;
-    Ok(jobs::run("review", move || json::clients_json(&change, &observed, gate)).await?)
+    Ok(jobs::run("review", move || json::clients(&change, &observed, gate)).await?)
 }
 
 async fn apply_change_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
@@ -252,5 +260,5 @@ async fn apply_change_action(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let stored = session
         .apply_action(change_id_param(input)?, action?, (digest, stage), &input.string("comment"))
         .await?;
-    Ok(stored.map_or(Value::Null, |stored| json::change_detail_json(&session, &stored.change)))
+    Ok(to_json(&stored.map(|stored| json::detail(&session, &stored.change))))
 }

@@ -1,18 +1,22 @@
 //! The console's endpoints that Nacos does not have: `/v3/console/nacre/…`. Node-local data is
 //! gathered from the other nodes; those that do not respond are listed in `silent`.
 
+mod admin;
 mod alerts;
 mod changes;
 mod clients;
 mod delivery;
+mod explain;
 mod health;
 mod locks;
 mod me;
 pub(super) mod nodes;
 mod polls;
+mod problems;
 mod routes;
 mod rules;
 mod service_problems;
+mod watchers;
 
 use super::changes::local_survey;
 use super::client::subscribers;
@@ -54,6 +58,14 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
                 nacre_runtime::executor::run_blocking(move || serde_json::to_value(survey));
             encoded.await.map_err(|_| unexpected_reply())
         }
+        NodeQuery::Problems => problems::local_problems(api).await,
+        NodeQuery::ConfigClients { name, address } => {
+            explain::config::local_clients(api, name, address.as_deref()).await
+        }
+        NodeQuery::ServiceClients { name, address } => {
+            explain::service::local_clients(api, name, address.as_deref()).await
+        }
+        NodeQuery::Admin(request) => admin::run_forwarded(api, request).await,
         NodeQuery::Rules => Ok(rules::local_rules(api)),
         NodeQuery::Plugins => Ok(plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {

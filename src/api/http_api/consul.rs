@@ -147,7 +147,7 @@ pub(super) async fn serve(
     if let Some(module) = admission::disabled_module(api.function_mode(), route) {
         return admission::reject_disabled_route(route, module).await;
     }
-    if let Some(limited) = admission::rate_limit(api, route).await {
+    if let Some(limited) = admission::rate_limit(api, route, (conn.peer.ip(), head)).await {
         return limited;
     }
     let mut request = Request::new(api, route, &conn, head);

@@ -1,9 +1,9 @@
 //! Login, the first administrator, users, roles and permissions (`auth.md` 5 to 7).
 
 use super::input::Input;
-use super::response;
 use super::route::Version;
 use super::{Api, CallError, Outcome};
+use super::{client_problems, response};
 pub(super) use crate::denial::denial_to_error;
 use crate::identity_names;
 use nacre_auth::authenticator::Grant;
@@ -32,7 +32,8 @@ pub(super) fn denial_reply(denial: Denial, path: &str) -> Reply {
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
-    let mut login = issue().await.map_err(denial_to_error)?;
+    let record = |denial: &Denial| client_problems::record_denial(api, input, None, *denial);
+    let mut login = issue().await.inspect_err(record).map_err(denial_to_error)?;
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
         // Log in again, with the password now cached, to bind the token to the new user row.

@@ -14,6 +14,7 @@ use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, HeartbeatParam};
 use nacre_proto::quirks::Quirks;
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
 use nacre_shards::message::call::{Call, ExistenceCheck, Poller, RawAddress, RawName};
@@ -21,6 +22,8 @@ use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::clients::Address;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{Edit, EscapedName, cluster_or_default};
+use nacre_shards::naming::view::View;
+use nacre_shards::problems::Kind;
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
 use std::net::SocketAddr;
@@ -135,9 +138,23 @@ pub(super) async fn list_service_instances(api: &Api, input: &Input<'_>) -> Outc
     let call = Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Nothing, poller };
     let quirks = Quirks::new(input.agent);
     let list = api
-        .encode_instances(call, |view, filter| view.grouped_body_with_quirks(filter, quirks))
+        .encode_instances(call, |view, filter| {
+            record_if_empty(api, input, view);
+            view.grouped_body_with_quirks(filter, quirks)
+        })
         .await?;
     Ok(response::json_for_version(input.version, list))
+}
+
+fn record_if_empty(api: &Api, input: &Input<'_>, view: &View) {
+    if view.is_empty() {
+        super::client_problems::record_miss(
+            api,
+            input,
+            Kind::NoProviders,
+            for_service(view.service()),
+        );
+    }
 }
 
 /// Returns where a 1.x client wants UDP pushes: `udpPort` at the request's source address.

@@ -59,5 +59,7 @@ pub struct NodeInfo {
     pub cluster_id: Arc<OnceLock<ClusterId>>,
     /// The kind of the external database, such as `mysql`; `None` if none is used.
     pub database: Option<&'static str>,
+    /// The administration commands of the Raft core.
+    pub admin: crate::admin_channel::AdminChannel,
     pub rollouts: super::changes::controller::RolloutStatuses,
 }

@@ -161,6 +161,10 @@ pub struct Operation {
     pub parameters: &'static [&'static str],
     /// The response formats of v1, v2 and v3.
     pub formats: [ReplyFormat; 3],
+    /// The names of the body and of the response's data in [`nacre_messages::SCHEMAS`], if they are
+    /// defined there. `Name[]` is a list.
+    pub request_message: Option<&'static str>,
+    pub response_message: Option<&'static str>,
 }
 
 macro_rules! setters {
@@ -195,6 +199,8 @@ impl Operation {
             is_essential: false,
             parameters: &[],
             formats: [ReplyFormat::Json, ReplyFormat::Envelope, ReplyFormat::Envelope],
+            request_message: None,
+            response_message: None,
         }
     }
 
@@ -229,6 +235,8 @@ impl Operation {
         search() { is_search: true }
         essential() { is_essential: true }
         takes(parameters: &'static [&'static str]) { parameters: parameters }
+        accepts(message: &'static str) { request_message: Some(message) }
+        returns(message: &'static str) { response_message: Some(message) }
         format(format: ReplyFormat) { formats: [format; 3] }
     }
 

@@ -57,6 +57,17 @@ pub(super) async fn authorize(
     Ok(claims)
 }
 
+/// The permission that a request needs, if its route declares one.
+pub(super) fn required_permission<'a>(
+    route: &Route,
+    input: &'a Input<'_>,
+) -> Option<(Action, Resource<'a>)> {
+    let RequiredAuth::Permission(_, action) = required_auth(route, &input.method) else {
+        return None;
+    };
+    Some((action, target_resource(route, input)))
+}
+
 fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {
     route.operation.allows_anonymous && input.credentials() == nacre_auth::Credentials::default()
 }

@@ -1,6 +1,7 @@
-//! Audit records of write requests on the administration socket.
+//! Audit records of administration requests.
 
 use super::wire::{MemberChange, Request, UserChange};
+use crate::admin_channel::Caller;
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_runtime::process::peer::PeerCredentials;
 use nacre_shards::auth::Resource;
@@ -8,27 +9,43 @@ use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use rustix::process::Pid;
 use std::rc::Rc;
 
-/// Starts the audit record of a request. Returns `None` if the request is not audited.
-pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<Rc<AuditRequest>> {
-    let (command, object) = match audit::is_enabled().then_some(request)? {
-        Request::User(UserChange::Admin { .. }) => ("user", format!("user/{FIRST_ADMINISTRATOR}")),
+/// Returns the command that sends a request, its object, and whether it changes something.
+fn describe(request: &Request) -> (&'static str, String, bool) {
+    let read = |command| (command, String::new(), false);
+    match request {
+        Request::User(UserChange::Admin { .. }) => {
+            ("user", format!("user/{FIRST_ADMINISTRATOR}"), true)
+        }
         Request::User(
             UserChange::Add { name, .. }
             | UserChange::Password { name, .. }
             | UserChange::Remove { name },
-        ) => ("user", format!("user/{name}")),
-        Request::Member(_) | Request::UnblockLocks => ("cluster", String::new()),
-        Request::ConfirmKubernetesDeletions => ("kubernetes", String::new()),
-        Request::Status
-        | Request::Store
+        ) => ("user", format!("user/{name}"), true),
+        Request::Member(_) | Request::UnblockLocks => ("cluster", String::new(), true),
+        Request::ConfirmKubernetesDeletions => ("kubernetes", String::new(), true),
+        Request::Status => read("status"),
+        Request::Store
         | Request::Services(_)
         | Request::Clients(_)
         | Request::Configs(_)
-        | Request::Users
-        | Request::Backup
-        | Request::Trace(_)
-        | Request::Events(_) => return None,
-    };
+        | Request::SubscriberCounts(_)
+        | Request::ListenerCounts(_) => read("inspect"),
+        Request::Users => read("user"),
+        Request::Backup => read("backup"),
+        Request::Trace(_) => read("trace"),
+        Request::Events(_) => read("events"),
+    }
+}
+
+fn new_record(source: RequestSource, user: &str, object: &str) -> Rc<AuditRequest> {
+    let audited = AuditRequest::new(source, true);
+    audited.set_authorization(user, &Resource::Named(object), None);
+    audited
+}
+
+/// Starts the audit record of a request on the socket. Only changes are audited.
+pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<Rc<AuditRequest>> {
+    let (command, object, is_change) = describe(request);
     let source = RequestSource {
         api: "admin",
         route: format!("nacre {command}"),
@@ -36,10 +53,23 @@ pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<R
         from: "local".to_owned(),
         ..RequestSource::default()
     };
-    let audited = AuditRequest::new(source, true);
     let user = format!("uid:{}", peer.uid.as_raw());
-    audited.set_authorization(&user, &Resource::Named(&object), None);
-    Some(audited)
+    (audit::is_enabled() && is_change).then(|| new_record(source, &user, &object))
+}
+
+/// Starts the audit record of a request over HTTP. Returns `None` for a read, which is recorded at
+/// once, because it may be a stream that lasts for days.
+pub(super) fn start_remote_record(request: &Request, caller: Caller) -> Option<Rc<AuditRequest>> {
+    let (command, object, is_change) = describe(audit::is_enabled().then_some(request)?);
+    let source = RequestSource { route: format!("nacre {command}"), ..caller.source };
+    let audited = new_record(source, &caller.user, &object);
+    if is_change {
+        return Some(audited);
+    }
+
+    audited.set_operation(if *request == Request::Backup { "admin.backup" } else { "admin.read" });
+    audited.finish(200);
+    None
 }
 
 pub(super) fn audit_member_change(change: &MemberChange) {

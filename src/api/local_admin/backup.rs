@@ -9,6 +9,7 @@
 use super::staleness;
 use super::wire::{CommandError, CommandResult, ResponseWriter, Sink};
 use super::{display, labels};
+use bytes::Bytes;
 use nacre_node::kms::Kms;
 use nacre_node::reactor::replica::Replica;
 pub(super) use nacre_runtime::file::DIRECTORY_MODE;
@@ -190,6 +191,61 @@ pub async fn send_backup(
     Ok(json!({ "pieces": chunk_count }))
 }
 
+/// What a backup takes from the files of its node.
+#[derive(Debug)]
+pub(super) struct Origin {
+    /// A new key, if the node is encrypted.
+    key_store: Option<DataKeyStore>,
+    clock: Option<Value>,
+    database: Option<String>,
+}
+
+impl Origin {
+    /// Blocks, and fails if the key service is unavailable.
+    pub fn read(data: &Path) -> Result<Self, CommandError> {
+        let envelope = KeyEnvelope::read(&data.join(DIR));
+        let create = |envelope: KeyEnvelope| Kms::new(envelope.kms).create_data_key();
+        let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
+        let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
+
+        Ok(Self {
+            key_store: key_store.map_err(no_backup)?,
+            clock: super::restore::read_clock_file(data),
+            database: super::database_marker::read(data),
+        })
+    }
+}
+
+/// Prepares a backup for another host: adds its origin to the header, and encrypts the chunks.
+pub(super) struct Sealer<'a, W> {
+    origin: Origin,
+    chunks: u64,
+    out: &'a mut W,
+}
+
+impl<'a, W> Sealer<'a, W> {
+    pub fn new(origin: Origin, out: &'a mut W) -> Self {
+        Self { origin, chunks: 0, out }
+    }
+}
+
+impl<W: ResponseWriter> ResponseWriter for Sealer<'_, W> {
+    async fn write_part(&mut self, mut head: Value) -> io::Result<()> {
+        let Origin { key_store, clock, database } = &self.origin;
+        head["key"] = json!(key_store.as_ref().map(|key_store| &key_store.envelope));
+        (head["clock"], head["database"]) = (json!(clock), json!(database));
+        self.out.write_part(head).await
+    }
+
+    async fn write_bytes(&mut self, mut chunk: Bytes) -> io::Result<()> {
+        if let Some(key_store) = &self.origin.key_store {
+            chunk = key_store.key.seal(&self.chunks.to_le_bytes(), &chunk)?.into();
+        }
+        self.chunks += 1;
+        self.out.write_bytes(chunk).await
+    }
+}
+
 #[derive(Debug)]
 pub struct BackupWriter {
     target: PathBuf,
@@ -208,12 +264,9 @@ impl BackupWriter {
     /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key. Fails if
     /// the key service is unavailable or [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
-        let envelope = KeyEnvelope::read(&data.join(DIR));
-        let create = |envelope: KeyEnvelope| Kms::new(envelope.kms).create_data_key();
-        let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
-        let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
-        let mut writer = Self::new(target, key_store.map_err(no_backup)?)?;
-        writer.clock = super::restore::read_clock_file(data);
+        let origin = Origin::read(data)?;
+        let mut writer = Self::new(target, origin.key_store)?;
+        writer.clock = origin.clock;
         Ok(writer)
     }
 
@@ -269,7 +322,7 @@ impl BackupWriter {
         let mut manifest = self.build_manifest(done, made_ms).ok_or_else(|| {
             CommandError::cannot_run("backup failed: the node's response is incomplete")
         })?;
-        manifest.database = database;
+        manifest.database = database.or(manifest.database);
         let saved = (|| {
             self.file.sync_all()?;
             let mut file = create_private_file(&self.temp_dir.join(MANIFEST))?;
@@ -294,8 +347,13 @@ impl BackupWriter {
         if done["pieces"].as_u64() != Some(self.chunks) {
             return None;
         }
+        // The header has a key, a clock and a database if it comes from a `Sealer`.
+        let key = match &self.key_store {
+            Some(key_store) => Some(key_store.envelope.clone()),
+            None => serde_json::from_value(head["key"].clone()).ok()?,
+        };
         Some(Manifest {
-            format: if self.key_store.is_some() { ENCRYPTED_FORMAT } else { FORMAT },
+            format: if key.is_some() { ENCRYPTED_FORMAT } else { FORMAT },
             version: env!("CARGO_PKG_VERSION").to_owned(),
             made_ms,
             node: head["node"].as_str()?.to_owned(),
@@ -306,10 +364,10 @@ impl BackupWriter {
             pieces: self.chunks,
             bytes: self.bytes,
             sha256: hex::encode(std::mem::take(&mut self.hasher).finalize()),
-            key: self.key_store.as_ref().map(|key_store| key_store.envelope.clone()),
-            database: None,
+            key,
+            database: head["database"].as_str().map(str::to_owned),
             stale: head["stale"].as_str().map(str::to_owned),
-            clock: self.clock.take(),
+            clock: self.clock.take().or(Some(head["clock"].clone()).filter(|it| !it.is_null())),
         })
     }
 
@@ -432,7 +490,8 @@ fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 pub fn format_table(rows: &[Value]) -> String {
-    let heads = [("BACKUP", "path"), ("TIME", "time"), ("INDEX", "index"), ("WARNING", "warning")];
+    let heads =
+        [("BACKUP", "path"), ("TIME (UTC)", "time"), ("INDEX", "index"), ("WARNING", "warning")];
     display::format_table(&heads, rows.iter())
 }
 

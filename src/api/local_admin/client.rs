@@ -35,16 +35,15 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     }
 }
 
-pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
-    let io_error = |error: io::Error| {
-        let reason = match error.kind() {
-            io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-                format!("timed out after {} s", LINE_TIMEOUT.as_secs())
-            }
-            _ => error.to_string(),
-        };
-        CommandError::cannot_run(format!("no response from the node: {reason}; see its log"))
+fn io_error(error: io::Error) -> CommandError {
+    let reason = match error.kind() {
+        io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => "timed out".to_owned(),
+        _ => error.to_string(),
     };
+    CommandError::cannot_run(format!("no response from the node: {reason}; see its log"))
+}
+
+pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> CommandResult {
     stream.set_read_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;
     stream.set_write_timeout(Some(LINE_TIMEOUT)).map_err(io_error)?;
     let mut encoded = serde_json::to_vec(request).map_err(|error| io_error(error.into()))?;
@@ -54,7 +53,12 @@ pub fn call(stream: UnixStream, request: &Request, sink: &mut dyn Sink) -> Comma
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         written => written.map_err(io_error)?,
     }
-    let mut reader = BufReader::new(stream);
+    read_response(stream, sink)
+}
+
+/// Passes the parts of a response to `sink`, and returns its result.
+pub fn read_response(response: impl Read, sink: &mut dyn Sink) -> CommandResult {
+    let mut reader = BufReader::new(response);
     let mut text = Vec::new();
     let mut chunk = Vec::new();
     loop {

@@ -2,9 +2,24 @@
 
 use serde_json::Value;
 use std::fmt::Display;
+use unicode_width::UnicodeWidthStr;
 
 /// Formats a time, given in Unix ms, as UTC.
 pub use nacre_transport::http1::date::plain_date as time;
+
+/// Like [`time`], for a place without a heading that names the zone.
+pub fn zoned_time(unix_ms: u64) -> String {
+    format!("{} UTC", time(unix_ms))
+}
+
+/// One line for each node whose part of a response is missing.
+pub fn silent_nodes(response: &Value) -> String {
+    let nodes = response["silent_nodes"].as_object().into_iter().flatten();
+    let line = |(node, why): (&String, &Value)| {
+        format!("node {} IS MISSING: {}\n", escape_line(node), cell_text(why))
+    };
+    nodes.map(line).collect()
+}
 
 pub fn escape_line(text: &str) -> String {
     nacre_runtime::escape::one_line(text).into_owned()
@@ -32,7 +47,7 @@ pub fn align_columns(lines: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = Vec::new();
     for line in lines {
         for (at, cell) in line.iter().enumerate() {
-            let width = cell.chars().count();
+            let width = cell.width();
             match widths.get_mut(at) {
                 Some(widest) => *widest = width.max(*widest),
                 None => widths.push(width),
@@ -44,7 +59,7 @@ pub fn align_columns(lines: &[Vec<String>]) -> String {
         let mut row = String::new();
         for (cell, width) in line.iter().zip(&widths) {
             row.push_str(cell);
-            let missing = width - cell.chars().count() + 2;
+            let missing = width - cell.width() + 2;
             row.extend(std::iter::repeat_n(' ', missing));
         }
         text.push_str(row.trim_end());
@@ -96,6 +111,10 @@ mod tests {
         let rows = [json!({ "a": "x", "b": 12_345 }), json!({ "a": "öäüß", "b": null })];
         let text = format_table(&[("A", "a"), ("LONG HEAD", "b")], rows.iter());
         assert_eq!(text, "A     LONG HEAD\nx     12345\nöäüß  -\n");
+
+        let rows = [json!({ "a": "订单", "b": 1 }), json!({ "a": "abc", "b": 2 })];
+        let text = format_table(&[("A", "a"), ("B", "b")], rows.iter());
+        assert_eq!(text, "A     B\n订单  1\nabc   2\n");
     }
 
     #[test]

@@ -159,7 +159,7 @@ impl<W: Write> Sink for EventPrinter<W> {
 
 fn format_event(event: &Value) -> String {
     let field = |name: &str| display::cell_text(&event[name]);
-    let at = event["unix_ms"].as_u64().map(display::time).unwrap_or_default();
+    let at = event["unix_ms"].as_u64().map(display::zoned_time).unwrap_or_default();
     let head = format!("{at}  {}  {}  {}", field("kind"), field("namespace"), field("group"));
     if event["data_id"].is_null() {
         let health = if event["healthy"] == true { "healthy" } else { "unhealthy" };

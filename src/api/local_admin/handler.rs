@@ -86,6 +86,8 @@ impl AdminHandler {
                 self.raft_group()?;
                 lists::list_configs(&tables, Some(self), &listing, out).await
             }
+            Request::SubscriberCounts(names) => lists::count_subscribers(self, &names).await,
+            Request::ListenerCounts(names) => lists::count_listeners(self, &names).await,
             Request::Users => {
                 self.raft_group()?;
                 users::list_users(&self.context.replica.tables, out).await
@@ -116,8 +118,11 @@ impl AdminHandler {
 
     /// Returns the Raft group. Fails while the node is still replaying its log.
     pub fn raft_group(&self) -> Result<Group<Replica>, CommandError> {
-        let starting =
-            || CommandError::cannot_run("the node is still replaying its log; retry shortly");
+        let starting = || {
+            CommandError::cannot_run(
+                "the node is still replaying its log, or waiting for other members; retry shortly",
+            )
+        };
         self.context.replica.raft_group().ok_or_else(starting)
     }
 

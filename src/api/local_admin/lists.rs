@@ -7,7 +7,8 @@ use super::wire::{CommandError, CommandResult, ListRequest, ROWS_MAX, ResponseWr
 use nacre_runtime::executor;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::table::Tables;
-use nacre_shards::key::{ConfigKey, Core, SLOTS};
+use nacre_shards::config::table::linked::config_name;
+use nacre_shards::key::{ConfigKey, Core, NameError, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::{
     ClientRow, Inspection, InspectionReply, RowFilter, ServiceRow,
@@ -99,6 +100,32 @@ pub async fn list_services(
     .await
 }
 
+pub async fn count_subscribers(handler: &AdminHandler, names: &[[String; 3]]) -> CommandResult {
+    let keys = names.iter().map(|[namespace, group, name]| ServiceKey::new(namespace, group, name));
+    count(handler, keys, |services| Inspection::SubscriberCounts { services }).await
+}
+
+pub async fn count_listeners(handler: &AdminHandler, names: &[[String; 3]]) -> CommandResult {
+    let names = names.iter().map(|name| config_name(name.each_ref().map(String::as_str)));
+    count(handler, names.map(ConfigKey::new), |configs| Inspection::ListenerCounts { configs })
+        .await
+}
+
+async fn count<K: Clone>(
+    handler: &AdminHandler,
+    keys: impl Iterator<Item = Result<K, NameError>>,
+    query: impl Fn(Vec<K>) -> Inspection,
+) -> CommandResult {
+    let keys = keys.take(ROWS_MAX).collect::<Result<Vec<_>, _>>();
+    let keys = keys.map_err(|_| CommandError::cannot_run(NameError::MESSAGE))?;
+
+    let mut counts = Vec::new();
+    for keys in keys.chunks(INSPECTION_ROWS_MAX) {
+        counts.extend(handler.sum_counters(keys.len(), || query(keys.to_vec())).await);
+    }
+    Ok(counts.into())
+}
+
 fn service_json(row: &ServiceRow, core: u32, subscribers: u64) -> Value {
     json!({
         "namespace": row.service.namespace(),
@@ -138,6 +165,8 @@ fn client_json(row: &ClientRow, core: u32) -> Value {
         "app": row.app,
         "module": row.module,
         "tenant": row.tenant,
+        "namespace": row.namespace,
+        "user": row.user,
         "publishes": row.publishes,
         "subscribes": row.subscribes,
         "listens": row.listens,
@@ -253,6 +282,8 @@ pub fn format_table(noun: &str, parts: &[Value], done: &Value) -> String {
             ("LISTENS", "listens"),
             ("IDLE (MS)", "silent_ms"),
             ("CONGESTED", "congested"),
+            ("NAMESPACE", "namespace"),
+            ("USER", "user"),
         ],
         _ => &[
             ("NAMESPACE", "namespace"),
@@ -274,10 +305,12 @@ pub fn format_table(noun: &str, parts: &[Value], done: &Value) -> String {
         heads.iter().take(3).map(|(_, m)| display::cell_text(&row[m])).collect::<Vec<_>>()
     };
     rows.sort_by_cached_key(key);
+    let node = rows.iter().any(|row| row["node"].is_string()).then_some(("NODE", "node"));
+    let heads: Vec<_> = heads.iter().copied().chain(node).collect();
     let mut text = if rows.is_empty() {
         format!("no {noun}\n")
     } else {
-        display::format_table(heads, rows.iter())
+        display::format_table(&heads, rows.iter())
     };
     if let Some(next) = done["next"].as_str() {
         let _ = writeln!(text, "more rows may follow: use --from {next}, or a larger --limit");
@@ -285,7 +318,7 @@ pub fn format_table(noun: &str, parts: &[Value], done: &Value) -> String {
     for core in done["silent_cores"].as_array().into_iter().flatten() {
         let _ = writeln!(text, "core {core} IS NOT RESPONDING: its {noun} are missing");
     }
-    text
+    text + &display::silent_nodes(done)
 }
 
 pub fn format_list_json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
@@ -296,5 +329,7 @@ pub fn format_list_json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
             other => vec![other],
         })
         .collect();
-    json!({ noun: rows, "next": done["next"], "silent_cores": done["silent_cores"] })
+    let mut list = done.clone();
+    list[noun] = rows.into();
+    list
 }

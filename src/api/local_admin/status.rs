@@ -14,6 +14,7 @@ use nacre_shards::limits::{
     QUEUE_REQUESTS_PER_CORE, SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
+use nacre_shards::problems::Kind;
 use nacre_storage::raft;
 use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
 use serde_json::{Value, json};
@@ -76,6 +77,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "auth": if settings.auth_enabled { "on" } else { "off" },
         "known_passwords": known_passwords,
         "expiry": expiry::collect(&settings.expiries),
+        "client_problems": count_client_problems(handler),
         "memory_bytes": process.resident_bytes,
         "clients": context.node.connections(),
         "http_connections": context.metrics.gauge(Gauge::HttpConnections),
@@ -96,6 +98,14 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "members": context.members.snapshot().iter().map(member_json).collect::<Vec<_>>(),
         "limits": limits,
     })
+}
+
+/// Counts the problems that need no scan.
+fn count_client_problems(handler: &AdminHandler) -> usize {
+    let problems = handler.context.replica.tables.problems();
+    let now_ms = handler.context.settings.expiries.epoch.unix_ms();
+    let kinds = Kind::ALL.iter().filter(|kind| !kind.is_miss());
+    kinds.map(|kind| problems.recent(*kind, now_ms).len()).sum()
 }
 
 fn member_json(member: &Member) -> Value {
@@ -259,29 +269,62 @@ pub fn format_text(status: &Value) -> String {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
     }
     text.push_str(&display::align_columns(&lines));
-    text.push_str(&alert_lines(status));
-    text.push_str(voter_warning(status));
-    text.push_str(&password_warnings(status));
-    text.push_str(&expiry::warnings(&status["expiry"]));
-    let near: Vec<&Value> = status["limits"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|limit| limit["near"] == true)
-        .collect();
-    if near.is_empty() {
-        let _ = writeln!(text, "all limits are below {NEAR_PERCENT} % utilization");
+    text.push_str(&warning_lines(status));
+    if let Some(count @ 1..) = status["client_problems"].as_u64() {
+        let _ =
+            writeln!(text, "{} on this node; see nacre problems", plural(count, "client problem"));
     }
-    for limit in near {
-        let _ = writeln!(
-            text,
-            "NEAR ITS LIMIT {}: {} of {}",
-            labels::limit_label(&display::cell_text(&limit["name"])),
-            limit["used"],
-            limit["max"]
-        );
+    match near_limit_lines(status) {
+        near if near.is_empty() => {
+            format!("{text}all limits are below {NEAR_PERCENT} % utilization\n")
+        }
+        near => text + &near,
     }
-    text
+}
+
+/// Formats one row for each node, and then their warnings. A node is an object with its `address`,
+/// and its `status` or an `error`.
+pub fn format_nodes(nodes: &[Value]) -> String {
+    let header = ["NODE", "STATE", "UPTIME", "MEMORY", "CLIENTS", "INSTANCES", "CONFIGS", "STORE"];
+    let mut rows = vec![header.map(str::to_owned).to_vec()];
+    let mut warnings = String::new();
+
+    for node in nodes {
+        let (address, status) = (display::cell_text(&node["address"]), &node["status"]);
+        if status.is_null() {
+            let _ =
+                writeln!(warnings, "{address}: MISSING: {}", display::cell_text(&node["error"]));
+            continue;
+        }
+        let field = |name: &str| display::cell_text(&status[name]);
+        rows.push(vec![
+            address.clone(),
+            field("state"),
+            display::format_duration(status["uptime_s"].as_u64().unwrap_or(0)),
+            display::format_bytes(&status["memory_bytes"]),
+            field("clients"),
+            field("instances"),
+            field("configs"),
+            display::cell_text(&status["store"]["state"]),
+        ]);
+        let lines = warning_lines(status) + &near_limit_lines(status);
+        warnings.extend(lines.lines().map(|line| format!("{address}: {line}\n")));
+    }
+    display::align_columns(&rows) + &warnings
+}
+
+fn warning_lines(status: &Value) -> String {
+    let expiry = expiry::warnings(&status["expiry"]);
+    alert_lines(status) + voter_warning(status) + &password_warnings(status) + &expiry
+}
+
+fn near_limit_lines(status: &Value) -> String {
+    let limits = status["limits"].as_array().into_iter().flatten();
+    let line = |limit: &Value| {
+        let label = labels::limit_label(&display::cell_text(&limit["name"])).to_owned();
+        format!("NEAR ITS LIMIT {label}: {} of {}\n", limit["used"], limit["max"])
+    };
+    limits.filter(|limit| limit["near"] == true).map(line).collect()
 }
 
 fn voter_warning(status: &Value) -> &'static str {

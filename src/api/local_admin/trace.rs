@@ -181,7 +181,7 @@ pub fn format_trace(parts: &[Value], head: &Value) -> String {
             (display::plural(field("instances"), "instance"), field("healthy"));
         format!("revision {}, {instances}, {healthy} healthy", field("revision"))
     } else {
-        let modified = head["modified_ms"].as_u64().map(display::time).unwrap_or_default();
+        let modified = head["modified_ms"].as_u64().map(display::zoned_time).unwrap_or_default();
         format!("md5 {}, modified {modified}", field("md5"))
     };
     let clients = if head["kind"] == "service" { "subscriber" } else { "listener" };
@@ -211,7 +211,7 @@ pub fn format_trace(parts: &[Value], head: &Value) -> String {
     for core in head["silent_cores"].as_array().into_iter().flatten() {
         let _ = writeln!(text, "core {core} IS NOT RESPONDING: its clients are missing");
     }
-    text
+    text + &display::silent_nodes(head)
 }
 
 fn member_array_items<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
@@ -220,11 +220,11 @@ fn member_array_items<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<
 
 fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
     let is_service = head["kind"] == "service";
+    // Each node has its own revisions.
+    let latest = client.get("node_revision").unwrap_or(&head["revision"]);
     let version = match (is_service, &client["revision"], &client["md5"]) {
         (true, Value::Null, _) => "has received no instance list".to_owned(),
-        (true, revision, _) if *revision == head["revision"] => {
-            "has the latest revision".to_owned()
-        }
+        (true, revision, _) if revision == latest => "has the latest revision".to_owned(),
         (true, revision, _) => format!("has revision {revision}"),
         (false, _, Value::Null) => "had no content when it subscribed".to_owned(),
         (false, _, md5) if *md5 == head["md5"] => {
@@ -232,7 +232,7 @@ fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
         }
         (false, _, md5) => format!("had md5 {} when it subscribed", display::cell_text(md5)),
     };
-    let until = client["state_until_ms"].as_u64().map(display::time).unwrap_or_default();
+    let until = client["state_until_ms"].as_u64().map(display::zoned_time).unwrap_or_default();
     let state = match client["state"].as_str().unwrap_or_default() {
         "subscribing" => "subscription pending".to_owned(),
         "withheld" => "read permission revoked".to_owned(),
@@ -248,6 +248,9 @@ fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
     if client["too_slow"] == true {
         more.push_str(", SLOW READER: pushes are paused");
     }
+    if let Some(node) = client["node"].as_str() {
+        more.push_str(&format!(", on node {}", display::escape_line(node)));
+    }
     let (id, ip, app) = (
         display::cell_text(&client["id"]),
         display::cell_text(&client["ip"]),
@@ -261,7 +264,7 @@ fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
 }
 
 fn write_push_line(text: &mut String, push: &Value) {
-    let at = push["at_ms"].as_u64().map(display::time).unwrap_or_default();
+    let at = push["at_ms"].as_u64().map(display::zoned_time).unwrap_or_default();
     let action = if push["outcome"] == "answer" { "responded" } else { "pushed" };
     let _ = write!(text, "{at}  {action}");
     if !push["revision"].is_null() {

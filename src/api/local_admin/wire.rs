@@ -2,9 +2,11 @@
 //! `refused`. Only nacre uses it, and rejects requests that its version does not know.
 
 use bytes::Bytes;
+pub use nacre_messages::admin::{
+    EventSelection, Hash, ListRequest, MemberChange, Request, TraceTarget, UserChange,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::fmt;
 use std::future::Future;
 use std::io;
 
@@ -26,91 +28,6 @@ pub const ROWS_MAX: usize = 10_000;
 pub const EXIT_REJECTED: u8 = 1;
 
 pub const EXIT_CANNOT_RUN: u8 = 2;
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Request {
-    Status,
-    /// Requests the status of the log, the checkpoint and the members.
-    Store,
-    Services(ListRequest),
-    Clients(ListRequest),
-    Configs(ListRequest),
-    Users,
-    User(UserChange),
-    Member(MemberChange),
-    UnblockLocks,
-    ConfirmKubernetesDeletions,
-    Backup,
-    Trace(TraceTarget),
-    Events(EventSelection),
-}
-
-/// A change of the cluster's members, by host and HTTP port.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum MemberChange {
-    Add { address: String, replaces: Option<String> },
-    Remove { address: String },
-    TransferLeader { address: String },
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct ListRequest {
-    pub namespace: Option<String>,
-    /// A substring of the name; empty matches all.
-    pub name: String,
-    pub limit: usize,
-    /// The cursor from the previous response.
-    pub from: Option<String>,
-}
-
-/// A change to a user. The CLI hashes passwords, so no plaintext is sent.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum UserChange {
-    /// Creates the first administrator.
-    Admin {
-        hash: Hash,
-    },
-    Add {
-        name: String,
-        hash: Hash,
-    },
-    Password {
-        name: String,
-        hash: Hash,
-    },
-    Remove {
-        name: String,
-    },
-}
-
-/// A password hash, which its `Debug` output hides.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
-pub struct Hash(pub String);
-
-impl fmt::Debug for Hash {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Hash(…)")
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum TraceTarget {
-    Service { namespace: String, group: String, name: String },
-    Config { namespace: String, group: String, data_id: String },
-}
-
-/// An event filter. An empty list matches everything.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct EventSelection {
-    pub namespaces: Vec<String>,
-    pub kinds: Vec<String>,
-    /// The cursor from an earlier response, at which to resume.
-    pub resume: String,
-}
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -26,7 +26,7 @@ pub enum UnaryOutcome<'a> {
     Message(Message<'a>),
     /// A request that creates a subscription or registers ephemeral instances. The shard must first
     /// be sent the connection's authenticated user; see [`identity_message`].
-    MessageWithUser(Rc<Claims>, Message<'a>),
+    MessageWithUser(SubscribingUser, Message<'a>),
     Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
     NeedsPasswordCheck(OwnedCredentials),
@@ -36,6 +36,24 @@ pub enum UnaryOutcome<'a> {
     Ai,
     /// The message is not a valid payload; the gRPC call fails with this text.
     Malformed(String),
+}
+
+impl UnaryOutcome<'_> {
+    /// Why the request, or a part of it, is denied.
+    pub fn denial(&self) -> Option<Denial> {
+        match self {
+            Self::Message(Message::Denied { denial, .. }) => Some(*denial),
+            Self::MessageWithUser(user, _) if user.is_partly_denied => Some(Denial::Forbidden),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct SubscribingUser {
+    pub claims: Rc<Claims>,
+    /// Whether configs that the user may not read were removed from a batch listen.
+    pub is_partly_denied: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -160,14 +178,17 @@ fn translate_request<'a>(
     let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
     let (mut principal, mut author) = (None, None);
     if let Ok(Some(request)) = &mut request {
+        let listened = listened_count(request);
         match gate.authorize(view, request) {
             Ok(claims) => {
                 let needs_user = kind == Kind::ServiceList || is_durable_write(request);
                 if let Some(claims) = claims.as_ref().filter(|_| needs_user) {
                     author = Some(claims.user.name.clone());
                 }
+                let is_partly_denied = listened_count(request) < listened;
                 principal = claims
-                    .filter(|_| is_registration(kind) || requests::creates_subscription(request));
+                    .filter(|_| is_registration(kind) || requests::creates_subscription(request))
+                    .map(|claims| SubscribingUser { claims, is_partly_denied });
             }
             Err(undecided) => return handle_auth_error(conn, stream, kind, view, undecided),
         }
@@ -178,6 +199,11 @@ fn translate_request<'a>(
         Some(principal) => UnaryOutcome::MessageWithUser(principal, call),
         None => UnaryOutcome::Message(call),
     }
+}
+
+fn listened_count(request: &Request<'_>) -> usize {
+    let Request::ConfigBatchListen(listen) = request else { return 0 };
+    listen.contexts.as_ref().map_or(0, Vec::len)
 }
 
 fn is_registration(kind: Kind) -> bool {

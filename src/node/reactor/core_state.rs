@@ -16,6 +16,7 @@ use super::task_calls::TaskCalls;
 use crate::grpc_api::audit;
 use crate::grpc_api::unary::{self, AuthGate, UnaryOutcome};
 use crate::probe::Prober;
+use crate::problems;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
@@ -174,7 +175,12 @@ impl CoreState {
             };
             let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
             let mode = self.shard.function_mode();
-            let message = match unary::translate(conn, stream, started, mode, gate, &call.bytes) {
+            let (kind, outcome) = unary::translate(conn, stream, started, mode, gate, &call.bytes);
+            if let Some(denial) = outcome.denial() {
+                let request = (conn, &*call.bytes);
+                problems::record_sdk_denial(&self.shard, &self.authenticator, request, denial);
+            }
+            let message = match (kind, outcome) {
                 (kind, UnaryOutcome::Message(message)) => {
                     match self.deferred.barrier_for(kind, &message) {
                         Some(barrier) if !matches!(decision, DeferredOutcome::Linearized(_)) => {
@@ -194,8 +200,8 @@ impl CoreState {
                         _ => message,
                     }
                 }
-                (kind, UnaryOutcome::MessageWithUser(claims, message)) => {
-                    let user = unary::identity_message(conn, kind, &claims);
+                (kind, UnaryOutcome::MessageWithUser(user, message)) => {
+                    let user = unary::identity_message(conn, kind, &user.claims);
                     self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
@@ -420,12 +426,14 @@ impl Handler for CoreState {
     fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr) {
         let open = || self.node.connections() + self.metrics.gauge_of_all_cores(Gauge::LongPolls);
         if !self.node.limits.admit_connection(open) || !heap::admit(0) {
+            self.record_rejected_connection(peer, "the connection rule or the memory budget");
             sends.close(socket, ClosePolicy::Immediately);
             return;
         }
         if !self.node.try_add_connection() {
             self.metrics.inc(Counter::LimitConnections);
             self.metrics.inc(Counter::RefusedLimit);
+            self.record_rejected_connection(peer, "the maximum number of connections");
             sends.close(socket, ClosePolicy::Immediately);
             return;
         }

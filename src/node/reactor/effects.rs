@@ -8,8 +8,10 @@ use super::payload_calls::is_internal_stream;
 use super::replica::{Proposal, StateReadRequest};
 use super::responses::push_not_serving;
 use super::secured;
+use crate::problems;
 use crate::rate_limit::watched::MessageDirection;
 use crate::telemetry::counter::Counter;
+use crate::telemetry::health::ReadinessState;
 use crate::telemetry::histogram::Series;
 use nacre_proto::code::Code;
 use nacre_proto::payload::encode_head;
@@ -20,8 +22,11 @@ use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
+use nacre_shards::problems::Client;
 use nacre_shards::response::naming::{failure_of_response_type, typed_error};
 use nacre_transport::grpc::{self, Outcome};
+use serde_json::Value;
+use std::net::SocketAddr;
 
 impl CoreState {
     pub(super) fn run_effects(&mut self, sends: &mut SendQueues) {
@@ -110,6 +115,9 @@ impl CoreState {
         if self.node.limits.monitored.is_monitored(|| self.shard.peer_ip(conn)) {
             self.log_sent_message(conn, body);
         }
+        if body.error_code == Code::OverThreshold.number() {
+            self.record_rejected_call(conn, body);
+        }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if link.closing {
             return;
@@ -132,6 +140,24 @@ impl CoreState {
             }
         }
         self.handle_send_outcome(sends, conn, backlog, outcome);
+    }
+
+    /// Records a response with status 503 as a limit, unless the whole node is unavailable.
+    #[cold]
+    fn record_rejected_call(&self, conn: ConnKey, body: &Body) {
+        let is_available =
+            self.node.readiness.state() == ReadinessState::Up && !self.shard.is_in_minority();
+        let Some(client) = self.shard.client(conn).filter(|_| is_available) else { return };
+
+        let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap_or_default();
+        let text = json["message"].as_str().unwrap_or_default();
+        problems::record_limit(self.shard.problems(), client, text, self.now.unix_ms);
+    }
+
+    #[cold]
+    pub(super) fn record_rejected_connection(&self, peer: SocketAddr, limit: &str) {
+        let client = Client::at(peer.ip());
+        problems::record_limit(self.shard.problems(), client, limit, self.now.unix_ms);
     }
 
     /// Closes the connection if a send exceeded its backlog limit, else updates its congested flag.

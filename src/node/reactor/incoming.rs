@@ -7,6 +7,7 @@ use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::unary::AuthGate;
 use crate::grpc_api::{audit, route, standard, stream, unary};
+use crate::problems;
 use crate::rate_limit::watched::MessageDirection;
 use crate::rate_limit::{Point, RateLimits};
 use crate::telemetry::counter::Counter;
@@ -162,6 +163,9 @@ impl IncomingHandler<'_> {
                 self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
             }
         }
+        if let Some(denial) = unary.denial() {
+            problems::record_sdk_denial(self.shard, self.authenticator, (self.conn, bytes), denial);
+        }
         let limited = Point::for_request_kind(kind)
             .map(|point| self.limits.check(point, || self.now.unix_ms));
         if let Some(Err(error)) = limited {
@@ -207,8 +211,8 @@ impl IncomingHandler<'_> {
                     }
                 }
             }
-            unary::UnaryOutcome::MessageWithUser(claims, message) => {
-                self.dispatch(unary::identity_message(self.conn, kind, &claims));
+            unary::UnaryOutcome::MessageWithUser(user, message) => {
+                self.dispatch(unary::identity_message(self.conn, kind, &user.claims));
                 self.dispatch(message);
             }
             unary::UnaryOutcome::Response(body) => {

@@ -208,8 +208,8 @@ impl CoreState {
 
     fn reject_tls_client(&mut self, sends: &mut SendQueues, socket: Socket, reason: impl Display) {
         let peer = self.shard.peer_ip(conn_key(self.home, socket));
-        let peer = peer.map_or("unknown".to_owned(), |peer| peer.to_string());
-        self.node.tls.iter().for_each(|port| port.handshakes.record_failure(&peer, &reason));
+        let peer = peer.unwrap_or(super::incoming::UNKNOWN_PEER);
+        self.node.tls.iter().for_each(|port| port.handshakes.record_failure(peer, &reason));
         self.close_on_error(sends, socket, nacre_transport::grpc::Reason::Protocol);
     }
 }

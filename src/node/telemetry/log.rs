@@ -7,7 +7,7 @@
 use crate::telemetry::log_escape::{EscapedTextFields, JsonStderr};
 use std::io::{self, IsTerminal};
 use std::sync::OnceLock;
-use tracing_subscriber::filter::{Directive, ParseError};
+use tracing_subscriber::filter::{Directive, LevelFilter, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
 /// Logs all warnings, the startup lines and the Kubernetes sync's writes. openraft is limited to
@@ -47,8 +47,7 @@ pub fn init_with_writer<W: io::Write + 'static>(
     json: bool,
     writer: fn() -> W,
 ) -> Result<(), LogError> {
-    let filter = format!("{WATCHED_FILTER},{KUBE_FILTER},{}", filter.unwrap_or(DEFAULT_FILTER));
-    let filter = EnvFilter::builder().parse(filter)?;
+    let filter = EnvFilter::builder().parse(complete_filter(filter.unwrap_or_default()))?;
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)
@@ -65,6 +64,18 @@ pub fn init_with_writer<W: io::Write + 'static>(
         lines.try_init()
     };
     result.map_err(LogError::Init)
+}
+
+/// Adds the user's filter to the default one. Another level for all targets replaces it.
+fn complete_filter(filter: &str) -> String {
+    let mut directives = filter.split(',').map(str::trim).filter(|it| !it.is_empty());
+    let has_level = directives.any(|directive| {
+        directive.parse::<LevelFilter>().is_ok_and(|level| level != LevelFilter::WARN)
+    });
+    let default = if has_level { "" } else { DEFAULT_FILTER };
+
+    let parts = [WATCHED_FILTER, KUBE_FILTER, default, filter];
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(",")
 }
 
 type AddFilterDirective = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
@@ -167,6 +178,12 @@ mod tests {
             assert_eq!(directive.as_deref().map_err(|_| ()), expected, "{name} {level}");
             assert!(directive.is_err() || directive.unwrap().parse::<Directive>().is_ok());
         }
+    }
+
+    #[test]
+    fn filter_adds_to_the_default_unless_it_has_a_level() {
+        assert!(complete_filter("nacre::audit=info").contains(DEFAULT_FILTER));
+        assert!(!complete_filter("error,nacre::audit=info").contains(DEFAULT_FILTER));
     }
 
     #[test]

@@ -6,6 +6,7 @@ use nacre_shards::key::DEFAULT_GROUP;
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum SharingCommand {
     /// List the exports and links of a namespace, and the exports that it may link to
+    #[command(visible_alias = "ls")]
     List,
     /// Allow other namespaces to use services or configs. Replaces the export of this name
     Export {

@@ -1,57 +1,29 @@
 //! `nacre policy` and `nacre token`.
 
 use super::args::{PolicyCommand, PolicyOptions, TokenCommand};
-use super::proposal::stages_json;
-use super::{format_json_time, json_elements};
-use crate::client::{Client, Session};
+use super::proposal::stages;
+use crate::client::{Client, Session, parse_response};
 use crate::error::Error;
 use crate::http::Method;
 use crate::namespace;
-use crate::output::{Output, note, pluralize, table, to_cell};
-use serde_json::{Value, json};
+use crate::output::{Output, format_time, note, pluralize, table};
+use nacre_messages::changes::RolloutStage;
+use nacre_messages::policies::{Policy, PolicyRequest, SavedPolicy};
+use nacre_messages::to_json;
+use nacre_messages::tokens::{ApiToken, CreatedApiToken};
+use serde_json::json;
 
 const POLICY_PATH: &str = "/v3/console/cs/policy";
 const TOKEN_PATH: &str = "/v3/auth/token";
 
 pub fn run_policy_command(session: &Session, command: &PolicyCommand) -> Result<(), Error> {
     let Session { client, namespace, output } = session;
-    let scope = ("namespaceId", &**namespace);
     match command {
-        PolicyCommand::List => {
-            let all: Value = client.get(&format!("{POLICY_PATH}/list"), &[scope])?;
-            namespace::warn_if_unknown(session);
-            let text = |value: &Value| match value {
-                Value::Array(list) => list.iter().map(list_element).collect::<Vec<_>>().join(","),
-                value => to_cell(value),
-            };
-            let header = [
-                "NAME",
-                "GROUP",
-                "DATA ID",
-                "APPROVALS",
-                "APPROVERS",
-                "BYPASS",
-                "EXEMPT",
-                "MINIMUM PLAN",
-            ];
-            let fields = [
-                "name",
-                "groupName",
-                "dataId",
-                "approvals",
-                "approverRoles",
-                "bypassRoles",
-                "exemptUsers",
-                "minimumStages",
-            ];
-            let rows = json_elements(&all).map(|policy| fields.map(|field| text(&policy[field])));
-            output.print(&all, || table(header, rows))
-        }
+        PolicyCommand::List => print_policies(session),
         PolicyCommand::Set(options) => set_policy(session, options),
         PolicyCommand::Delete { name } => {
-            client.call(|http| {
-                http.json(Method::Delete, POLICY_PATH, &[scope, ("name", name)], &[])
-            })?;
+            let pairs = [("namespaceId", &**namespace), ("name", name)];
+            client.call(|http| http.json(Method::Delete, POLICY_PATH, &pairs, &[]))?;
             output.print(&json!({ "name": name }), || {
                 format!("delete policy {name} in {namespace}\n")
             })
@@ -59,69 +31,87 @@ pub fn run_policy_command(session: &Session, command: &PolicyCommand) -> Result<
     }
 }
 
+fn list_policies(session: &Session) -> Result<Vec<Policy>, Error> {
+    session.client.get(&format!("{POLICY_PATH}/list"), &[("namespaceId", &session.namespace)])
+}
+
+fn print_policies(session: &Session) -> Result<(), Error> {
+    let all = list_policies(session)?;
+    namespace::warn_if_unknown(session);
+
+    let header =
+        ["NAME", "GROUP", "DATA ID", "APPROVALS", "APPROVERS", "BYPASS", "EXEMPT", "MINIMUM PLAN"];
+    let row = |policy: Policy| {
+        [
+            policy.name,
+            policy.group_name,
+            policy.data_id,
+            policy.approvals.to_string(),
+            policy.approver_roles.join(","),
+            policy.bypass_roles.join(","),
+            policy.exempt_users.join(","),
+            policy.minimum_stages.iter().map(format_stage).collect::<Vec<_>>().join(","),
+        ]
+    };
+    session.output.print(&to_json(&all), || table(header, all.into_iter().map(row)))
+}
+
 fn set_policy(session: &Session, options: &PolicyOptions) -> Result<(), Error> {
     let Session { client, namespace, output } = session;
-    let mut policy = json!({
-        "name": options.name,
-        "groupName": options.group,
-        "dataId": options.data_id,
-        "approvals": options.approvals,
-        "approverRoles": options.approver_role,
-        "bypassRoles": options.bypass_role,
-        "exemptUsers": options.exempt_user,
-    });
-    if let Some(plan) = &options.minimum_plan {
-        policy["minimumStages"] = stages_json(&plan.stages);
-    }
+    let policy = PolicyRequest {
+        name: options.name.clone(),
+        group_name: Some(options.group.clone()),
+        data_id: Some(options.data_id.clone()),
+        approvals: Some(options.approvals),
+        approver_roles: Some(options.approver_role.clone()),
+        bypass_roles: Some(options.bypass_role.clone()),
+        exempt_users: Some(options.exempt_user.clone()),
+        minimum_stages: options.minimum_plan.as_ref().map(|plan| stages(&plan.stages)),
+    };
 
-    let body = policy.to_string();
+    let body = to_json(&policy).to_string();
     let scope = [("namespaceId", &**namespace)];
     let saved = client.call(|http| http.send_json(Method::Put, POLICY_PATH, &scope, &body))?;
+    let saved: SavedPolicy = parse_response(POLICY_PATH, saved)?;
     namespace::warn_if_unknown(session);
-    json_elements(&saved["warnings"]).for_each(|text| note(&format!("warning: {}", to_cell(text))));
+    saved.warnings.iter().for_each(|text| note(&format!("warning: {text}")));
 
-    output.print(&saved, || {
+    output.print(&to_json(&saved), || {
         let line = format!("set policy {} in {namespace}\n", options.name);
-        let counts = saved["coveredConfigs"].as_u64().zip(saved["possibleApprovers"].as_u64());
-        let Some((configs, users)) = counts else { return line };
-        let [configs, users] =
-            [(configs, "config"), (users, "user")].map(|(n, it)| pluralize(n as usize, it));
+        let Some((configs, users)) = saved.covered_configs.zip(saved.possible_approvers) else {
+            return line;
+        };
+        let (configs, users) = (pluralize(configs, "config"), pluralize(users, "user"));
         format!("{line}it covers {configs}, and {users} can approve\n")
     })
 }
 
 /// Whether the namespace has a policy. A failure to list them counts as none.
 pub fn has_policies(session: &Session) -> bool {
-    let scope = [("namespaceId", &*session.namespace)];
-    let all = session.client.get::<Vec<Value>>(&format!("{POLICY_PATH}/list"), &scope);
-    all.is_ok_and(|all| !all.is_empty())
+    list_policies(session).is_ok_and(|all| !all.is_empty())
 }
 
-/// Formats an element of a policy's list. A stage is written as on the command line.
-fn list_element(element: &Value) -> String {
-    match (element.get("clients"), element.get("percent")) {
-        (Some(clients), _) => format!("{clients}:{}s", element["bakeSeconds"]),
-        (_, Some(percent)) => format!("{percent}%:{}s", element["bakeSeconds"]),
-        _ => to_cell(element),
+/// Writes a stage as on the command line.
+fn format_stage(stage: &RolloutStage) -> String {
+    match stage.clients {
+        Some(clients) => format!("{clients}:{}s", stage.bake_seconds),
+        None => format!("{}%:{}s", stage.percent.unwrap_or(0), stage.bake_seconds),
     }
 }
 
 pub fn run_token(client: &Client, output: Output, command: &TokenCommand) -> Result<(), Error> {
     match command {
         TokenCommand::List => {
-            let all: Value = client.get(&format!("{TOKEN_PATH}/list"), &[])?;
-            let row = |it: &Value| {
-                let [name, role, creator] =
-                    ["name", "role", "createdBy"].map(|field| to_cell(&it[field]));
-                [name, role, creator, format_json_time(&it["expireTime"])]
-            };
-            let header = ["NAME", "ROLE", "CREATED BY", "EXPIRES"];
-            output.print(&all, || table(header, json_elements(&all).map(row)))
+            let all: Vec<ApiToken> = client.get(&format!("{TOKEN_PATH}/list"), &[])?;
+            let row = |it: ApiToken| [it.name, it.role, it.created_by, format_time(it.expire_time)];
+            let header = ["NAME", "ROLE", "CREATED BY", "EXPIRES (UTC)"];
+            output.print(&to_json(&all), || table(header, all.into_iter().map(row)))
         }
         TokenCommand::Create { name, role, ttl } => {
             let pairs = [("name", &**name), ("role", &**role), ("ttlSeconds", &*ttl.to_string())];
             let token = client.call(|http| http.json(Method::Post, TOKEN_PATH, &pairs, &[]))?;
-            output.print(&token, || format!("{}\n", to_cell(&token["token"])))
+            let token: CreatedApiToken = parse_response(TOKEN_PATH, token)?;
+            output.print(&to_json(&token), || format!("{}\n", token.token))
         }
         TokenCommand::Revoke { name } => {
             client.call(|http| http.json(Method::Delete, TOKEN_PATH, &[("name", name)], &[]))?;

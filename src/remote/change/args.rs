@@ -6,6 +6,7 @@ use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ChangeCommand {
     /// List the drafts and rollouts of a namespace
+    #[command(visible_alias = "ls")]
     List {
         /// Include closed changes
         #[arg(long)]
@@ -113,6 +114,7 @@ impl ProposalArgs {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum PolicyCommand {
     /// List the approval policies of a namespace
+    #[command(visible_alias = "ls")]
     List,
     /// Create or replace a policy
     Set(Box<PolicyOptions>),
@@ -154,6 +156,7 @@ pub struct PolicyOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum TokenCommand {
     /// List the API tokens
+    #[command(visible_alias = "ls")]
     List,
     /// Create an API token and print it; it cannot be shown again
     Create {

@@ -113,22 +113,6 @@ pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     warn_about_gray_releases(key, &names.unwrap_or_default());
 }
 
-/// Warns if deleting a config affects links between namespaces. Silent if the server is too old.
-pub fn warn_about_sharing_links(session: &Session, key: &Key) {
-    let path = format!("{CONFIG_PATH}/sources");
-    let links: Value = match session.client.get_if_supported(&path, &key.query_params(session)) {
-        Ok(links) => links.unwrap_or_default(),
-        // The user may be allowed to delete the config, but not to read it.
-        Err(error) => return note(&format!("failed to check the links of {key}: {error}")),
-    };
-    if let Some(source) = links["activatedByDeletion"]["namespaceId"].as_str() {
-        note(&format!("without {key}, its clients receive the config of namespace {source}"));
-    }
-    if let Some(count @ 1..) = links["dependentCount"].as_u64() {
-        note(&format!("linked configs that have {key} as a source: {count}"));
-    }
-}
-
 pub fn batch_item(
     action: &str,
     key: &Key,

@@ -6,49 +6,27 @@ use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
 use crate::output::note;
-use serde::Deserialize;
-use serde_json::Value;
+use nacre_messages::changes::{Change, ChangeItem};
 
-#[derive(Deserialize)]
-pub struct OpenChange {
-    pub id: u64,
-    state: String,
-    digest: String,
-    source: String,
-    items: Vec<OpenChangeItem>,
-    actions: Vec<String>,
+fn is_for(item: &ChangeItem, key: &Key) -> bool {
+    item.group_name == key.group && item.data_id == key.data_id
 }
 
-#[derive(Deserialize)]
-struct OpenChangeItem {
-    #[serde(flatten)]
-    key: Key,
-    /// The MD5 of the proposed content; empty if the change deletes the config.
-    md5: String,
-    stale: bool,
+pub fn is_stale_draft(change: &Change) -> bool {
+    change.is_draft() && change.items.iter().any(|item| item.stale)
 }
 
-impl OpenChange {
-    fn is_draft(&self) -> bool {
-        matches!(&*self.state, "draft" | "approved")
-    }
-
-    pub fn is_stale_draft(&self) -> bool {
-        self.is_draft() && self.items.iter().any(|item| item.stale)
-    }
-
-    fn cancel_action(&self) -> &'static str {
-        if self.is_draft() { "withdraw" } else { "rollback" }
-    }
+fn cancel_action(change: &Change) -> &'static str {
+    if change.is_draft() { "withdraw" } else { "rollback" }
 }
 
 /// The open changes of one sync source.
 #[derive(Default)]
 pub struct OpenChanges {
     /// Those that differ from the files, or that can no longer be published.
-    pub superseded: Vec<OpenChange>,
+    pub superseded: Vec<Change>,
     /// The others that have an item in the applied groups.
-    current: Vec<OpenChange>,
+    current: Vec<Change>,
 }
 
 impl OpenChanges {
@@ -61,19 +39,17 @@ impl OpenChanges {
             return Ok(Self::default());
         }
         let pairs = [("namespaceId", &*session.namespace), ("open", "true")];
-        let mut all: Vec<OpenChange> = match session
-            .client
-            .get_if_supported(change::LIST_PATH, &pairs)
+        let mut all: Vec<Change> = match session.client.get_if_supported(change::LIST_PATH, &pairs)
         {
             // A user who cannot list the changes cannot have submitted any.
             Err(Error::Denied(_)) => Vec::new(),
             all => all.map_err(|it| it.context("failed to list the changes"))?.unwrap_or_default(),
         };
 
-        let in_scope = |open: &&OpenChangeItem| group.is_none_or(|group| group == open.key.group);
+        let in_scope = |open: &&ChangeItem| group.is_none_or(|group| group == open.group_name);
         all.retain(|it| it.source == workspace.source && it.items.iter().any(|it| in_scope(&it)));
-        let is_outdated = |open: &OpenChangeItem| {
-            let item = workspace.items.iter().find(|item| item.key == open.key);
+        let is_outdated = |open: &ChangeItem| {
+            let item = workspace.items.iter().find(|item| is_for(open, &item.key));
             let file = item.and_then(|item| item.versions.file.as_deref());
             open.stale || file.unwrap_or_default() != open.md5
         };
@@ -92,9 +68,8 @@ impl OpenChanges {
 
     /// Fails if the user may not cancel a superseded change, so that the apply changes nothing.
     pub fn check_may_cancel(&self) -> Result<(), Error> {
-        let is_denied =
-            |it: &&OpenChange| !it.actions.iter().any(|name| name == it.cancel_action());
-        let Some(OpenChange { id, .. }) = self.superseded.iter().find(is_denied) else {
+        let is_denied = |it: &&Change| !it.actions.iter().any(|name| name == cancel_action(it));
+        let Some(Change { id, .. }) = self.superseded.iter().find(is_denied) else {
             return Ok(());
         };
         Err(Error::Denied(format!(
@@ -103,7 +78,7 @@ impl OpenChanges {
         )))
     }
 
-    fn rollouts(&self) -> impl Iterator<Item = &OpenChange> {
+    fn rollouts(&self) -> impl Iterator<Item = &Change> {
         self.current.iter().filter(|change| !change.is_draft())
     }
 
@@ -113,15 +88,16 @@ impl OpenChanges {
     }
 
     pub fn is_rolling_out(&self, key: &Key) -> bool {
-        self.rollouts().flat_map(|change| &change.items).any(|item| item.key == *key)
+        self.rollouts().flat_map(|change| &change.items).any(|item| is_for(item, key))
     }
 
     /// The changes to cancel after a direct write. It has made the drafts of its configs stale.
     pub fn superseded_by_write<'a>(
         &'a self,
         written: &'a [Key],
-    ) -> impl Iterator<Item = &'a OpenChange> {
-        let is_written = |it: &&OpenChange| it.items.iter().any(|item| written.contains(&item.key));
+    ) -> impl Iterator<Item = &'a Change> {
+        let is_written =
+            |it: &&Change| it.items.iter().any(|item| written.iter().any(|key| is_for(item, key)));
         self.superseded.iter().chain(self.current.iter().filter(is_written))
     }
 
@@ -129,32 +105,31 @@ impl OpenChanges {
     pub fn superseded_by_proposal<'a>(
         &'a self,
         workspace: &'a Workspace,
-        draft: Option<&'a Value>,
-    ) -> impl Iterator<Item = &'a OpenChange> {
-        let is_written = |open: &OpenChangeItem| {
-            workspace.items.iter().any(|item| item.key == open.key && item.action.is_write())
+        draft: Option<u64>,
+    ) -> impl Iterator<Item = &'a Change> {
+        let is_written = |open: &ChangeItem| {
+            workspace.items.iter().any(|item| is_for(open, &item.key) && item.action.is_write())
         };
         let drafts =
             self.current.iter().filter(move |it| it.is_draft() && it.items.iter().any(is_written));
         let all = self.superseded.iter().chain(drafts);
-        all.filter(move |change| draft.is_none_or(|draft| draft["id"] != change.id))
+        all.filter(move |change| draft != Some(change.id))
     }
 }
 
 /// Withdraws drafts and rolls back rollouts, unless they have ended meanwhile.
 pub fn cancel_changes<'a>(
     session: &Session,
-    changes: impl Iterator<Item = &'a OpenChange>,
+    changes: impl Iterator<Item = &'a Change>,
 ) -> Result<(), Error> {
     for change in changes {
         let id = change.id;
         let comment = Some("superseded by a later apply of the same source".to_owned());
         let target = ChangeTarget { id, digest: Some(change.digest.clone()), comment };
 
-        match change::send_action(session, &target, change.cancel_action()) {
+        match change::send_action(session, &target, cancel_action(change)) {
             // A direct write of one of its configs has rolled it back.
-            Err(Error::Conflict(_))
-                if change::get_change(session, id)?["state"] == "rolled-back" => {}
+            Err(Error::Conflict(_)) if change::get_change(session, id)?.state == "rolled-back" => {}
             result => drop(result?),
         }
         note(&format!("cancelled change {id}, which this apply supersedes"));

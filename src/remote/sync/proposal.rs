@@ -8,8 +8,8 @@ use crate::args::ApplyArgs;
 use crate::change::{self, proposal};
 use crate::client::Session;
 use crate::error::Error;
-use crate::output::{note, to_cell};
-use serde_json::{Value, json};
+use crate::output::note;
+use nacre_messages::changes::{Change, DraftRequest};
 
 /// Builds the draft from the planned writes that no running rollout has. `None` if none is left.
 ///
@@ -20,15 +20,14 @@ fn build_draft(
     workspace: &mut Workspace,
     apply: &ApplyArgs,
     open: &OpenChanges,
-) -> Result<Option<Value>, Error> {
+) -> Result<Option<DraftRequest>, Error> {
     if let Some(cause) = workspace.unsupported {
         let cause = cause.message();
         return Err(Error::Request(format!("changes are unavailable, because {cause}")));
     }
 
     let entry = workspace.apply_log_entry();
-    let revision =
-        entry.as_ref().and_then(|it| it["revision"].as_str()).filter(|it| !it.is_empty());
+    let revision = entry.as_ref().map(|it| &it.revision).filter(|it| !it.is_empty());
     let comment = apply.comment.clone().or(revision.map(|it| format!("Revision {it}")));
 
     let is_proposed = |item: &&mut Item| item.action.is_write() && !open.is_rolling_out(&item.key);
@@ -37,38 +36,34 @@ fn build_draft(
         return Ok(None);
     }
 
-    let parse = |item: &String| item.parse::<Value>().expect("an encoded item is JSON");
-    let items: Value = encode_batch_items(session, &mut items, None)?.iter().map(parse).collect();
-    let mut draft = json!({ "comment": comment, "apply": entry, "items": items });
-    if let Some(plan) = proposal::plan_json(&apply.proposal) {
-        draft["plan"] = plan;
-    }
-    Ok(Some(draft))
+    let parse = |item: &String| serde_json::from_str(item).expect("an encoded item is valid");
+    let items = encode_batch_items(session, &mut items, None)?.iter().map(parse).collect();
+    Ok(Some(DraftRequest { items, comment, plan: proposal::plan(&apply.proposal), apply: entry }))
 }
 
 fn report_writes(workspace: &Workspace, report: &mut SyncReport) {
     workspace.items.iter().filter(|item| item.action.is_write()).for_each(|item| report.add(item));
 }
 
-/// Checks the draft on the server without saving it. Returns the change that it would become.
+/// Checks the draft on the server without saving it.
 pub fn check(
     session: &Session,
     workspace: &mut Workspace,
     apply: &ApplyArgs,
     open: &OpenChanges,
     report: &mut SyncReport,
-) -> Result<Value, Error> {
+) -> Result<(), Error> {
     let change = match build_draft(session, workspace, apply, open)? {
         Some(draft) => proposal::check_draft(session, &workspace.source, &draft)?,
-        None => Value::Null,
+        None => Change::default(),
     };
     report_writes(workspace, report);
 
-    change::report::note_watched(&change["clients"]);
-    if let Some(missing @ 1..) = change["approvalsMissing"].as_u64() {
-        note(&format!("the change would need approvals: {missing}"));
+    change.clients.iter().for_each(change::report::note_watched);
+    if change.approvals_missing > 0 {
+        note(&format!("the change would need approvals: {}", change.approvals_missing));
     }
-    Ok(change)
+    Ok(())
 }
 
 /// Saves the draft, and publishes it unless `--propose` is set. The server records the baselines
@@ -89,12 +84,14 @@ pub fn submit(
 
     let saved = draft.map(|draft| proposal::save_draft(session, &workspace.source, &draft));
     let saved = saved.transpose()?;
-    let must_publish = |saved: &Value| !apply.proposal.propose && !change::has_rollout(saved);
+    let must_publish = |saved: &Change| !apply.proposal.propose && !saved.has_rollout();
     // Without its approvals the publish is denied, and must then leave usable changes alone.
-    let is_denied =
-        saved.as_ref().is_some_and(|it| must_publish(it) && it["approvalsMissing"] != 0);
-    let superseded = open.superseded_by_proposal(workspace, saved.as_ref());
-    pending::cancel_changes(session, superseded.filter(|it| !is_denied || it.is_stale_draft()))?;
+    let is_denied = saved.as_ref().is_some_and(|it| must_publish(it) && it.approvals_missing > 0);
+    let superseded = open.superseded_by_proposal(workspace, saved.as_ref().map(|it| it.id));
+    pending::cancel_changes(
+        session,
+        superseded.filter(|it| !is_denied || pending::is_stale_draft(it)),
+    )?;
 
     let mut changes = Vec::new();
     for id in open.continued_rollouts() {
@@ -120,11 +117,11 @@ pub fn submit(
     change::print_outcome(session, last, wait)
 }
 
-fn note_plan(session: &Session, apply: &ApplyArgs, saved: &Value) {
-    if !saved["plan"].is_null() {
+fn note_plan(session: &Session, apply: &ApplyArgs, saved: &Change) {
+    if saved.plan.is_some() {
         change::report::note_watched(&change::report::fetch_clients(session, saved));
     } else if apply.proposal.rollout.is_some() {
-        let id = to_cell(&saved["id"]);
+        let id = saved.id;
         note(&format!("change {id} has no stages, because it only creates or deletes configs"));
     }
 }

@@ -21,7 +21,7 @@ pub fn write_changes(
     report: &mut SyncReport,
 ) -> Result<(), Error> {
     let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
-    let mut entry = workspace.apply_log_entry();
+    let mut entry = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json);
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     // Sort deletions last, so that a rename split across batches creates the new config first.
@@ -141,7 +141,9 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
 /// Records an apply that wrote nothing in the source's apply log. The log entry is attached to the
 /// first config that the user may write.
 pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), Error> {
-    let Some(entry) = workspace.apply_log_entry() else { return Ok(()) };
+    let Some(entry) = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json) else {
+        return Ok(());
+    };
     // Log no apply if files were pulled, because other checkouts do not have those files yet.
     if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
         return Ok(());

@@ -13,8 +13,8 @@ use crate::config::api::{self, Key};
 use crate::config::content;
 use crate::error::Error;
 use crate::output::note;
+use nacre_messages::changes;
 use nacre_shards::config::class::{AGENT_TAG, ConfigClass};
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A config that has a local file, exists on the server, or has a sync baseline for this source.
@@ -169,7 +169,7 @@ impl Workspace {
 
     /// The entry to add to the server's apply log, if any. An outdated directory whose contents
     /// match the server (as after a squash merge) counts as current, unless its commit is older.
-    pub fn apply_log_entry(&self) -> Option<Value> {
+    pub fn apply_log_entry(&self) -> Option<changes::ApplyLogEntry> {
         let ApplyCandidate { group, digest, checkout } = &self.candidate;
         let (last, revision) = (self.applies.last(), checkout.revision.to_string());
         let is_known = last
@@ -178,9 +178,12 @@ impl Workspace {
         let is_outdated =
             self.outdated.is_some_and(|it| it == OutdatedReason::OlderCommit || lacks_files);
         let after = last.map_or(0, |last| last.number);
-        (self.unsupported.is_none() && !is_known && !is_outdated).then(
-            || json!({ "after": after, "group": group, "digest": digest, "revision": revision }),
-        )
+        (self.unsupported.is_none() && !is_known && !is_outdated).then(|| changes::ApplyLogEntry {
+            after,
+            group: group.clone(),
+            digest: digest.clone(),
+            revision,
+        })
     }
 
     pub fn record_applied_digest(&mut self) {

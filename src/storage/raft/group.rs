@@ -509,7 +509,7 @@ impl<M: Machine> Inner<M> {
         }
         match &state {
             State::Ok if old != State::Starting => {
-                tracing::info!(target: "nacre::raft::group", "writes are accepted again")
+                tracing::error!(target: "nacre::raft::group", "writes are accepted again")
             }
             State::ReadOnly(cause) => {
                 tracing::error!(target: "nacre::raft::group", reason = %cause, "writes are rejected")

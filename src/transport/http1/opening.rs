@@ -82,7 +82,7 @@ impl OpeningProtocols {
             // Closing with unread input would reset the connection and discard the response.
             let count = tcp.read(buffer).unwrap_or(0);
             if !self.proxy.report_untrusted_header(client.ip(), &buffer[..count]) {
-                port.handshakes.record_failure(client, "the client sent plain HTTP");
+                port.handshakes.record_failure(client.ip(), "the client sent plain HTTP");
                 let _ = tcp.write(PLAINTEXT_REJECTION);
             }
         });

@@ -1,9 +1,10 @@
 //! TLS handshake counters of one port, shared by all cores, and rate-limited logging of failures.
 
 use crate::log_limit::LogLimit;
-use std::fmt::Display;
-use std::sync::Arc;
+use std::fmt::{Debug, Display};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
@@ -21,6 +22,12 @@ struct HandshakeCounts {
     failed: AtomicU64,
     plaintext: AtomicU64,
     log_limit: LogLimit,
+    observer: OnceLock<Box<dyn FailureObserver>>,
+}
+
+/// Is told about every failed handshake, on the thread of the connection.
+pub trait FailureObserver: Debug + Send + Sync {
+    fn on_failure(&self, port: &str, peer: IpAddr, reason: &str);
 }
 
 impl HandshakeStats {
@@ -45,16 +52,25 @@ impl HandshakeStats {
         self.counts.succeeded.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Only the first call has an effect.
+    pub fn set_observer(&self, observer: impl FailureObserver + 'static) {
+        self.counts.observer.get_or_init(|| Box::new(observer));
+    }
+
     /// Counts a failed handshake, and logs the reason unless another was logged recently.
-    pub fn record_failure(&self, peer: impl Display, reason: impl Display) {
+    pub fn record_failure(&self, peer: IpAddr, reason: impl Display) {
         let count = self.counts.failed.fetch_add(1, Ordering::Relaxed) + 1;
+        let port = self.port;
+        // rustls reports this error of webpki only by its name.
+        let reason = match reason.to_string() {
+            text if text.contains("UnsupportedCertVersion") => X509_V1_MESSAGE.to_owned(),
+            text => text,
+        };
+
+        if let Some(observer) = self.counts.observer.get() {
+            observer.on_failure(port, peer, &reason);
+        }
         if self.counts.log_limit.allows() {
-            let port = self.port;
-            // rustls reports this error of webpki only by its name.
-            let reason = match reason.to_string() {
-                text if text.contains("UnsupportedCertVersion") => X509_V1_MESSAGE.to_owned(),
-                text => text,
-            };
             tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %reason, total = count, "TLS handshake failed");
         }
     }

@@ -46,7 +46,7 @@ impl TlsSocket {
     fn record_handshake(&mut self, error: Option<&io::Error>) {
         if let Some(error) = error.filter(|error| error.kind() == ErrorKind::InvalidData) {
             self.is_handshaking = false;
-            self.port.handshakes.record_failure(self.client, error);
+            self.port.handshakes.record_failure(self.client.ip(), error);
         } else if !self.stream.conn.is_handshaking() {
             self.is_handshaking = false;
             self.port.handshakes.record_success();

@@ -218,9 +218,9 @@ impl ConfigListeners {
         match filter {
             _ if last < end => return CallResult::Listeners { found, next: Some(last) },
             ListenerFilter::Config(key) => {
-                self.polls.for_each_poller(key, |ip, md5| {
-                    found.push((ip.to_owned(), to_hex_or_empty(md5)))
-                });
+                for (labels, md5) in self.polls.pollers(key) {
+                    found.push((labels.client_ip.to_owned(), to_hex_or_empty(md5)))
+                }
             }
             ListenerFilter::Client(ip) => {
                 self.polls.for_each_polled_config(ip, |key, md5| found.push((group_key(key), md5)));

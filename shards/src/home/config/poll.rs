@@ -251,17 +251,26 @@ impl PollTable {
         self.receipts.delivery_counts(tables, key, run_time_ms, held)
     }
 
-    /// Calls `visit` with the client address and MD5 of each poll that waits for the config.
-    pub(crate) fn for_each_poller(
+    /// The labels and the MD5 of each poll that waits for the config.
+    pub(crate) fn pollers(
         &self,
         key: &ConfigKey,
-        mut visit: impl FnMut(&str, Option<Md5>),
-    ) {
-        let Some(config) = self.find_config(key) else { return };
-        for link in &self.configs[config].entries {
-            let link = &self.entries[*link];
-            visit(&self.held[link.poll].client_ip, link.md5);
-        }
+    ) -> impl Iterator<Item = (Labels<'_>, Option<Md5>)> {
+        let links = self.find_config(key).into_iter().flat_map(|at| &self.configs[at].entries);
+        links.map(|link| &self.entries[*link]).map(|link| (self.held[link.poll].labels(), link.md5))
+    }
+
+    /// The client address and all configs of each poll that waits for the config at `index`.
+    pub(crate) fn polls_of(
+        &self,
+        index: u32,
+    ) -> impl Iterator<Item = (&str, impl Iterator<Item = &ConfigKey>)> {
+        self.configs[index].entries.iter().map(|link| {
+            let held = &self.held[self.entries[*link].poll];
+            let first = self.entries.get(held.first_entry);
+            let links = std::iter::successors(first, |link| self.entries.get(link.next));
+            (&*held.client_ip, links.map(|link| &self.configs[link.config].key))
+        })
     }
 
     /// Calls `visit` with each config that `client_ip` is polling, and the client's MD5.

@@ -17,6 +17,7 @@ mod revocation;
 use crate::auth::subject::Subject;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
+use crate::home::conns::connection::Connection;
 use crate::key::ConnKey;
 use ahash::RandomState;
 
@@ -39,6 +40,11 @@ impl ConnectionUsers {
             unchecked_slots: 0,
             to_reauthorize: Vec::new(),
         }
+    }
+
+    /// The name of the connection's user; empty if it has none.
+    pub fn name_of(&self, connection: &Connection) -> &str {
+        if connection.user == END { "" } else { &self.users.get(connection.user).name }
     }
 
     pub fn release_user(&mut self, user: u32) {

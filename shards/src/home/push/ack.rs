@@ -10,6 +10,7 @@ use crate::home::push::trace::{EventData, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
 use crate::message::effect::CloseReason;
+use crate::problems::Kind;
 use crate::settings::PlantedBug;
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick};
@@ -41,6 +42,9 @@ impl<M: PushModule> Subscriptions<M> {
         M::delivery_counters(&mut cx.env.counters).acknowledged += 1;
         self.records[index].stage = Stage::Idle;
         M::on_acknowledged(self, cx, index, turn.run_time_ms);
+        if M::ignores_changes(&self.records[index]) {
+            self.record_problem(cx, index, Kind::NotFetched, turn);
+        }
         let subscription = &mut self.records[index];
         let was_held_back = std::mem::replace(&mut subscription.held_back, false);
         self.trace_event(cx, index, TraceEvent::Acknowledged, turn.now.unix_ms);
@@ -97,6 +101,7 @@ impl<M: PushModule> Subscriptions<M> {
     ) -> Result<(), MustClose> {
         M::delivery_counters(&mut cx.env.counters).failed += 1;
         self.trace_event(cx, index, event, turn.now.unix_ms);
+        self.record_problem(cx, index, Kind::Unacknowledged, turn);
         self.records[index].must_push = true;
         if let Some(retry_ms) = M::backoff_ms(self, cx, index) {
             self.delay_push(cx, index, retry_ms, turn.run_time_ms);
@@ -107,6 +112,11 @@ impl<M: PushModule> Subscriptions<M> {
             return Err(MustClose(conn, CloseReason::TooSlow));
         }
         Ok(())
+    }
+
+    fn record_problem(&self, cx: &Context, index: u32, kind: Kind, turn: &Turn<'_>) {
+        let resource = M::resource(&self.topic_of(index).key);
+        cx.record_problem(self.records[index].conn, kind, resource, turn.now.unix_ms);
     }
 
     pub(crate) fn delay_push(&mut self, cx: &mut Context, index: u32, delay_ms: u32, now_ms: u64) {

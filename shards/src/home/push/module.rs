@@ -9,6 +9,7 @@ use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::Subscriptions;
+use crate::home::push::subscription::Subscription;
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
@@ -65,6 +66,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
 
     fn counts_against_push_window(_: &Self::Client) -> bool {
         true
+    }
+
+    /// Whether the client has acknowledged every repeat of a push without fetching the change.
+    fn ignores_changes(_: &Subscription<Self>) -> bool {
+        false
     }
 
     /// Whether the subscriber lost access to the topic and must get a push that empties its cache.

@@ -106,6 +106,10 @@ impl PushModule for Configs {
         listener.unconfirmed == 0
     }
 
+    fn ignores_changes(listener: &Subscription<Self>) -> bool {
+        listener.client.unconfirmed > NOTIFICATION_REPEATS_MAX
+    }
+
     fn record_push(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, _: Quirks) -> bool {
         let latest = all.topic_of(index).revision;
         let listener = &mut all.records[index];

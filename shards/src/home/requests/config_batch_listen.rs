@@ -2,13 +2,14 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest, permission};
 use crate::auth::request::config_resource;
-use crate::auth::resource::{Action, Resource};
+use crate::auth::resource::{Action, Resource, for_config_name};
 use crate::config::md5::Md5;
 use crate::config::table::linked::ServedConfig;
 use crate::home::HomeState;
 use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
 use crate::key::ConfigKey;
+use crate::problems::Kind;
 use crate::{response, validate};
 use nacre_proto::config::{ConfigBatchListenRequest, ListenContext};
 use nacre_proto::request::Request;
@@ -56,6 +57,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let client_md5 = context.md5.as_deref().unwrap_or("");
             let is_current =
                 served.map_or(client_md5.is_empty(), |served| served.md5.eq_hex(client_md5));
+            if config.is_none() {
+                forget_miss(home, waiter.conn.slot, for_config_name(name));
+            }
             let key = ServedConfig::requested_key(config.as_ref(), name);
             let blank_tenant = validate::config::is_blank_tenant(&context.tenant);
             drop(config);
@@ -79,6 +83,13 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         }
         let verified = differences.iter().filter(|(_, unverified)| unverified.is_none());
         Ok(Some(response::config::listen_response(verified.map(|(context, _)| *context))))
+    }
+}
+
+#[cold]
+fn forget_miss(home: &HomeState, slot: u32, resource: Resource<'_>) {
+    if let Some(report) = home.cx.conns.problem(slot, Kind::MissingConfig, resource) {
+        home.cx.env.tables.problems().forget(&report);
     }
 }
 

@@ -2,12 +2,14 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config_permission;
-use crate::auth::resource::{Action, Resource};
+use crate::auth::resource::{Action, Resource, for_config_name};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::table::linked::ServedConfig;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
+use crate::problems::Kind;
+use crate::problems::names::is_optional_config;
 use crate::{response, validate};
 use nacre_proto::config::ConfigQueryRequest;
 
@@ -20,7 +22,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         false
     }
 
-    fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
+    fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
         let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;
@@ -44,6 +46,10 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             Some(variant) => (response::config::query_response(variant), Some(variant.md5)),
             None => (response::config::not_found_response(op.tag), None),
         };
+        if config.is_none() && !is_optional_config(op.name.group, op.name.data_id) {
+            let (slot, resource) = (waiter.conn.slot, for_config_name(op.name));
+            home.cx.record_problem(slot, Kind::MissingConfig, resource, turn.now.unix_ms);
+        }
         if listens {
             let key = ServedConfig::requested_key(config.as_ref(), op.name);
             home.listeners.subscriptions_mut().record_queried_md5(waiter.conn, &key, md5);

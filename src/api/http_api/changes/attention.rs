@@ -1,14 +1,15 @@
 //! The changes of all namespaces that need a person: reviews, and rollouts that have stopped.
 
-use super::json::{change_summary_json, event_json};
-use super::new_session;
+use super::{json, new_session};
 use crate::changes::ChangeSession;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
+use nacre_messages::changes::{WaitingChange, WaitingChanges};
+use nacre_messages::to_json;
 use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_shards::config::change::{Change, ChangeState, Reason};
 use nacre_shards::validate;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::cmp::Reverse;
 
 /// The most changes in a response. `total` still counts all of them.
@@ -66,11 +67,12 @@ pub async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     for (need, stored) in found.iter().take(ROWS_MAX) {
         let change = &stored.change;
         let actions = new_session(api, input, &change.namespace).permitted_actions(change);
-        let mut row = change_summary_json(&api.tables, change, &actions);
-        row["needs"] = (*need).into();
-        row["lastEvent"] = change.events.last().map(event_json).into();
-        rows.push(row);
+        rows.push(WaitingChange {
+            change: json::summary(&api.tables, change, &actions),
+            needs: (*need).to_owned(),
+            last_event: change.events.last().map(json::event),
+        });
         yield_if_slice_ended().await;
     }
-    Ok(json!({ "total": found.len(), "rows": rows }))
+    Ok(to_json(&WaitingChanges { total: found.len(), rows }))
 }

@@ -3,6 +3,7 @@
 use super::json;
 use crate::changes::plan::{counted_names, counted_namespaces};
 use crate::http_api::{Api, CallError, memory, unexpected_reply};
+use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::for_each;
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::config::change::{Change, ChangeItem};
@@ -15,7 +16,6 @@ use nacre_shards::message::inspection::clients::Address;
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
@@ -83,7 +83,7 @@ pub struct LocalSurvey {
     /// An instance's IP address and port, and the source and time of the last request for it.
     pub origins: Vec<(String, i32, IpAddr, u64)>,
     /// The status of the gate, if this node is the leader.
-    pub gate: Option<Value>,
+    pub gate: Option<GateStatus>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -145,7 +145,7 @@ pub async fn survey_this_node(
     .await;
 
     let statuses = api.info.rollouts.0.load();
-    survey.gate = statuses.get(&(query.id, query.stage)).map(json::gate_status_json);
+    survey.gate = statuses.get(&(query.id, query.stage)).map(json::gate_status);
     Ok(survey)
 }
 

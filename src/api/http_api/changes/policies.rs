@@ -1,9 +1,10 @@
-use super::json::RolloutStageJson;
-use super::open_session;
+use super::{json, open_session};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
 use crate::names::{self, NameList};
 use nacre_auth::Scope;
+use nacre_messages::policies::{self, PolicyRequest, SavedPolicy};
+use nacre_messages::to_json;
 use nacre_node::jobs;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::identities::ROLE_ADMIN;
@@ -11,44 +12,31 @@ use nacre_shards::config::change::limits::{LIST_ENTRIES_MAX, NAME_BYTES_MAX};
 use nacre_shards::config::change::policy::Policy;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::changes::request::ChangeOperation;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ApprovalPolicyBody {
-    name: String,
-    group_name: Option<String>,
-    data_id: Option<String>,
-    approvals: Option<u32>,
-    approver_roles: Option<Vec<String>>,
-    bypass_roles: Option<Vec<String>>,
-    exempt_users: Option<Vec<String>>,
-    minimum_stages: Option<Vec<RolloutStageJson>>,
-}
-
-fn to_json(policy: &Policy) -> Value {
-    json!({
-        "name": policy.name,
-        "groupName": policy.group,
-        "dataId": policy.data_id,
-        "approvals": policy.approvals,
-        "approverRoles": policy.approver_roles,
-        "bypassRoles": policy.bypass_roles,
-        "exemptUsers": policy.exempt_users,
-        "minimumStages": policy.minimum_stages.iter().map(RolloutStageJson::from_stage).collect::<Vec<_>>(),
-    })
+fn to_message(policy: &Policy) -> policies::Policy {
+    policies::Policy {
+        name: policy.name.clone(),
+        group_name: policy.group.clone(),
+        data_id: policy.data_id.clone(),
+        approvals: policy.approvals,
+        approver_roles: policy.approver_roles.clone(),
+        bypass_roles: policy.bypass_roles.clone(),
+        exempt_users: policy.exempt_users.clone(),
+        minimum_stages: policy.minimum_stages.iter().map(json::stage).collect(),
+    }
 }
 
 pub async fn list_policies(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Read).await?;
-    Ok(api.tables.changes().policies(session.namespace).iter().map(to_json).collect())
+    let changes = api.tables.changes();
+    Ok(changes.policies(session.namespace).iter().map(|it| to_json(&to_message(it))).collect())
 }
 
 pub async fn set_policy(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Write).await?;
-    let body = input.json_body::<ApprovalPolicyBody>()?;
-    let stages = body.minimum_stages.iter().flatten().map(RolloutStageJson::to_stage);
+    let body = input.json_body::<PolicyRequest>()?;
+    let stages = body.minimum_stages.iter().flatten().map(json::parse_stage);
     let mut policy = Policy {
         minimum_stages: stages.collect::<Result<_, _>>().map_err(CallError::invalid)?,
         name: body.name,
@@ -153,11 +141,12 @@ fn effect_json(
         ));
     }
 
-    let mut json = to_json(policy);
-    json["coveredConfigs"] = configs.into();
-    json["possibleApprovers"] = approvers.into();
-    json["warnings"] = warnings.into();
-    json
+    to_json(&SavedPolicy {
+        policy: to_message(policy),
+        covered_configs: Some(configs),
+        possible_approvers: Some(approvers),
+        warnings,
+    })
 }
 
 pub async fn delete_policy(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {

@@ -4,6 +4,7 @@ use super::local_survey::{LocalSurvey, SurveyQuery, survey_this_node};
 use crate::http_api::Api;
 use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_other_nodes};
 use futures_lite::future;
+use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::config::change::Change;
 use nacre_shards::config::change::observation::{
@@ -12,12 +13,11 @@ use nacre_shards::config::change::observation::{
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
 use serde::Deserialize;
-use serde_json::Value;
 use std::collections::HashMap;
 use std::net::IpAddr;
 
 /// Returns the observation, and the gate's status if the leader has responded with one.
-pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<Value>) {
+pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateStatus>) {
     let query = SurveyQuery::new(change);
     let peer_query = NodeQuery::RolloutSurvey(query.clone());
     let (peers, local) =

@@ -8,6 +8,7 @@ use super::{
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, permissions, unexpected_reply};
+use nacre_messages::changes::{ApplyLogEntry, ItemAction, ItemRequest};
 use nacre_node::audit;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
@@ -35,85 +36,42 @@ struct BatchBody<T> {
     apply: Option<ApplyLogEntry>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "struct LogEntry")]
-pub struct ApplyLogEntry {
-    after: u64,
-    group: String,
-    digest: String,
-    revision: String,
+pub fn parse_apply(entry: ApplyLogEntry) -> Result<applies::ApplyLogEntry<String>, CallError> {
+    let digest = Md5::parse(&entry.digest).ok_or_else(|| {
+        CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
+    })?;
+    Ok(applies::ApplyLogEntry {
+        number: entry.after,
+        group: entry.group,
+        digest,
+        revision: entry.revision,
+    })
 }
 
-impl ApplyLogEntry {
-    pub fn into_request(self) -> Result<applies::ApplyLogEntry<String>, CallError> {
-        let digest = Md5::parse(&self.digest).ok_or_else(|| {
-            CallError::invalid("invalid digest: expected 32 lower-case hexadecimal digits")
-        })?;
-        Ok(applies::ApplyLogEntry {
-            number: self.after,
-            group: self.group,
-            digest,
-            revision: self.revision,
-        })
-    }
-}
-
-/// One batch item. The fields after `content` match the parameters of a single publish.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct BatchRequestItem {
-    action: ItemAction,
-    group_name: String,
-    data_id: String,
-    base_md5: String,
-    #[serde(default)]
-    content: String,
-    r#type: Option<String>,
-    app_name: Option<String>,
-    config_tags: Option<String>,
-    desc: Option<String>,
-    r#use: Option<String>,
-    effect: Option<String>,
-    schema: Option<String>,
-    encrypted_data_key: Option<String>,
-    comment: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ItemAction {
-    Publish,
-    Delete,
-    Keep,
-    Claim,
-}
-
-impl BatchRequestItem {
-    pub fn into_request(self, namespace: &str) -> BatchItem {
-        let parts =
-            NameParams { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
-        let mut request = parts.into_publish_request(self.content);
-        let members = [
-            ("type", self.r#type),
-            ("appName", self.app_name),
-            ("config_tags", self.config_tags),
-            ("desc", self.desc),
-            ("use", self.r#use),
-            ("effect", self.effect),
-            ("schema", self.schema),
-            ("encryptedDataKey", self.encrypted_data_key),
-            ("comment", self.comment),
-        ];
-        let present = members.into_iter().filter_map(|(key, it)| Some((key.into(), it?.into())));
-        request.addition = Pairs(present.collect());
-        let action = match self.action {
-            ItemAction::Publish => BatchAction::Publish,
-            ItemAction::Delete => BatchAction::Delete,
-            ItemAction::Keep => BatchAction::Keep,
-            ItemAction::Claim => BatchAction::Claim,
-        };
-        BatchItem { action, base_md5: self.base_md5, request }
-    }
+pub fn parse_item(item: ItemRequest, namespace: &str) -> BatchItem {
+    let parts =
+        NameParams { data_id: &item.data_id, group: &item.group_name, tenant: Some(namespace) };
+    let mut request = parts.into_publish_request(item.content);
+    let members = [
+        ("type", item.r#type),
+        ("appName", item.app_name),
+        ("config_tags", item.config_tags),
+        ("desc", item.desc),
+        ("use", item.r#use),
+        ("effect", item.effect),
+        ("schema", item.schema),
+        ("encryptedDataKey", item.encrypted_data_key),
+        ("comment", item.comment),
+    ];
+    let present = members.into_iter().filter_map(|(key, it)| Some((key.into(), it?.into())));
+    request.addition = Pairs(present.collect());
+    let action = match item.action {
+        ItemAction::Publish => BatchAction::Publish,
+        ItemAction::Delete => BatchAction::Delete,
+        ItemAction::Keep => BatchAction::Keep,
+        ItemAction::Claim => BatchAction::Claim,
+    };
+    BatchItem { action, base_md5: item.base_md5, request }
 }
 
 pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
@@ -143,7 +101,7 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     // Check the number of items before allocating them.
     validate::batch::check_item_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
-    let BatchBody { items, apply } = input.json_body::<BatchBody<BatchRequestItem>>()?;
+    let BatchBody { items, apply } = input.json_body::<BatchBody<ItemRequest>>()?;
     for item in &items {
         authorize_config_write(api, input, [&item.group_name, &item.data_id]).await?;
     }
@@ -156,9 +114,9 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: input.string("source"),
-        apply: apply.map(ApplyLogEntry::into_request).transpose()?,
+        apply: apply.map(parse_apply).transpose()?,
         dry_run,
-        items: items.into_iter().map(|item| item.into_request(namespace)).collect(),
+        items: items.into_iter().map(|item| parse_item(item, namespace)).collect(),
     };
     api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;
     let call = config::Call::Batch { batch: Box::new(batch), source: write_source(input) };

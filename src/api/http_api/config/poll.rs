@@ -7,7 +7,8 @@ use crate::http_api::input::Input;
 use crate::http_api::instance::require_quorum;
 use crate::http_api::permissions::origin;
 use crate::http_api::{
-    Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, delayed_error_reply, identity,
+    Api, CallError, POLL_GRACE_SECONDS, REJECT_DELAY, Reply, client_problems, delayed_error_reply,
+    identity,
 };
 use futures_lite::future;
 use futures_util::FutureExt;
@@ -38,7 +39,14 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut watched = parse_items(&text, &api.info.config)?;
     drop(text);
     if let Some(claims) = &input.claims {
-        watched.retain(|item| may_read(api, &claims.user, &item.key));
+        watched.retain(|item| {
+            let is_allowed = may_read(api, &claims.user, &item.key);
+            if !is_allowed {
+                let permission = Some((Action::Read, for_config(&item.key)));
+                client_problems::record_denial(api, input, permission, Denial::Forbidden);
+            }
+            is_allowed
+        });
     }
     let denial = match api.authenticator.ext_authz() {
         Some(_) => Box::pin(filter_by_authz_policy(api, input, &mut watched)).await.err(),

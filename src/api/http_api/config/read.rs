@@ -4,13 +4,16 @@ use super::{HandlerResult, NameParams, config_not_found, render, with_no_cache};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Reply, response};
+use crate::http_api::{Api, Reply, client_problems, response};
 use crate::typed_api::plain_content;
 use nacre_node::hooks::encryption;
 use nacre_proto::code::Code;
 use nacre_proto::json;
+use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::entry::{self, Variant};
 use nacre_shards::config::gray::RuleKind;
+use nacre_shards::problems::Kind;
+use nacre_shards::problems::names::is_optional_config;
 use nacre_shards::validate;
 use nacre_shards::validate::read::{ReadParams, ReadResult};
 use nacre_transport::http1::date::http_date;
@@ -87,7 +90,16 @@ fn find_config(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::Handle
         auto_tag: input.header("vipserver-tag")?,
         client_ip: &client_ip,
     };
-    Ok(validate::read::find_variant(&api.tables, &api.info.config, &params)?)
+    let lookup = validate::read::find_variant(&api.tables, &api.info.config, &params)?;
+
+    if lookup.variant().is_none() && params.tag.is_none() {
+        let [name, group, namespace] = parts.to_array().map(Option::unwrap_or_default);
+        if !is_optional_config(group, name) {
+            let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name };
+            client_problems::record_miss(api, input, Kind::MissingConfig, resource);
+        }
+    }
+    Ok(lookup)
 }
 
 fn not_found_response(lookup: &ReadResult, input: &Input<'_>) -> Reply {

@@ -138,6 +138,9 @@ fn client_row_json(row: &ClientRow) -> Value {
         "appName": row.app,
         "version": row.version,
         "namespaceId": row.tenant,
+        "namespace": row.namespace,
+        "user": row.user,
+        "module": row.module,
         "publishes": row.publishes,
         "subscribes": row.subscribes,
         "listens": row.listens,
@@ -204,8 +207,10 @@ pub async fn get_local_client(api: &Api, id: &str) -> Result<Value, CallError> {
             "namespaceId": key.namespace(), "groupName": key.group(), "serviceName": key.service(),
         })
     });
+    let user = super::watchers::clients(api, vec![row.conn]).await?.pop().map(|it| it.user);
     let mut client = json!({
         "clientId": id,
+        "user": user,
         "ip": row.client_ip,
         "appName": row.app,
         "version": row.version,
@@ -302,6 +307,7 @@ async fn get_listened_configs(
             json!({
                 "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id,
                 "hasNewest": formal.map(|formal| formal.md5) == *client_md5,
+                "exists": api.tables.resolve(name, |_| true).is_some(),
             })
         };
         all.extend(rows.iter().map(to_json));

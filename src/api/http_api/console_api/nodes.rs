@@ -61,6 +61,19 @@ pub enum NodeQuery {
     /// The listeners of a config, or the configs that a client listens to.
     Listeners(ListenerQuery),
     RolloutSurvey(SurveyQuery),
+    /// The problems of the node's clients.
+    Problems,
+    /// The listeners of a config, optionally only those at one address, with what they receive.
+    ConfigClients {
+        name: ResourceName,
+        address: Option<String>,
+    },
+    ServiceClients {
+        name: ResourceName,
+        address: Option<String>,
+    },
+    /// An administration command that only reads.
+    Admin(nacre_messages::admin::Request),
     Rules,
     Plugins,
     /// Applies and persists the limit rule for `point`, or the connection limit rule if `point` is

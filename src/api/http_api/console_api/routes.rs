@@ -1,7 +1,10 @@
 //! The console routes that Nacos lacks. Routes that require only authentication return totals, or
 //! filter their results by the user's permissions.
 
-use super::{alerts, changes, clients, edit_instances, health, locks, me, rules, service_problems};
+use super::{
+    admin, alerts, changes, clients, edit_instances, explain, health, locks, me, problems, rules,
+    service_problems,
+};
 use crate::http_api::catalog;
 use crate::http_api::operation::prelude::*;
 
@@ -39,6 +42,34 @@ pub static OPERATIONS: &[Operation] =
             .exceeds_target()
             .takes(&["namespaceId"])
             .route(Get, "/v3/console/nacre/troubles", READ_CONSOLE),
+        handler!(problems::list_problems)
+            .authenticated()
+            .exceeds_target()
+            .takes(&["namespaceId client"])
+            .returns("ClientProblems")
+            .route(Get, "/v3/console/nacre/problems", READ_CONSOLE),
+        config!(explain::config::explain)
+            .exceeds_target()
+            .reads_configs()
+            .search()
+            .takes(&["dataId! groupName! namespaceId client"])
+            .returns("ConfigExplanation")
+            .route(Get, "/v3/console/nacre/explain/config", READ_CONSOLE),
+        naming!(explain::service::explain)
+            .exceeds_target()
+            .search()
+            .takes(&[SERVICE, "client"])
+            .returns("ServiceExplanation")
+            .route(Get, "/v3/console/nacre/explain/service", READ_CONSOLE),
+        // The node that runs a request audits it.
+        handler!(admin::run)
+            .on("console/nodes")
+            .effect(AuditEffect::MaybeDurable)
+            .essential()
+            .takes(&["{} node"])
+            .accepts("AdminRequest")
+            .format(ReplyFormat::Zip)
+            .route(Post, "/v3/console/nacre/admin", WRITE_CONSOLE),
         naming!(catalog::get_readable_services)
             .authenticated()
             .exceeds_target()

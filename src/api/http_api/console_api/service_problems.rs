@@ -32,6 +32,8 @@ pub struct ProblemCache {
     local: ArcSwapOption<CachedScan>,
     /// The cached problem scan that counts the subscribers of all nodes.
     cluster: ArcSwapOption<CachedScan>,
+    /// The cached scan for the problems of this node's clients.
+    pub(super) clients: super::problems::ScanCache,
 }
 
 #[derive(Debug)]

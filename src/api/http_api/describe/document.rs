@@ -83,7 +83,7 @@ fn operation_json(row: &Route, method: &Method) -> Value {
             json!([{ "accessToken": [] }, { "bearer": [] }])
         },
     });
-    if let Some(body) = request_body_json(&input, method) {
+    if let Some(body) = request_body_json(row, &input, method) {
         operation["requestBody"] = body;
     }
     if let Some((action, scope)) = row.access {
@@ -154,9 +154,24 @@ fn parameter_json(parameter_json: &Parameter) -> Value {
     })
 }
 
-fn request_body_json(input: &RouteInput, method: &Method) -> Option<Value> {
+fn message_schema(name: &str) -> Value {
+    match name.strip_suffix("[]") {
+        Some(element) => json!({ "type": "array", "items": message_schema(element) }),
+        None => json!({ "$ref": format!("#/components/schemas/{name}") }),
+    }
+}
+
+fn success_json(row: &Route) -> Value {
+    let Some(message) = row.operation.response_message else {
+        return content_json(row.operation.formats[row.version() as usize]);
+    };
+    let data = json!({ "type": "object", "properties": { "data": message_schema(message) } });
+    json!({ "application/json": { "schema": { "allOf": [message_schema("Result"), data] } } })
+}
+
+fn request_body_json(row: &Route, input: &RouteInput, method: &Method) -> Option<Value> {
     if input.json {
-        let schema = json!({ "$ref": "#/components/schemas/Any" });
+        let schema = message_schema(row.operation.request_message.unwrap_or("Any"));
         return Some(json!({ "content": { "application/json": { "schema": schema } } }));
     }
     let fields: Vec<&Parameter> =
@@ -194,7 +209,7 @@ fn responses_json(row: &Route) -> Value {
         "application/json": { "schema": { "$ref": "#/components/schemas/Error" } },
     });
     json!({
-        "200": { "description": "Done", "content": content_json(row.operation.formats[row.version() as usize]) },
+        "200": { "description": "Done", "content": success_json(row) },
         "400": { "description": "A parameter is missing or invalid", "content": rejected },
         "403": { "description": "Permission denied", "content": error },
         "default": { "description": "Refused", "content": rejected },
@@ -238,7 +253,9 @@ fn component_schemas() -> Value {
             },
         })
     };
-    json!({
+    let mut schemas: Map<String, Value> =
+        serde_json::from_str(nacre_messages::SCHEMAS).expect("a test generates the file");
+    let common = json!({
         "Any": { "description": "JSON in a format of its own" },
         "Result": envelope("0 for success"),
         "RestResult": envelope("200 for success"),
@@ -252,7 +269,9 @@ fn component_schemas() -> Value {
                 "path": { "type": "string" },
             },
         },
-    })
+    });
+    schemas.extend(common.as_object().cloned().unwrap_or_default());
+    schemas.into()
 }
 
 #[cfg(test)]
@@ -260,6 +279,19 @@ mod tests {
     use super::*;
     use crate::http_api::table::ROWS;
     use std::collections::HashSet;
+
+    #[test]
+    fn every_referenced_schema_exists() {
+        let document = openapi_document(&ROWS, "/nacos");
+        let text = document.to_string();
+        let names = text.split("#/components/schemas/").skip(1);
+        let names: HashSet<_> = names.filter_map(|rest| rest.split('"').next()).collect();
+
+        assert!(names.contains("ApiToken") && names.contains("ClientProblems"));
+        for name in names {
+            assert!(document["components"]["schemas"][name].is_object(), "{name}");
+        }
+    }
 
     #[test]
     fn operation_ids_are_unique_and_path_parameters_are_declared() {

@@ -16,12 +16,14 @@ const LIST_PARAMS: &str = "namespaceId search";
 
 pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::list_exports_and_links)
+        .returns("Sharing")
         .on(RESOURCE)
         .reads_configs()
         .takes(&["namespaceId"])
         .route(Get, "/v3/admin/core/sharing", READ_ADMIN)
         .route(Get, "/v3/console/core/sharing", READ_CONSOLE),
     handler!(records::put_export)
+        .accepts("ExportRequest")
         .on(RESOURCE)
         .exceeds_target()
         .takes(&["{}", RECORD_PARAMS])
@@ -34,6 +36,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(records::put_link)
+        .accepts("LinkRequest")
         .on(RESOURCE)
         .exceeds_target()
         .takes(&["{}", RECORD_PARAMS])
@@ -46,6 +49,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     naming!(|api, input| sources::list_linked_names(api, input, Kind::Service).await)
+        .returns("LinkedNames")
         .target(AuthTarget::ServicesOfNamespace)
         .exceeds_target()
         .search()
@@ -53,6 +57,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/service/linked", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
     config!(|api, input| sources::list_linked_names(api, input, Kind::Config).await)
+        .returns("LinkedNames")
         .exceeds_target()
         .reads_configs()
         .search()
@@ -60,10 +65,12 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/cs/config/linked", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/linked", READ_CONSOLE),
     naming!(sources::get_service_sources)
+        .returns("ServiceSources")
         .takes(&[SERVICE])
         .route(Get, "/v3/admin/ns/service/sources", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/sources", READ_CONSOLE),
     config!(|api, input| sources::get_config_sources(api, input))
+        .returns("ConfigSources")
         .reads_configs()
         .takes(&["dataId! groupName! namespaceId"])
         .route(Get, "/v3/admin/cs/config/sources", READ_ADMIN)

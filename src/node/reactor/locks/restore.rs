@@ -62,7 +62,7 @@ impl LockService {
                 tracing::warn!(target: "nacre::locks", alert = ALERT, "{message}");
             }
             None if was_blocked => {
-                tracing::info!(target: "nacre::locks", alert = ALERT, "alert resolved");
+                tracing::warn!(target: "nacre::locks", alert = ALERT, "alert resolved");
             }
             _ => {}
         }

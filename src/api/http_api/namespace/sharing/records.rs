@@ -4,6 +4,8 @@ use super::namespace_param;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, unexpected_result};
 use crate::names;
+use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
+use nacre_messages::to_json;
 use nacre_node::jobs;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
@@ -17,46 +19,10 @@ use nacre_shards::durable::sharing;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::validate::read::check_ready;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 type JsonResult = Result<Value, CallError>;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ExportBody {
-    kind: String,
-    group_name: String,
-    pattern: String,
-    #[serde(default)]
-    comment: String,
-    consumers: BTreeSet<String>,
-    count_in_rollouts: Option<bool>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct LinkBody {
-    kind: String,
-    group_name: String,
-    pattern: String,
-    #[serde(default)]
-    comment: String,
-    sources: Vec<SourceBody>,
-    mode: Option<String>,
-    min_available: Option<u32>,
-    stable_seconds: Option<u32>,
-    #[serde(default)]
-    bypass_approval: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct SourceBody {
-    namespace_id: String,
-    group_name: Option<String>,
-}
 
 fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, CallError> {
     let [kind, group, pattern, comment] = fields;
@@ -75,7 +41,7 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
 }
 
 pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
-    let body: ExportBody = input.json_body()?;
+    let body: ExportRequest = input.json_body()?;
     let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
     let consumers: BTreeSet<_> = body.consumers.iter().flat_map(|it| names::split(it)).collect();
     let export = Export {
@@ -87,7 +53,7 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
 }
 
 pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
-    let body: LinkBody = input.json_body()?;
+    let body: LinkRequest = input.json_body()?;
     let mode = body.mode.map_or(Some(Mode::Fallback), |mode| Mode::from_name(&mode));
     let sources = body.sources.into_iter().map(|source| LinkSource {
         site: String::new(),
@@ -156,48 +122,60 @@ pub async fn list_exports_and_links(api: &Api, input: &Input<'_>) -> JsonResult 
     check_ready(&api.tables)?;
     let (rules, namespace) = (api.tables.sharing().rules(), namespace_param(input)?.to_owned());
     let render = move || {
-        let exports: Value =
-            rules.exports_of(&namespace).iter().map(|it| export_json(&rules, it)).collect();
-        let links: Value =
-            rules.links_of(&namespace).iter().map(|it| link_json(&rules, it)).collect();
         let mut offers: Vec<_> = rules.exports().filter(|it| it.allows(&namespace)).collect();
         offers.sort_by_key(|it| (&it.header.namespace, &it.header.name));
-        let offers: Value = offers.iter().map(|it| header_json(&it.header)).collect();
-        json!({ "exports": exports, "links": links, "offers": offers })
+        to_json(&message::Sharing {
+            exports: rules.exports_of(&namespace).iter().map(|it| export(&rules, it)).collect(),
+            links: rules.links_of(&namespace).iter().map(|it| link(&rules, it)).collect(),
+            offers: offers.iter().map(|it| rule(&it.header)).collect(),
+        })
     };
     Ok(jobs::run("search", render).await?)
 }
 
-fn header_json(header: &Header) -> Value {
-    json!({
-        "namespaceId": header.namespace, "name": header.name, "kind": header.kind.name(),
-        "groupName": header.group, "pattern": header.pattern, "comment": header.comment,
-        "user": header.user, "modifyTime": header.modified_ms, "revision": header.revision,
-    })
+fn rule(header: &Header) -> SharingRule {
+    let Header { namespace, name, kind, group, pattern, comment, user, modified_ms, revision } =
+        header.clone();
+    SharingRule {
+        namespace_id: namespace,
+        name,
+        kind: kind.name().to_owned(),
+        group_name: group,
+        pattern,
+        comment,
+        user,
+        modify_time: modified_ms,
+        revision,
+    }
 }
 
-fn export_json(rules: &RuleSet, export: &Export) -> Value {
+fn export(rules: &RuleSet, export: &Export) -> message::Export {
     let dependents = rules.dependent_links(export).map(|link| {
-        let Header { namespace, name, group, pattern, .. } = &link.header;
-        json!({ "namespaceId": namespace, "name": name, "groupName": group, "pattern": pattern })
+        let SharingRule { namespace_id, name, group_name, pattern, .. } = rule(&link.header);
+        message::DependentLink { namespace_id, name, group_name, pattern }
     });
-    let mut json = header_json(&export.header);
-    json["consumers"] = json!(export.consumers);
-    json["countInRollouts"] = (!export.rollouts_ignore_consumers).into();
-    json["dependents"] = dependents.collect();
-    json
+    message::Export {
+        rule: rule(&export.header),
+        consumers: export.consumers.clone(),
+        count_in_rollouts: Some(!export.rollouts_ignore_consumers),
+        dependents: dependents.collect(),
+    }
 }
 
-fn link_json(rules: &RuleSet, link: &Link) -> Value {
-    let sources = link.sources.iter().map(|source| {
-        let exported = rules.is_exported_for_link(link, source);
-        json!({ "namespaceId": source.namespace, "groupName": source.group, "exported": exported })
+fn link(rules: &RuleSet, link: &Link) -> message::Link {
+    let sources = link.sources.iter().map(|source| message::LinkSource {
+        source: message::Source {
+            namespace_id: source.namespace.clone(),
+            group_name: source.group.clone(),
+        },
+        exported: rules.is_exported_for_link(link, source),
     });
-    let mut json = header_json(&link.header);
-    json["sources"] = sources.collect();
-    json["mode"] = link.mode.name().into();
-    json["minAvailable"] = link.min_available.into();
-    json["stableSeconds"] = link.stable_seconds.into();
-    json["bypassApproval"] = link.bypasses_approval.into();
-    json
+    message::Link {
+        rule: rule(&link.header),
+        sources: sources.collect(),
+        mode: link.mode.name().to_owned(),
+        min_available: link.min_available,
+        stable_seconds: link.stable_seconds,
+        bypass_approval: link.bypasses_approval,
+    }
 }

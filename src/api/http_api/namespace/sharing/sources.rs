@@ -3,6 +3,8 @@
 use super::namespace_param;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, memory, unexpected_result};
+use nacre_messages::sharing::{self as message, LinkedName, LinkedNames, Source};
+use nacre_messages::to_json;
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
@@ -17,15 +19,15 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::naming::host::{EscapedName, Host};
 use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const PAGE_SIZE_MAX: i64 = 500;
 const INSTANCES_MAX: usize = 1_000;
 
 type JsonResult = Result<Value, CallError>;
 
-fn source_json([namespace, group, _]: Parts<'_>) -> Value {
-    json!({ "namespaceId": namespace, "groupName": group })
+fn to_source([namespace, group, _]: Parts<'_>) -> Source {
+    Source { namespace_id: namespace.to_owned(), group_name: group.to_owned() }
 }
 
 fn has_config(tables: &Tables, name: Parts<'_>) -> bool {
@@ -91,12 +93,15 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
             Kind::Service => service_sources(api, name).await?.selection.uses_sources(),
             Kind::Config => !has_config(&api.tables, name),
         };
-        rows.push(json!({
-            "groupName": name[1], "name": name[2], "source": source_json(source), "active": active,
-            "link": rules.find_link(kind, name).map(|link| &link.header.name),
-        }));
+        rows.push(LinkedName {
+            group_name: name[1].to_owned(),
+            name: name[2].to_owned(),
+            link: rules.find_link(kind, name).map(|link| link.header.name.clone()),
+            source: to_source(source),
+            active,
+        });
     }
-    Ok(json!({ "totalCount": count, "pageItems": rows }))
+    Ok(to_json(&LinkedNames { total_count: count, page_items: rows }))
 }
 
 pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
@@ -113,12 +118,11 @@ fn service_json(rules: &RuleSet, key: &ServiceKey, found: &ServiceSources) -> Va
     let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
     let (link, included) =
         (rules.find_link(Kind::Service, key.parts()), selection.included_sources().len());
-    let sources = selection.sources.iter().enumerate().map(|(at, source)| {
-        json!({
-            "namespaceId": source.key.namespace(), "groupName": source.key.group(),
-            "active": at < included && source.copy.is_some(),
-            "instanceCount": source.hosts().len(), "availableCount": available(source.hosts()),
-        })
+    let sources = selection.sources.iter().enumerate().map(|(at, source)| message::ServiceSource {
+        source: to_source(source.key.parts()),
+        active: at < included && source.copy.is_some(),
+        instance_count: source.hosts().len(),
+        available_count: available(source.hosts()),
     });
     let without_own = &selection.sources[..selection.sources_needed(std::iter::empty())];
     let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());
@@ -126,20 +130,21 @@ fn service_json(rules: &RuleSet, key: &ServiceKey, found: &ServiceSources) -> Va
     let instances = hosts.iter().take(INSTANCES_MAX).map(|(source, host)| {
         let mut text = Vec::new();
         host.write_json(&grouped, &mut text);
-        let mut json: Value = serde_json::from_slice(&text).unwrap_or_default();
-        json["source"] = source.map(|at| source_json(selection.sources[at].key.parts())).into();
-        json
+        message::SourcedInstance {
+            instance: serde_json::from_slice(&text).unwrap_or_default(),
+            source: source.map(|at| to_source(selection.sources[at].key.parts())),
+        }
     });
-    json!({
-        "link": link.map(|link| &link.header.name),
-        "mode": link.map(|link| link.mode.name()),
-        "minAvailable": link.map(|link| link.min_available),
-        "sources": sources.collect::<Value>(),
-        "activatedByDeletion": activated.map(|source| source_json(source.key.parts())),
-        "dependentCount": rules.dependents(Kind::Service, key.parts()).len(),
-        "availableCount": available(own),
-        "instanceCount": hosts.len(),
-        "instances": instances.collect::<Value>(),
+    to_json(&message::ServiceSources {
+        link: link.map(|link| link.header.name.clone()),
+        mode: link.map(|link| link.mode.name().to_owned()),
+        min_available: link.map(|link| link.min_available),
+        sources: sources.collect(),
+        activated_by_deletion: activated.map(|source| to_source(source.key.parts())),
+        dependent_count: rules.dependents(Kind::Service, key.parts()).len(),
+        available_count: available(own),
+        instance_count: hosts.len(),
+        instances: instances.collect(),
     })
 }
 
@@ -153,19 +158,17 @@ pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let first = sources.iter().find_map(|(source, variant)| Some((*source, variant.as_ref()?)));
     let active = first.filter(|_| !has_config(&api.tables, parts));
     let _reservation = memory::reserve(active.map_or(0, |(_, variant)| 3 * variant.escaped.len()))?;
-    let rows = sources.iter().map(|(source, variant)| {
-        json!({
-            "namespaceId": source[0], "groupName": source[1],
-            "active": active.is_some_and(|(active, _)| active == *source),
-            "md5": variant.as_ref().map(|variant| variant.md5.to_hex()),
-        })
+    let rows = sources.iter().map(|(source, variant)| message::ConfigSource {
+        source: to_source(*source),
+        active: active.is_some_and(|(active, _)| active == *source),
+        md5: variant.as_ref().map(|variant| variant.md5.to_hex()),
     });
-    Ok(json!({
-        "link": rules.find_link(Kind::Config, parts).map(|link| &link.header.name),
-        "sources": rows.collect::<Value>(),
-        "activatedByDeletion": first.filter(|_| active.is_none()).map(|it| source_json(it.0)),
-        "dependentCount": rules.dependents(Kind::Config, parts).len(),
-        "content": active.map(|(_, variant)| encryption::plaintext(name.data_id, variant)),
-        "type": active.map(|(_, variant)| variant.details().config_type),
+    Ok(to_json(&message::ConfigSources {
+        link: rules.find_link(Kind::Config, parts).map(|link| link.header.name.clone()),
+        sources: rows.collect(),
+        activated_by_deletion: first.filter(|_| active.is_none()).map(|it| to_source(it.0)),
+        dependent_count: rules.dependents(Kind::Config, parts).len(),
+        content: active.map(|(_, variant)| encryption::plaintext(name.data_id, variant).into()),
+        r#type: active.map(|(_, variant)| variant.details().config_type.to_owned()),
     }))
 }

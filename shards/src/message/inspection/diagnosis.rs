@@ -1,0 +1,56 @@
+//! Inspection queries that find out why a client does not receive something.
+
+use super::Topic;
+use crate::config::entry::Entry;
+use crate::config::md5::Md5;
+use crate::key::{ConfigKey, ConnKey};
+use crate::problems::Client;
+use crate::problems::names::Relation;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum DiagnosisQuery {
+    /// A page of the configs that clients wait for, and that are missing or in a namespace other
+    /// than `namespaces`. Lists long polls if `polls` is true, and else gRPC listeners.
+    SuspectConfigs { polls: bool, from: u32, namespaces: Arc<BTreeSet<Box<str>>> },
+    /// A page of a topic's subscribers or listeners. The last page also has the HTTP clients.
+    Watchers { topic: Topic, address: Option<Box<str>>, from: u32 },
+    /// The clients of these connections of this core.
+    Clients { conns: Vec<ConnKey> },
+}
+
+/// The response to the [`DiagnosisQuery`] with the same name.
+#[derive(Debug, Clone, PartialEq)]
+pub enum DiagnosisReply {
+    SuspectConfigs {
+        rows: Vec<SuspectConfig>,
+        next: Option<u32>,
+    },
+    Watchers {
+        rows: Vec<Watcher>,
+        next: Option<u32>,
+    },
+    /// `None` for a closed connection.
+    Clients(Vec<Option<Client>>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SuspectConfig {
+    pub key: ConfigKey,
+    pub client: Client,
+    pub relation: Relation,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Watcher {
+    pub client: Client,
+    /// Whether its user has lost the read permission.
+    pub is_withheld: bool,
+    /// For a service: the clusters that the client selects.
+    pub clusters: Box<str>,
+    /// For a config: the MD5 of the client's copy.
+    pub md5: Option<Md5>,
+    /// For a config: the entry that serves the client, and the index of its gray variant.
+    pub served: Option<(Arc<Entry>, Option<usize>)>,
+}

@@ -1,0 +1,125 @@
+//! What a client receives for a config or service, and why: `/v3/console/nacre/explain/…`.
+
+pub mod config;
+pub mod service;
+
+use super::nodes::{NodeQuery, query_nodes};
+use super::problems::catalog::Namespaces;
+use super::problems::{self, concerns_client};
+use super::{Api, CallError, may_read};
+use crate::http_api::input::Input;
+use nacre_messages::explain::{ExplanationContext, WatchingClient};
+use nacre_messages::problems::{ClientProblem, NearMatch};
+use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::sharing::rules::Parts;
+use nacre_shards::message::inspection::diagnosis::Watcher;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use std::net::IpAddr;
+
+/// Maximum clients in an explanation. A node reports one more, to show that there are others.
+const CLIENTS_MAX: usize = 100;
+
+/// Maximum linked names whose clients are listed.
+const LINKED_NAMES_MAX: usize = 256;
+
+/// The parameter `client`, in the form in which nodes write addresses.
+fn client_param(input: &Input<'_>) -> Result<Option<String>, CallError> {
+    let address = input.get("client").map(|text| text.trim().parse::<IpAddr>()).transpose();
+    let address = address.map_err(|_| CallError::invalid("invalid client: expected an IP address"));
+    Ok(address?.map(|address| address.to_canonical().to_string()))
+}
+
+fn watching_client(watcher: &Watcher, [namespace, group, _]: Parts<'_>) -> WatchingClient {
+    let client = &watcher.client;
+    WatchingClient {
+        client_id: client.id().unwrap_or_default(),
+        address: match &*client.reported_address {
+            "" => client.address.to_string(),
+            reported => reported.to_owned(),
+        },
+        app_name: client.app.to_string(),
+        user: client.user.to_string(),
+        node: String::new(),
+        namespace_id: namespace.to_owned(),
+        group_name: group.to_owned(),
+        withheld: watcher.is_withheld,
+    }
+}
+
+/// The name that is explained.
+#[derive(Clone, Copy)]
+struct Subject<'a> {
+    api: &'a Api,
+    input: &'a Input<'a>,
+    kind: ResourceKind,
+    name: Parts<'a>,
+}
+
+impl Subject<'_> {
+    /// Whether the caller may read the same name in another namespace or group.
+    fn may_read_in(self, namespace: &str, group: &str) -> bool {
+        let resource = Resource::Item { namespace, group, kind: self.kind, name: self.name[2] };
+        may_read(self.api, self.input, &resource)
+    }
+
+    /// Collects the clients of all nodes, without those of namespaces that the caller may not read.
+    async fn clients<T: DeserializeOwned>(
+        self,
+        query: &NodeQuery,
+        common: impl Fn(&mut T) -> &mut WatchingClient,
+        context: &mut ExplanationContext,
+    ) -> Result<Vec<T>, CallError> {
+        let mut all = Vec::new();
+        for (node, reply) in query_nodes(self.api, query).await?.replies {
+            for mut row in Vec::<T>::deserialize(reply).unwrap_or_default() {
+                let client = common(&mut row);
+                client.node.clone_from(&node);
+                if self.may_read_in(&client.namespace_id, &client.group_name) {
+                    all.push(row);
+                }
+            }
+        }
+
+        context.has_more_clients = all.len() > CLIENTS_MAX;
+        all.truncate(CLIENTS_MAX);
+        Ok(all)
+    }
+
+    async fn context(
+        self,
+        client: Option<&str>,
+        mut matches: Vec<NearMatch>,
+    ) -> Result<ExplanationContext, CallError> {
+        let [namespace, group, name] = self.name;
+        let namespaces = Namespaces::load(self.api).await?;
+        matches.splice(..0, namespaces.matches(namespace));
+        problems::restrict_matches(self.api, self.input, self.kind, &mut matches);
+
+        let concerns_name = |problem: &ClientProblem| {
+            let own =
+                problem.resource.iter().map(|it| [&it.namespace_id, &it.group_name, &it.name]);
+            let meant =
+                problem.matches.iter().map(|it| [&it.namespace_id, &it.group_name, &it.name]);
+            own.chain(meant).any(|other| {
+                other[0] == namespace && (other[2].is_empty() || other[1..] == [group, name])
+            })
+        };
+        let is_wanted = |problem: &ClientProblem| match client {
+            Some(client) => concerns_client(problem, client),
+            None => concerns_name(problem),
+        };
+        let problems = problems::collect(self.api, self.input, is_wanted).await?;
+
+        Ok(ExplanationContext {
+            namespace_id: namespace.to_owned(),
+            group_name: group.to_owned(),
+            name: name.to_owned(),
+            namespace_exists: namespaces.contains(namespace),
+            matches,
+            problems: problems.rows,
+            has_more_clients: false,
+            silent: problems.silent,
+        })
+    }
+}

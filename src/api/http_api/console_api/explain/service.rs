@@ -1,0 +1,141 @@
+//! Explains which instances of a service a client receives.
+
+use super::{CLIENTS_MAX, LINKED_NAMES_MAX, Subject, client_param, watching_client};
+use crate::http_api::console_api::nodes::{NodeQuery, ResourceName};
+use crate::http_api::console_api::problems::catalog;
+use crate::http_api::console_api::watchers;
+use crate::http_api::input::Input;
+use crate::http_api::{Api, CallError, unexpected_result};
+use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
+use nacre_messages::sharing::Source;
+use nacre_messages::to_json;
+use nacre_node::jobs;
+use nacre_shards::auth::ResourceKind;
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::table::Tables;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::call::{Call, ExistenceCheck};
+use nacre_shards::message::inspection::Topic;
+use nacre_shards::message::result::CallResult;
+use nacre_shards::naming::fuzzy::MatchableName as _;
+use nacre_shards::naming::host::Host;
+use nacre_shards::naming::linked::ServiceSources;
+use nacre_shards::naming::view::Filter;
+use nacre_shards::validate;
+use serde_json::Value;
+
+const INSTANCES_MAX: usize = 200;
+
+pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let name = input.service_name()?;
+    let key = validate::call::validated_key(&name, api.info.config.param_check)?;
+    let (client, owned) = (client_param(input)?, key.parts().map(str::to_owned));
+    let subject = Subject { api, input, kind: ResourceKind::Naming, name: key.parts() };
+
+    let sources = match api.call_shard(Call::Sources { name: name.clone() }).await? {
+        CallResult::Sources(sources) => sources,
+        other => return Err(unexpected_result(&other)),
+    };
+    let mut matches = Vec::new();
+    if !sources.selection.uses_sources() && !sources.own.iter().any(Host::is_available) {
+        let mut existing = Vec::new();
+        catalog::for_each_service(api, |row| {
+            existing.extend(row.any_available.then_some(row.service))
+        })
+        .await?;
+        matches = catalog::match_services(vec![owned.clone()], existing).await?.concat();
+    }
+    let mut context = subject.context(client.as_deref(), matches).await?;
+
+    let query = NodeQuery::ServiceClients { name: owned.into(), address: client.clone() };
+    let clients =
+        subject.clients(&query, |it: &mut ServiceClient| &mut it.client, &mut context).await?;
+    let own_client = clients.iter().find(|it| it.client.namespace_id == key.namespace());
+    let clusters = own_client.filter(|_| client.is_some()).map(|it| it.clusters.clone());
+    let clusters = clusters.unwrap_or_default();
+
+    let (needs, poller) = (ExistenceCheck::Nothing, None);
+    let list = Call::List { name, clusters: clusters.clone(), healthy_only: false, needs, poller };
+    let (view, filter) = api.fetch_view(list).await?;
+    let (tables, rules) = (api.tables.clone(), api.tables.sharing().rules());
+    let link = rules.find_link(Kind::Service, key.parts()).map(|link| link.header.name.clone());
+
+    let job = move || {
+        let protected = view.is_protected(&filter);
+        let (instance_count, instances) = instances(&tables, &key, &sources, (&filter, protected));
+        let protect_threshold = view.protect_threshold();
+        to_json(&ServiceExplanation {
+            context,
+            link,
+            clusters,
+            protect_threshold,
+            protected,
+            instance_count,
+            instances,
+            clients,
+        })
+    };
+    Ok(jobs::run("search", job).await?)
+}
+
+fn status(host: &Host, (filter, is_protected): (&Filter, bool)) -> &'static str {
+    match host.healthy() {
+        _ if !host.enabled() => "disabled",
+        _ if !filter.selects_cluster(host.cluster()) => "other-cluster",
+        false if is_protected => "protected",
+        false => "unhealthy",
+        true if host.weight() <= 0.0 => "zero-weight",
+        true => "available",
+    }
+}
+
+/// Returns the number of instances, and the first of them. Those that clients cannot use are first.
+fn instances(
+    tables: &Tables,
+    key: &ServiceKey,
+    ServiceSources { own, selection }: &ServiceSources,
+    client: (&Filter, bool),
+) -> (usize, Vec<ExplainedInstance>) {
+    let mut hosts = selection.merge(own);
+    hosts.sort_by_key(|(_, host)| (status(host, client) == "available", host.ip(), host.port()));
+
+    let explain = |(source, host): &(Option<usize>, &Host)| {
+        let source = source.map(|index| &selection.sources[index].key);
+        let entry = tables.services().get(source.unwrap_or(key));
+        ExplainedInstance {
+            ip: host.ip().to_owned(),
+            port: host.port(),
+            cluster_name: host.cluster().to_owned(),
+            weight: host.weight(),
+            status: status(host, client).to_owned(),
+            overridden: entry.is_some_and(|entry| {
+                entry.instance_override(host.ip(), host.port(), host.cluster()).is_some()
+            }),
+            source: source.map(|key| Source {
+                namespace_id: key.namespace().to_owned(),
+                group_name: key.group().to_owned(),
+            }),
+        }
+    };
+    (hosts.len(), hosts.iter().take(INSTANCES_MAX).map(explain).collect())
+}
+
+/// Lists this node's subscribers of a service and of the names that link to it.
+pub async fn local_clients(
+    api: &Api,
+    (namespace, group, name): &ResourceName,
+    address: Option<&str>,
+) -> Result<Value, CallError> {
+    let (own, rules) = ([&**namespace, group, name], api.tables.sharing().rules());
+    let names = std::iter::once(own).chain(rules.dependents(Kind::Service, own));
+    let mut rows = Vec::new();
+
+    for name in names.take(LINKED_NAMES_MAX) {
+        let topic = Topic::Service(ServiceKey::new(name[0], name[1], name[2])?);
+        for watcher in watchers::list(api, &topic, address, CLIENTS_MAX + 1 - rows.len()).await? {
+            let client = watching_client(&watcher, name);
+            rows.push(ServiceClient { client, clusters: watcher.clusters.into() });
+        }
+    }
+    Ok(to_json(&rows))
+}

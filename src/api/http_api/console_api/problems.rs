@@ -1,0 +1,221 @@
+//! The problems of the clients of all nodes: `/v3/console/nacre/problems`.
+
+pub(super) mod catalog;
+mod convert;
+mod near;
+mod scan;
+mod text;
+
+use super::nodes::{NodeQuery, query_nodes};
+use super::{Api, CallError, may_read, unexpected_reply};
+use crate::http_api::input::Input;
+use nacre_messages::problems::{ClientProblem, ClientProblems, NearMatch, ProblemResource};
+use nacre_messages::to_json;
+use nacre_runtime::executor::for_each;
+use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::problems::Kind;
+use nacre_shards::problems::names::dubbo_interface;
+pub use scan::ScanCache;
+use serde::Deserialize;
+use serde_json::Value;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// Maximum problems in a response. `total` still counts all of them.
+const ROWS_MAX: usize = 200;
+
+/// Maximum near matches of one problem.
+const MATCHES_MAX: usize = 3;
+
+pub async fn local_problems(api: &Api) -> Result<Value, CallError> {
+    let rows = scan::node_problems(api).await?;
+    let encoded = nacre_runtime::executor::run_blocking(move || serde_json::to_value(rows));
+    encoded.await.map_err(|_| unexpected_reply())
+}
+
+pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let (namespace, client) = (input.get("namespaceId"), input.get("client").map(str::trim));
+    let is_wanted = |problem: &ClientProblem| {
+        namespace.is_none_or(|namespace| concerns_namespace(problem, namespace))
+            && client.is_none_or(|client| concerns_client(problem, client))
+    };
+    Ok(to_json(&collect(api, input, is_wanted).await?))
+}
+
+/// Collects the problems of all nodes that the caller may see, and that `is_wanted` selects.
+pub(super) async fn collect(
+    api: &Api,
+    input: &Input<'_>,
+    is_wanted: impl Fn(&ClientProblem) -> bool,
+) -> Result<ClientProblems, CallError> {
+    let responses = query_nodes(api, &NodeQuery::Problems).await?;
+    let mut merged = BTreeMap::new();
+    let mut failed_logins = BTreeSet::new();
+
+    for (node, reply) in responses.replies {
+        let Value::Array(rows) = reply else { continue };
+        for_each(rows, |row| {
+            let Ok(problem) = ClientProblem::deserialize(row) else { return };
+            let kind = Kind::from_name(&problem.kind);
+            if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
+            {
+                failed_logins.insert(problem.address.clone());
+            }
+            if let Some(mut problem) = restrict(api, input, problem).filter(&is_wanted) {
+                problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
+                merge(&mut merged, problem);
+            }
+        })
+        .await;
+    }
+
+    let total = merged.len();
+    let mut rows = interleave_kinds(merged.into_values().collect());
+    for row in &mut rows {
+        row.after_failed_login =
+            row.kind == Kind::NoCredentials.name() && failed_logins.contains(&row.address);
+        (row.message, row.remedy) = text::describe(row);
+    }
+    Ok(ClientProblems { total, rows, silent: responses.unreachable })
+}
+
+fn concerns_namespace(problem: &ClientProblem, namespace: &str) -> bool {
+    problem.resource.as_ref().is_none_or(|resource| resource.namespace_id == namespace)
+        || problem.matches.iter().any(|found| found.namespace_id == namespace)
+}
+
+/// Whether `client` is the problem's connection, address or application. A connection also matches
+/// the HTTP requests from its address, such as its logins.
+pub(super) fn concerns_client(problem: &ClientProblem, client: &str) -> bool {
+    let texts = [&problem.address, &problem.reported_address, &problem.app_name];
+    texts.into_iter().chain(&problem.client_ids).any(|text| text == client)
+        || problem.client_ids.is_empty() && client.split('_').nth(1) == Some(&problem.address)
+}
+
+fn resource_kind(resource: &ProblemResource) -> ResourceKind {
+    let others = [ResourceKind::Naming, ResourceKind::Ai, ResourceKind::Lock];
+    others.into_iter().find(|kind| kind.text() == resource.r#type).unwrap_or(ResourceKind::Config)
+}
+
+/// Whether the caller may read a name. With an empty name, anything in the namespace suffices.
+fn may_see(api: &Api, input: &Input<'_>, kind: ResourceKind, name: [&str; 3]) -> bool {
+    let [namespace, group, name] = name;
+    if !name.is_empty() {
+        return may_read(api, input, &Resource::Item { namespace, group, kind, name });
+    }
+    input.namespace_access.may_read_in(namespace)
+        && input.claims.as_ref().is_none_or(|claims| {
+            let granted = api.authenticator.identities().load().permissions_of(&claims.user);
+            granted.may_access_namespace(Action::Read, namespace)
+        })
+}
+
+/// Removes the matches that the caller may not read.
+pub(super) fn restrict_matches(
+    api: &Api,
+    input: &Input<'_>,
+    kind: ResourceKind,
+    matches: &mut Vec<NearMatch>,
+) {
+    matches.retain(|it| may_see(api, input, kind, [&it.namespace_id, &it.group_name, &it.name]));
+    matches.truncate(MATCHES_MAX);
+}
+
+/// Returns the problem as the caller may see it; `None` if it must be hidden.
+fn restrict(api: &Api, input: &Input<'_>, mut problem: ClientProblem) -> Option<ClientProblem> {
+    let caller = input.claims.as_ref().map(|claims| &claims.user);
+    let is_own = caller.is_some_and(|caller| *caller.name == problem.user);
+    let Some(resource) = &problem.resource else {
+        let is_administrator = caller.is_none_or(|it| api.authenticator.is_administrator(it));
+        return (is_own || is_administrator).then_some(problem);
+    };
+
+    let kind = resource_kind(resource);
+    restrict_matches(api, input, kind, &mut problem.matches);
+    // Such a problem exists only because of its matches, so listing it would reveal them.
+    let needs_match = problem.kind == Kind::MissingConfig.name()
+        || problem.kind == Kind::NoProviders.name() && dubbo_interface(&resource.name).is_some();
+    if needs_match && problem.matches.is_empty() {
+        return None;
+    }
+
+    let name = [&*resource.namespace_id, &resource.group_name, &resource.name];
+    let means_visible_namespace = problem.kind == Kind::UnknownNamespace.name()
+        && problem.matches.iter().any(|found| found.difference == catalog::NAMESPACE_NAME);
+    (is_own || means_visible_namespace || may_see(api, input, kind, name)).then_some(problem)
+}
+
+/// Adds a problem, or merges it with the same one of another connection or node.
+fn merge(merged: &mut BTreeMap<[String; 8], ClientProblem>, problem: ClientProblem) {
+    let resource = problem.resource.clone().unwrap_or_default();
+    let permission = problem.permission.as_ref().map(|it| it.resource.clone());
+    let key = [
+        problem.kind.clone(),
+        problem.address.clone(),
+        problem.app_name.clone(),
+        problem.user.clone(),
+        resource.namespace_id,
+        resource.group_name,
+        resource.name,
+        permission.unwrap_or_default(),
+    ];
+    let Some(first) = merged.get_mut(&key) else { return drop(merged.insert(key, problem)) };
+
+    first.ongoing |= problem.ongoing;
+    first.count = if first.ongoing { 1 } else { first.count + problem.count };
+    first.first_time = first.first_time.min(problem.first_time);
+    first.last_time = first.last_time.max(problem.last_time);
+    let lists = [(&mut first.nodes, problem.nodes), (&mut first.client_ids, problem.client_ids)];
+    for (all, more) in lists {
+        all.extend(more);
+        all.sort();
+        all.dedup();
+    }
+}
+
+/// Keeps [`ROWS_MAX`] problems, taken from all kinds and addresses in turn, and sorts them by kind.
+fn interleave_kinds(mut all: Vec<ClientProblem>) -> Vec<ClientProblem> {
+    fn rank_within<K: std::hash::Hash + Eq>(
+        all: &mut Vec<ClientProblem>,
+        key: impl Fn(&ClientProblem) -> K,
+    ) {
+        let mut counts = HashMap::<K, usize>::new();
+        let rank = |problem: ClientProblem| {
+            let count = counts.entry(key(&problem)).or_default();
+            *count += 1;
+            (*count, problem)
+        };
+        let mut ranked: Vec<_> = all.drain(..).map(rank).collect();
+        ranked.sort_by_key(|(rank, _)| *rank);
+        all.extend(ranked.into_iter().map(|(_, problem)| problem));
+    }
+
+    all.sort_by_key(|problem| Reverse(problem.last_time));
+    rank_within(&mut all, |problem| (problem.kind.clone(), problem.address.clone()));
+    rank_within(&mut all, |problem| problem.kind.clone());
+    all.truncate(ROWS_MAX);
+
+    all.sort_by_key(|problem| Kind::from_name(&problem.kind).map(|kind| kind as u8));
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flood_does_not_displace_other_kinds_or_addresses_from_a_response() {
+        let problem = |kind: Kind, address: &str, last_time| ClientProblem {
+            kind: kind.name().to_owned(),
+            address: address.to_owned(),
+            last_time,
+            ..ClientProblem::default()
+        };
+        let mut all = vec![problem(Kind::PermissionDenied, "flood", 9); 1_000];
+        all.extend([problem(Kind::PermissionDenied, "old", 1), problem(Kind::Limit, "flood", 1)]);
+
+        let rows = interleave_kinds(all);
+        assert_eq!(rows.len(), ROWS_MAX);
+        assert_eq!(rows.iter().filter(|row| row.last_time == 1).count(), 2);
+    }
+}

@@ -1,0 +1,48 @@
+//! Converts a node's record of a problem to its message.
+
+use nacre_messages::problems::{ClientProblem, NearMatch, Permission, ProblemResource};
+use nacre_shards::problems::{Kind, Problem, Target};
+
+pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> ClientProblem {
+    let Problem { kind, client, target, detail, .. } = problem;
+    let is_denial = matches!(kind, Kind::PermissionDenied | Kind::PolicyDenied);
+    let permission = target.as_ref().filter(|_| is_denial).map(|target| Permission {
+        resource: permission_resource(target),
+        action: detail.to_string(),
+    });
+
+    ClientProblem {
+        kind: kind.name().to_owned(),
+        address: client.address.to_string(),
+        reported_address: client.reported_address.to_string(),
+        client_ids: Vec::from_iter(client.id()),
+        app_name: client.app.to_string(),
+        user: client.user.to_string(),
+        resource: target.as_ref().and_then(to_resource),
+        permission,
+        detail: if is_denial { String::new() } else { detail.to_string() },
+        matches,
+        ongoing,
+        count: problem.count,
+        first_time: problem.first_ms,
+        last_time: problem.last_ms,
+        ..ClientProblem::default()
+    }
+}
+
+fn to_resource(target: &Target) -> Option<ProblemResource> {
+    Some(ProblemResource {
+        r#type: target.kind?.text().to_owned(),
+        namespace_id: target.namespace.to_string(),
+        group_name: target.group.to_string(),
+        name: target.name.to_string(),
+    })
+}
+
+/// The narrowest resource of a permission that covers the target.
+fn permission_resource(target: &Target) -> String {
+    let Some(kind) = target.kind else { return target.name.to_string() };
+    let [group, name] =
+        [&*target.group, &target.name].map(|it| if it.is_empty() { "*" } else { it });
+    format!("{}:{group}:{}/{name}", target.namespace, kind.text())
+}

@@ -1,0 +1,94 @@
+//! The English description and remedy of a client problem.
+
+use nacre_messages::problems::{ClientProblem, Permission};
+use nacre_shards::problems::Kind;
+
+/// Returns the message and the remedy.
+pub fn describe(problem: &ClientProblem) -> (String, String) {
+    let Some(kind) = Kind::from_name(&problem.kind) else { return Default::default() };
+    let suggestions: Vec<_> = problem.matches.iter().map(ToString::to_string).collect();
+    let remedy = match suggestions.is_empty() {
+        true => remedy(kind, problem),
+        false if kind.is_miss() || kind == Kind::UnknownNamespace => suggestions.join("; "),
+        false if problem.permission.is_some() => suggestions.join("; "),
+        false => format!("{}; also, {}", remedy(kind, problem), suggestions.join("; ")),
+    };
+    (message(kind, problem), remedy)
+}
+
+fn subject(problem: &ClientProblem) -> String {
+    let Some(resource) = &problem.resource else { return String::new() };
+    let noun = if resource.r#type == "naming" { "service" } else { &resource.r#type };
+    let (group, name, namespace) = (&resource.group_name, &resource.name, &resource.namespace_id);
+    format!("{noun} {group}/{name} in namespace {namespace}")
+}
+
+fn message(kind: Kind, problem: &ClientProblem) -> String {
+    let user = match &*problem.user {
+        "" => "its user".to_owned(),
+        name => format!("user {name}"),
+    };
+    let namespace = problem.resource.as_ref().map_or("", |resource| &resource.namespace_id);
+    let Permission { resource, action } = problem.permission.clone().unwrap_or_default();
+    let (subject, detail) = (subject(problem), &problem.detail);
+    let verb = if action == "w" { "write" } else { "read" };
+
+    match kind {
+        Kind::WrongPassword => format!("the password of {user} is wrong"),
+        Kind::UnknownUser => "the user name does not exist".to_owned(),
+        Kind::LoginThrottled => format!("the logins of {user} are throttled after failures"),
+        Kind::ExpiredToken => format!("the token of {user} has expired"),
+        Kind::RevokedToken if problem.user.is_empty() => {
+            "the API token was revoked, or is mistyped".to_owned()
+        }
+        Kind::RevokedToken => format!("{user} was deleted or has a new password"),
+        Kind::InvalidToken => "the token is malformed, or another cluster issued it".to_owned(),
+        Kind::NoCredentials if problem.after_failed_login => {
+            "requests have no token, probably because the login from this address fails".to_owned()
+        }
+        Kind::NoCredentials => "requests have no credentials".to_owned(),
+        Kind::AccessKeyOnly => "requests have only an access key".to_owned(),
+        Kind::PermissionDenied if resource.is_empty() => format!("{user} lacks a permission"),
+        Kind::PermissionDenied => format!("{user} may not {verb} {resource}"),
+        Kind::PolicyDenied => format!("the policy service does not let {user} {verb} {resource}"),
+        Kind::UnknownNamespace => format!("namespace {namespace} was never created"),
+        Kind::MissingConfig => format!("{subject} does not exist"),
+        Kind::NoProviders => format!("{subject} has no available instance"),
+        Kind::Unacknowledged => format!("changes of {subject} are not acknowledged"),
+        Kind::NotFetched => format!("a change of {subject} was acknowledged but not fetched"),
+        Kind::Limit => format!("rejected by a limit: {detail}"),
+        Kind::TlsHandshake => format!("the TLS handshake fails on port {detail}"),
+    }
+}
+
+fn remedy(kind: Kind, problem: &ClientProblem) -> String {
+    match kind {
+        Kind::WrongPassword | Kind::LoginThrottled => {
+            "correct the password in the application; a reset would disconnect the user's other \
+             clients"
+        }
+        Kind::UnknownUser => "correct the user name in the application, or add the user",
+        Kind::ExpiredToken | Kind::RevokedToken | Kind::InvalidToken => {
+            "give the application a new API token, or a password with which it can log in again"
+        }
+        Kind::NoCredentials if problem.after_failed_login => "fix the login first",
+        Kind::NoCredentials | Kind::AccessKeyOnly => {
+            "set username and password in the application, for both config and discovery"
+        }
+        Kind::PermissionDenied => match &problem.permission {
+            Some(Permission { resource, .. }) if resource.starts_with("console/") => {
+                "only administrators may do this"
+            }
+            _ => "grant the permission to one of the user's roles: nacre permission grant",
+        },
+        Kind::PolicyDenied => "see the log of the policy service",
+        Kind::UnknownNamespace => "correct the namespace ID in the application, or create it",
+        Kind::MissingConfig => "correct the name in the application, or publish the config",
+        Kind::NoProviders => "start or enable a provider, or correct the name",
+        Kind::Unacknowledged => "check the application for long pauses, and its network",
+        Kind::NotFetched => "check the application's log, and restart it if it is stuck",
+        Kind::Limit => "reduce the load, or raise the limit",
+        Kind::TlsHandshake => "check the client's TLS settings and the CA that it trusts",
+    }
+    .to_owned()
+}

@@ -1,0 +1,190 @@
+//! The overview that `nacre --help` prints, and the list of `nacre settings`.
+
+use crate::settings::keys;
+use std::fmt::Write;
+
+/// The commands by purpose, each with a summary that fits on one line.
+const GROUPS: &[(&str, &[(&str, &str)])] = &[
+    (
+        "Run a node",
+        &[
+            ("serve", "Run a node, as nacre does without a command"),
+            ("settings", "List the settings, with their defaults"),
+            ("check-config", "Validate the settings without starting a node"),
+            ("tls", "Create a test CA and certificates"),
+            ("tuning", "Check this host's kernel settings"),
+        ],
+    ),
+    (
+        "Connect to a cluster",
+        &[
+            ("context", "Save and select the servers and login of a cluster"),
+            ("login", "Print an access token"),
+        ],
+    ),
+    (
+        "Find out what is wrong",
+        &[
+            ("status", "Show the health of the nodes"),
+            ("problems", "List the clients that do not get what they ask for"),
+            ("explain", "Show what a client receives for a config or service, and why"),
+            ("inspect", "List clients, services, configs or backups"),
+            ("trace", "Show the notifications sent to each client"),
+            ("events", "Stream instance and config changes"),
+        ],
+    ),
+    (
+        "Configs and services",
+        &[
+            ("config", "Read and publish configs, or keep them in a directory"),
+            ("change", "Review, roll out and roll back config changes"),
+            ("policy", "Require approval for config changes"),
+            ("service", "List and watch services"),
+            ("instance", "List, enable and disable instances"),
+            ("namespace", "List, create and delete namespaces"),
+            ("sharing", "Share services and configs between namespaces"),
+        ],
+    ),
+    (
+        "Access",
+        &[
+            ("user", "Add and remove users, and set passwords"),
+            ("role", "Give users roles"),
+            ("permission", "Let roles read and write namespaces"),
+            ("token", "Manage API tokens for pipelines"),
+        ],
+    ),
+    (
+        "Cluster and data",
+        &[
+            ("cluster", "Manage the members and the leader"),
+            ("backup", "Write a backup"),
+            ("verify", "Check a backup, or a stopped node's files (local)"),
+            ("restore", "Create a node from a backup (local)"),
+            ("kubernetes", "Manage the Kubernetes sync (local)"),
+        ],
+    ),
+    (
+        "Move from Nacos",
+        &[
+            ("migrate", "Check whether each step of a migration is safe"),
+            ("import", "Copy the data of a Nacos server"),
+            ("bridge", "Keep Nacos and nacre in sync while clients move"),
+            ("bridge-resolve", "Resolve the bridge's conflicts"),
+        ],
+    ),
+    (
+        "Applications without an SDK",
+        &[
+            ("agent", "Register an application and keep its config files current"),
+            ("lock", "Run a command while holding a distributed lock"),
+        ],
+    ),
+    (
+        "Other",
+        &[
+            ("completions", "Print a shell completion script"),
+            ("man", "Write the manual pages"),
+            ("version", "Print the version"),
+        ],
+    ),
+];
+
+/// The layout of the top-level help. `exists` tells which commands this build has.
+pub fn template(exists: impl Fn(&str) -> bool) -> String {
+    let mut text = String::from("{about}\n\nUsage: nacre [OPTIONS]\n       nacre COMMAND ...\n");
+    for (heading, commands) in GROUPS {
+        let mut commands = commands.iter().filter(|(name, _)| exists(name)).peekable();
+        if commands.peek().is_some() {
+            let _ = writeln!(text, "\n{heading}:");
+        }
+        commands.for_each(|(name, summary)| text += &format!("  {name:<16}{summary}\n"));
+    }
+    text + "\nOptions of a node:\n{options}{after-help}"
+}
+
+pub const SHORT_FOOTER: &str = "\
+Commands reach a cluster through --server or a context. Those marked (local), and any that get
+--data, work on a node's host. See nacre COMMAND --help, and nacre --help for examples.";
+
+pub const LONG_FOOTER: &str = "\
+Commands reach a cluster through --server or a context. Those marked (local), and any that get
+--data, work on a node's host. See nacre COMMAND --help for details.
+
+Examples:
+  nacre
+      Serve local clients on 127.0.0.1:8848.
+  nacre --host 0.0.0.0
+      Serve remote clients, with authentication. Then, on this host: nacre user admin
+  nacre --host 0.0.0.0 -D nacos.core.auth.enabled=false
+      Serve remote clients without authentication. Use this only on a trusted network.
+  nacre --config /opt/nacos/conf/application.properties
+      Use the settings of an existing Nacos. Unsupported settings are reported.
+  nacre context set prod --server nacre-1,nacre-2 --user alice --save-password --use
+      Let the following commands use that cluster.
+  nacre problems
+      See why applications do not get their configs or services.
+  nacre explain config app.yaml --namespace dev --client 10.0.0.7
+      See what one client receives.
+  nacre status --data /var/lib/nacre
+      Show the node on this host, without a login.
+
+Exit codes:
+  0  graceful shutdown
+  1  runtime failure; see the log
+  2  invalid command line
+  3  invalid setting; the key, its value, its source and the allowed values are printed
+  4  unmet host requirement (kernel, io_uring, resource limits); the remedy is printed
+  5  the data directory is unusable or in use by another process
+  6  cannot listen on an address
+
+Exit codes of the tools (all subcommands):
+  0  success, or healthy
+  1  negative result: not found, damaged, in need of attention, or already existing
+  2  the command could not run: invalid command line, missing directory, or no running node
+  3  invalid setting
+  4  authentication failed or permission denied
+  5  conflict with a change on the server or in the directory
+  6  the change was published, but --wait timed out
+  7  backup, verify: the backup is complete, but may lack acknowledged writes
+
+SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown. A cluster node first keeps serving for
+nacre.stop.delay-ms. Then clients are redirected, the node waits up to nacre.stop.drain-ms for them
+and exits with code 0. A second signal stops it immediately.
+";
+
+const SOURCES: &str = "
+In the environment, write a key as it is or in upper case with underscores for dots and dashes:
+nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
+Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
+Every ignored setting is logged at startup and listed by nacre check-config. An unknown key under
+nacos.core.auth. aborts startup, because authentication may depend on it.
+";
+
+/// Lists the keys that have an effect, and whose name or description contains `filter`.
+pub fn settings(filter: &str) -> String {
+    let mut text = String::from("Keys (file, then environment, then command line; later wins):\n");
+    let filter = filter.to_lowercase();
+    let contains = |field: &str| field.to_lowercase().contains(&filter);
+
+    for key in keys::USED.iter().filter(|key| contains(key.name) || contains(key.help)) {
+        let separator = if key.default.is_empty() { "" } else { " = " };
+        let _ = writeln!(text, "  {}{separator}{}", key.name, key.default);
+        let _ = writeln!(text, "      {} ({})", key.help, key.value_type.describe());
+    }
+    text + SOURCES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_lists_every_key_or_those_that_match() {
+        let all = settings("");
+        assert!(keys::USED.iter().all(|key| all.contains(key.name)));
+
+        let some = settings("PROXY-protocol");
+        assert!(some.contains("nacre.proxy-protocol.optional") && !some.contains("nacre.cores"));
+    }
+}

@@ -1,0 +1,102 @@
+//! The requests of the administration commands, on a node's socket and on
+//! `/v3/console/nacre/admin`.
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+#[cfg_attr(test, schemars(rename = "AdminRequest"))]
+pub enum Request {
+    Status,
+    /// Requests the status of the log, the checkpoint and the members.
+    Store,
+    Services(ListRequest),
+    Clients(ListRequest),
+    Configs(ListRequest),
+    /// Counts the node's subscribers of each service, given as namespace, group and name.
+    SubscriberCounts(Vec<[String; 3]>),
+    /// Counts the node's listeners of each config, given as namespace, group and data ID.
+    ListenerCounts(Vec<[String; 3]>),
+    Users,
+    User(UserChange),
+    Member(MemberChange),
+    UnblockLocks,
+    ConfirmKubernetesDeletions,
+    Backup,
+    Trace(TraceTarget),
+    Events(EventSelection),
+}
+
+/// A change of the cluster's members, by host and HTTP port.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum MemberChange {
+    Add { address: String, replaces: Option<String> },
+    Remove { address: String },
+    TransferLeader { address: String },
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ListRequest {
+    pub namespace: Option<String>,
+    /// A substring of the name; empty matches all.
+    pub name: String,
+    pub limit: usize,
+    /// The cursor from the previous response.
+    pub from: Option<String>,
+}
+
+/// A change to a user. The CLI hashes passwords, so no plaintext is sent.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum UserChange {
+    /// Creates the first administrator.
+    Admin {
+        hash: Hash,
+    },
+    Add {
+        name: String,
+        hash: Hash,
+    },
+    Password {
+        name: String,
+        hash: Hash,
+    },
+    Remove {
+        name: String,
+    },
+}
+
+/// A password hash, which its `Debug` output hides.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Hash(pub String);
+
+impl fmt::Debug for Hash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Hash(…)")
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TraceTarget {
+    Service { namespace: String, group: String, name: String },
+    Config { namespace: String, group: String, data_id: String },
+}
+
+/// An event filter. An empty list matches everything.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct EventSelection {
+    pub namespaces: Vec<String>,
+    pub kinds: Vec<String>,
+    /// The cursor from an earlier response, at which to resume.
+    pub resume: String,
+}

@@ -1,0 +1,153 @@
+//! Records why requests are denied, and logs and counts all client problems.
+
+use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
+use nacre_auth::{Authenticator, Credentials};
+use nacre_proto::payload::PayloadView;
+use nacre_proto::request::{Kind as RequestKind, Request};
+use nacre_runtime::heap;
+use nacre_shards::auth::{Action, Denial, Resource};
+use nacre_shards::config::table::Tables;
+use nacre_shards::home::requests::config_batch_listen::required_permissions;
+use nacre_shards::key::ConnKey;
+use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, Problem, Problems, Report};
+use nacre_shards::shard::Shard;
+use std::sync::Arc;
+
+/// The headers and parameters in which SDKs send an access key.
+pub const ACCESS_KEY_NAMES: [&str; 2] = ["spas-accesskey", "ak"];
+
+#[derive(Debug, Clone, Copy)]
+pub struct DeniedRequest<'a> {
+    pub client: Client<&'a str>,
+    pub credentials: Credentials<'a>,
+    pub has_access_key: bool,
+    /// The permission that the request needs, if it is known.
+    pub permission: Option<(Action, Resource<'a>)>,
+}
+
+/// Records a denial as a client problem, unless the server is its cause.
+#[cold]
+pub fn record_denial(
+    problems: &Problems,
+    authenticator: &Authenticator,
+    request: &DeniedRequest<'_>,
+    denial: Denial,
+) {
+    let DeniedRequest { client, credentials, has_access_key, permission } = *request;
+    let Some((kind, user)) = authenticator.classify_denial(&credentials, has_access_key, denial)
+    else {
+        return;
+    };
+
+    let (resource, detail) = match (kind, permission) {
+        (Kind::PermissionDenied | Kind::PolicyDenied, Some((action, resource))) => {
+            (Some(resource), if action == Action::Read { "r" } else { "w" })
+        }
+        // All requests of such a client fail, so one problem for each namespace is enough.
+        (_, Some((_, Resource::Item { namespace, kind, .. }))) => {
+            (Some(Resource::Item { namespace, group: "", kind, name: "" }), "")
+        }
+        _ => (None, ""),
+    };
+    let report = Report { kind, client: Client { user: &user, ..client }, resource, detail };
+    problems.record(&report, authenticator.now().unix_ms);
+}
+
+/// Records the denial of an SDK's gRPC request, or of some configs of its batch listen.
+#[cold]
+pub(crate) fn record_sdk_denial(
+    shard: &Shard,
+    authenticator: &Authenticator,
+    (conn, payload): (ConnKey, &[u8]),
+    denial: Denial,
+) {
+    let (Some(client), Ok(view)) = (shard.client(conn), PayloadView::decode(payload)) else {
+        return;
+    };
+    let mut credentials = Credentials::default();
+    view.headers().for_each(|(name, value)| credentials.add(name, value));
+    let has_access_key = view.headers().any(|(name, value)| {
+        !value.is_empty() && ACCESS_KEY_NAMES.iter().any(|it| it.eq_ignore_ascii_case(name))
+    });
+
+    // A large body is not parsed again, because that would need a memory reservation.
+    let body = Some(view.body).filter(|body| body.len() <= heap::UNCHECKED_BYTES);
+    let kind = RequestKind::from_type_name(view.kind);
+    let request = body.and_then(|body| Request::parse(kind, body).ok().flatten());
+    let mut needed: Vec<_> = request.iter().flat_map(required_permissions).map(Some).collect();
+
+    let user = authenticator.denied_user_name(&credentials, denial);
+    if denial == Denial::Forbidden && needed.len() > 1 {
+        let identities = authenticator.identities().load();
+        let granted = identities.permissions_of(&user.as_str().into());
+        needed.retain(|it| it.is_some_and(|(action, it)| granted.authorize(action, &it).is_err()));
+        needed.truncate(PER_ADDRESS_MAX);
+    } else {
+        needed.resize(1, None);
+    }
+
+    for permission in needed {
+        let request = DeniedRequest { client, credentials, has_access_key, permission };
+        record_denial(shard.problems(), authenticator, &request, denial);
+    }
+}
+
+/// Records that a limit has rejected a client. `text` names the limit.
+#[cold]
+pub fn record_limit(problems: &Problems, client: Client<&str>, text: &str, now_ms: u64) {
+    problems.record(&Report { kind: Kind::Limit, client, resource: None, detail: text }, now_ms);
+}
+
+/// Exports `nacre_client_problems_total`.
+#[derive(Debug)]
+pub struct ProblemMetrics {
+    tables: Arc<Tables>,
+    counters: Vec<SharedCounter>,
+}
+
+impl ProblemMetrics {
+    /// Also starts to log the problems.
+    pub fn start(tables: &Arc<Tables>) -> Arc<Self> {
+        tables.problems().set_logger(log);
+
+        let counter = |kind: &Kind| {
+            let help = "Occurrences of client problems, by kind";
+            SharedCounter::new("nacre_client_problems", help, [("kind", kind.name())])
+        };
+        Arc::new(Self { tables: tables.clone(), counters: Kind::ALL.iter().map(counter).collect() })
+    }
+}
+
+impl MetricSource for ProblemMetrics {
+    fn counters(&self) -> Vec<&SharedCounter> {
+        for (counter, kind) in self.counters.iter().zip(Kind::ALL) {
+            counter.raise_to(self.tables.problems().count(*kind));
+        }
+        self.counters.iter().collect()
+    }
+}
+
+fn log(problem: &Problem) {
+    fn present(text: &str) -> Option<&str> {
+        (!text.is_empty()).then_some(text)
+    }
+
+    // The port has logged it.
+    if problem.kind == Kind::TlsHandshake {
+        return;
+    }
+    let (client, target) = (&problem.client, problem.target.as_ref());
+    tracing::warn!(
+        target: "nacre::problems",
+        kind = problem.kind.name(),
+        client = %client.address,
+        app = present(&client.app),
+        user = present(&client.user),
+        namespace = target.and_then(|it| present(&it.namespace)),
+        group = target.and_then(|it| present(&it.group)),
+        name = target.and_then(|it| present(&it.name)),
+        detail = present(&problem.detail),
+        "{}; see nacre problems",
+        problem.kind.summary()
+    );
+}

@@ -1,0 +1,74 @@
+//! The command lines of `nacre role` and `nacre permission`.
+
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum RoleCommand {
+    /// List the roles and their users
+    #[command(visible_alias = "ls")]
+    List,
+    /// Give a user a role. A role exists as long as a user has it
+    #[command(visible_alias = "add")]
+    Assign(RoleBinding),
+    /// Take a role from a user
+    #[command(visible_alias = "remove")]
+    Unassign(RoleBinding),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct RoleBinding {
+    /// Name of the role
+    #[arg(value_parser = parse_name)]
+    pub role: String,
+    /// Name of the user
+    #[arg(value_name = "USER", value_parser = parse_name)]
+    pub name: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum PermissionCommand {
+    /// List the permissions of all roles, or of one
+    #[command(visible_alias = "ls")]
+    List {
+        /// Name of the role
+        role: Option<String>,
+    },
+    /// Let a role read or write a namespace, or a part of it
+    #[command(visible_alias = "add")]
+    Grant(PermissionArgs),
+    /// Take a permission from a role
+    #[command(visible_alias = "remove")]
+    Revoke(PermissionArgs),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct PermissionArgs {
+    /// Name of the role
+    #[arg(value_parser = parse_name)]
+    pub role: String,
+    /// Read, write, or both
+    #[arg(long, value_parser = ["r", "w", "rw"])]
+    pub action: String,
+    /// Namespace ID, not its name; may contain *
+    #[arg(long, short, value_name = "ID", value_parser = parse_name)]
+    #[arg(required_unless_present = "resource")]
+    pub namespace: Option<String>,
+    /// Only these groups
+    #[arg(long, short, value_name = "PATTERN", value_parser = parse_name)]
+    pub group: Option<String>,
+    /// Only these configs
+    #[arg(long, value_name = "PATTERN", value_parser = parse_name)]
+    pub config: Option<String>,
+    /// Only these services
+    #[arg(long, value_name = "PATTERN", value_parser = parse_name, conflicts_with = "config")]
+    pub service: Option<String>,
+    /// The resource as it is listed, such as dev:*:*, in place of the options above
+    #[arg(long, value_parser = parse_name)]
+    #[arg(conflicts_with_all = ["namespace", "group", "config", "service"])]
+    pub resource: Option<String>,
+}
+
+/// Rejects a blank text, such as an unset shell variable, which the server may read as "all".
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("it is blank") } else { Ok(text.to_owned()) }
+}

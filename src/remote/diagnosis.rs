@@ -1,0 +1,268 @@
+//! `nacre problems` and `nacre explain`.
+
+use crate::args::{ConfigName, ExplainCommand, ServiceName};
+use crate::client::{Client, Session};
+use crate::config::api::Key;
+use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::http::Pair;
+use crate::links::describe_source;
+use crate::output::{Output, format_time, pluralize, table};
+use crate::service::service_query_params;
+use nacre_messages::explain::{
+    ConfigExplanation, ConfigVersion, ExplainedInstance, ExplanationContext, GrayRule,
+    ServiceExplanation, WatchingClient,
+};
+use nacre_messages::problems::{ClientProblem, ClientProblems};
+use nacre_messages::to_json;
+use nacre_runtime::escape::one_line;
+use nacre_transport::outbound::authority;
+use serde::de::DeserializeOwned;
+use std::net::IpAddr;
+
+fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
+    let found = client.get_if_supported(&format!("/v3/console/nacre/{path}"), pairs)?;
+    found.ok_or_else(|| Error::Request("the server is an earlier release".to_owned()))
+}
+
+pub fn fetch_problems(client: &Client, filter: &[Pair<'_>]) -> Result<ClientProblems, Error> {
+    fetch(client, "problems", filter)
+}
+
+pub fn fetch_service(
+    session: &Session,
+    name: &ServiceName,
+    client: Option<IpAddr>,
+) -> Result<ServiceExplanation, Error> {
+    let client = client.map(|address| address.to_string()).unwrap_or_default();
+    let pairs = [&service_query_params(session, name)[..], &[("client", &client)]].concat();
+    fetch(&session.client, "explain/service", &pairs)
+}
+
+/// Joins lines, which may contain the texts of clients.
+fn join_lines(lines: impl IntoIterator<Item = String>) -> String {
+    lines.into_iter().map(|line| format!("{}\n", one_line(&line))).collect()
+}
+
+fn silent_lines(nodes: &[String]) -> String {
+    join_lines(nodes.iter().map(|node| format!("node {node} IS MISSING: it did not respond")))
+}
+
+pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Result<u8, Error> {
+    let problems = fetch_problems(client, filter)?;
+    output.print(&to_json(&problems), || {
+        let mut text = problems.rows.iter().map(format_problem).collect::<Vec<_>>().join("\n");
+        match problems.total - problems.rows.len() {
+            _ if problems.total == 0 => text += "no client problems\n",
+            0 => {}
+            more => text += &format!("\nand {more} more; use --namespace or --client\n"),
+        }
+        text + &silent_lines(&problems.silent)
+    })?;
+
+    let is_healthy = problems.total == 0 && problems.silent.is_empty();
+    Ok(if is_healthy { SUCCESS } else { EXIT_NEGATIVE })
+}
+
+fn format_problem(problem: &ClientProblem) -> String {
+    let mut client = problem.address.clone();
+    for (label, text) in [
+        ("reports", &problem.reported_address),
+        ("application", &problem.app_name),
+        ("user", &problem.user),
+    ] {
+        client.extend((!text.is_empty()).then(|| format!(", {label} {text}")));
+    }
+
+    let (first, last) = (format_time(problem.first_time), format_time(problem.last_time));
+    let time = match problem.count {
+        _ if problem.ongoing => format!("now; connected since {first} UTC"),
+        1 => format!("once, at {last} UTC"),
+        count => format!("{count} times from {first} to {last} UTC"),
+    };
+
+    join_lines([
+        format!("{}: {}", problem.kind, problem.message),
+        format!("  client  {client}"),
+        format!("  seen    {time}"),
+        format!("  remedy  {}", problem.remedy),
+    ])
+}
+
+/// Exits with 1 if a client receives nothing.
+pub fn explain(session: &Session, command: &ExplainCommand) -> Result<u8, Error> {
+    let receives = match command {
+        ExplainCommand::Config { name, client } => explain_config(session, name, *client)?,
+        ExplainCommand::Service { name, client } => explain_service(session, name, *client)?,
+    };
+    Ok(if receives { SUCCESS } else { EXIT_NEGATIVE })
+}
+
+fn describe_client(client: Option<IpAddr>) -> String {
+    client.map_or("A client".to_owned(), |address| format!("A client at {address}"))
+}
+
+/// The heading, the verdict, and what exists instead.
+fn opening(noun: &str, context: &ExplanationContext, verdict: String) -> Vec<String> {
+    let ExplanationContext { namespace_id, group_name, name, .. } = context;
+    let mut lines =
+        vec![format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict];
+
+    if !context.namespace_exists {
+        lines.push(format!("  namespace {namespace_id} was never created"));
+    }
+    lines.extend(context.matches.iter().map(|found| format!("  {found}")));
+    lines
+}
+
+/// The table of clients and the problems. Each row is a client with its two further columns.
+fn closing<'a>(
+    context: &ExplanationContext,
+    (verb, address): (&str, Option<IpAddr>),
+    [first, second]: [&str; 2],
+    clients: impl ExactSizeIterator<Item = (&'a WatchingClient, [String; 2])>,
+) -> String {
+    let row = |(client, [first, second]): (&WatchingClient, [String; 2])| {
+        let WatchingClient { address, app_name, user, namespace_id, node, .. } = client.clone();
+        let second = if client.withheld { "read permission revoked".to_owned() } else { second };
+        [address, app_name, user, namespace_id, node, first, second]
+    };
+    let header = ["CLIENT", "APPLICATION", "USER", "NAMESPACE", "NODE", first, second];
+
+    let mut text = match (clients.len(), address) {
+        (0, None) => format!("\nNo client {verb} to it.\n"),
+        (0, Some(address)) => format!("\nNo client at {address} {verb} to it.\n"),
+        _ => format!("\n{}", table(header, clients.map(row))),
+    };
+    if context.has_more_clients {
+        text += "and more; use --client\n";
+    }
+    text.extend(context.problems.iter().map(|it| format!("\n{}", format_problem(it))));
+    text + &silent_lines(&context.silent)
+}
+
+fn describe_gray(gray: &GrayRule) -> String {
+    match (gray.change, &*gray.expression) {
+        (Some(id), _) => format!("the rollout of change {id}"),
+        (None, "") => format!("gray release {}", gray.name),
+        (None, expression) => format!("gray release {} ({} {expression})", gray.name, gray.r#type),
+    }
+}
+
+fn describe_version(version: Option<&ConfigVersion>, group: &str) -> String {
+    let Some(ConfigVersion { md5, source, link, gray }) = version else {
+        return "nothing, because the config does not exist for it".to_owned();
+    };
+    let content = gray.as_ref().map_or("the regular content".to_owned(), describe_gray);
+    let origin = match source {
+        Some(source) => {
+            let link = link.as_deref().unwrap_or_default();
+            format!("{} through link {link}", describe_source(source, group))
+        }
+        None => "its own namespace".to_owned(),
+    };
+    format!("{content} from {origin}, MD5 {md5:.8}")
+}
+
+fn explain_config(
+    session: &Session,
+    name: &ConfigName,
+    client: Option<IpAddr>,
+) -> Result<bool, Error> {
+    let (key, address) = (Key::from(name), client.map(|it| it.to_string()).unwrap_or_default());
+    let pairs = [&key.query_params(session)[..], &[("client", &address)]].concat();
+    let found: ConfigExplanation = fetch(&session.client, "explain/config", &pairs)?;
+
+    // A connected client has labels, which may select another version than its address does.
+    let connected = found.clients.iter().find(|it| it.client.namespace_id == session.namespace);
+    let receives =
+        connected.filter(|_| client.is_some()).map_or(&found.receives, |it| &it.receives);
+
+    session.output.print(&to_json(&found), || {
+        let version = describe_version(receives.as_ref(), &key.group);
+        let verdict = format!("{} receives {version}.", describe_client(client));
+        let mut lines = opening("Config", &found.context, verdict);
+        let selected = receives.as_ref().and_then(|version| version.gray.as_ref());
+        let others = found.gray_rules.iter().filter(|rule| Some(*rule) != selected);
+        lines.extend(others.map(|rule| format!("  other clients receive {}", describe_gray(rule))));
+
+        let clients = found.clients.iter().map(|it| {
+            let state = match it.current {
+                true if it.receives.is_none() => "-",
+                true => "up to date",
+                false => "OUTDATED",
+            };
+            let version = describe_version(it.receives.as_ref(), &it.client.group_name);
+            (&it.client, [version, state.to_owned()])
+        });
+        let columns = ["RECEIVES", "ITS COPY"];
+        join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
+    })?;
+    Ok(receives.is_some())
+}
+
+fn instance_row(instance: &ExplainedInstance, group: &str) -> [String; 5] {
+    let status = match &*instance.status {
+        "available" => "used",
+        "protected" => "used: unhealthy, but the protection threshold is reached",
+        "unhealthy" => "not used: unhealthy",
+        "zero-weight" => "not used: weight 0",
+        "disabled" => "not sent: disabled",
+        "other-cluster" => "not sent: the client selects other clusters",
+        other => other,
+    };
+    let suffix = if instance.overridden { " (edited by an operator)" } else { "" };
+    [
+        authority(&instance.ip, u16::try_from(instance.port).ok()),
+        instance.cluster_name.clone(),
+        instance.weight.to_string(),
+        instance.source.as_ref().map_or("own".to_owned(), |it| describe_source(it, group)),
+        format!("{status}{suffix}"),
+    ]
+}
+
+fn explain_service(
+    session: &Session,
+    name: &ServiceName,
+    client: Option<IpAddr>,
+) -> Result<bool, Error> {
+    let found = fetch_service(session, name, client)?;
+    let is_usable = |it: &&ExplainedInstance| matches!(&*it.status, "available" | "protected");
+    // The server omits only usable instances, unless it lists none.
+    let listed = found.instances.iter().filter(is_usable).count();
+    let usable = listed + if listed > 0 { found.instance_count - found.instances.len() } else { 0 };
+
+    session.output.print(&to_json(&found), || {
+        let all = pluralize(found.instance_count, "instance");
+        let verdict = match found.instance_count {
+            0 => format!(
+                "{} receives no instances, because there are none.",
+                describe_client(client)
+            ),
+            _ => format!("{} can use {usable} of {all}.", describe_client(client)),
+        };
+        let mut lines = opening("Service", &found.context, verdict);
+        lines.extend(found.link.iter().map(|link| format!("  link {link} applies to this name")));
+        if !found.clusters.is_empty() {
+            lines.push(format!("  it selects only the clusters {}", found.clusters));
+        }
+        if found.protected {
+            let threshold = found.protect_threshold;
+            lines.push(format!(
+                "  the healthy share is at most the protection threshold, {threshold}"
+            ));
+        }
+
+        let mut text = join_lines(lines);
+        if !found.instances.is_empty() {
+            let rows = found.instances.iter().map(|it| instance_row(it, &name.group));
+            text +=
+                &format!("\n{}", table(["ADDRESS", "CLUSTER", "WEIGHT", "FROM", "STATUS"], rows));
+        }
+        let clients = found.clients.iter().map(|it| {
+            let clusters = if it.clusters.is_empty() { "all" } else { &it.clusters };
+            (&it.client, [clusters.to_owned(), "subscribed".to_owned()])
+        });
+        text + &closing(&found.context, ("subscribes", client), ["CLUSTERS", "STATE"], clients)
+    })?;
+    Ok(usable > 0)
+}
