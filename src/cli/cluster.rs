@@ -10,7 +10,7 @@ use nacre_remote::client::Client;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-const PATH: &str = "/v3/console/nacre/admin";
+const PATH: &str = "/v3/console/nacre/commands";
 
 /// The time limits of a backup, and of other requests except event streams.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);

@@ -283,6 +283,12 @@ fn update(context: &mut Context, args: &SetArgs) -> Result<(), Error> {
     if args.token_file.is_some() || args.user.as_ref().is_some_and(|user| *user != context.user) {
         (context.user, context.password, context.token) = Default::default();
     }
+    let has_secret = !context.password.is_empty() || !context.token.is_empty();
+    if has_secret && args.server.as_ref().is_some_and(|server| *server != context.server) {
+        (context.password, context.token) = Default::default();
+        note("the password or token of the previous servers is no longer stored");
+    }
+
     for (field, value) in [
         (&mut context.server, args.server.clone()),
         (&mut context.context_path, args.context_path.clone()),

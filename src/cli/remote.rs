@@ -11,6 +11,7 @@ use nacre_node::jobs::Deadline;
 use nacre_remote::args::{ConnectionArgs, RemoteCommand};
 use nacre_remote::client::Client;
 use nacre_remote::http::Auth;
+use nacre_remote::output::note;
 use nacre_remote::variable::{self, Environment};
 use nacre_remote::{Context, Error, NodeStatuses};
 use nacre_runtime::process::failure::FatalError;
@@ -42,8 +43,8 @@ pub fn run(
 /// Returns the environment with which a node command reaches a cluster; `None` if it is for the
 /// node in `data`.
 ///
-/// Without an option that selects either, `NACRE_SERVER` or a context selects the cluster, unless
-/// the default data directory has a node.
+/// Without an option that selects either, `NACRE_SERVER` or a context selects the cluster. A node
+/// in the default data directory takes precedence over the former, and conflicts with the latter.
 pub fn select_cluster(
     tool: &NodeCommand,
     command: &Command,
@@ -63,14 +64,22 @@ pub fn select_cluster(
         return Ok(None);
     }
 
-    let has_local_node = data().is_some_and(|data| data.join(DIR).is_dir());
-    let is_status_of_server =
-        matches!(tool, NodeCommand::Status { .. }) && is_set(variable::SERVER);
-    if has_local_node && !is_status_of_server && !is_set(variable::CONTEXT) {
-        return Ok(None);
-    }
     let resolved = resolve(connection, command, environment)?;
-    Ok((resolved.name.is_some() || is_set(variable::SERVER)).then_some(resolved))
+    let local_node = data().filter(|data| data.join(DIR).is_dir() && !is_set(variable::CONTEXT));
+    let is_status = matches!(tool, NodeCommand::Status { .. });
+
+    match (local_node, &resolved.name) {
+        (Some(data), Some(context)) => Err(Error::Input(format!(
+            "context {context} is selected, but {0} has a node; specify --context {context} or \
+             --data {0}",
+            data.display()
+        ))),
+        (Some(data), None) if is_set(variable::SERVER) && !is_status => {
+            note(&format!("using the node in {}, not NACRE_SERVER; see --server", data.display()));
+            Ok(None)
+        }
+        (_, context) => Ok((context.is_some() || is_set(variable::SERVER)).then_some(resolved)),
+    }
 }
 
 /// Returns a client for a node command that [`select_cluster`] has directed at a cluster.

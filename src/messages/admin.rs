@@ -1,5 +1,5 @@
 //! The requests of the administration commands, on a node's socket and on
-//! `/v3/console/nacre/admin`.
+//! `/v3/console/nacre/commands`.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -239,6 +239,11 @@ pub fn mark_failed() {
     current().inspect(|request| request.has_failed.set(true));
 }
 
+/// Makes the current request leave a record, although it has submitted no command.
+pub fn require_record() {
+    current().inspect(|request| request.needs_record.set(true));
+}
+
 /// Audits that the current request was denied `resource`, even if its response will be a success.
 pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     let Some(request) = current() else { return };

@@ -256,7 +256,13 @@ pub struct CommonArgs {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ConfigCommand {
     /// Print a config's content; with --json also its metadata
-    Get(ConfigName),
+    Get {
+        #[command(flatten)]
+        name: ConfigName,
+        /// If the namespace does not have the config, print the one that a link supplies
+        #[arg(long)]
+        linked: bool,
+    },
     /// Publish a file as a config. Metadata that is not specified stays unchanged
     Put(PutArgs),
     /// Delete a config

@@ -20,11 +20,12 @@ use std::path::Path;
 /// Maximum history entries that a rollback searches for the previous content.
 const ROLLBACK_ENTRIES_MAX: usize = 500;
 
-pub fn print_config(session: &Session, name: &ConfigName) -> Result<(), Error> {
+pub fn print_config(session: &Session, name: &ConfigName, linked: bool) -> Result<(), Error> {
     let key = Key::from(name);
     match api::get_config(session, &key)? {
         Some(config) => session.output.print_content(&json!(config), &config.content),
-        None => print_linked_config(session, &key),
+        None if linked => print_linked_config(session, &key),
+        None => Err(not_found_error(session, &key)),
     }
 }
 
@@ -303,7 +304,8 @@ fn not_found_error(session: &Session, key: &Key) -> Error {
     let sources = links::config_sources(session, key).unwrap_or_default();
     Error::NotFound(match links::active_source(&sources) {
         Some(source) => {
-            format!("{text}; it is linked from {}", links::describe_source(source, &key.group))
+            let source = links::describe_source(source, &key.group);
+            format!("{text}; its clients receive the config of {source} (config get --linked)")
         }
         None => text,
     })

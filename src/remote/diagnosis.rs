@@ -21,7 +21,7 @@ use std::net::IpAddr;
 
 fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
     let found = client.get_if_supported(&format!("/v3/console/nacre/{path}"), pairs)?;
-    found.ok_or_else(|| Error::Request("the server is an earlier release".to_owned()))
+    found.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
 }
 
 pub fn fetch_problems(client: &Client, filter: &[Pair<'_>]) -> Result<ClientProblems, Error> {
@@ -44,7 +44,7 @@ fn join_lines(lines: impl IntoIterator<Item = String>) -> String {
 }
 
 fn silent_lines(nodes: &[String]) -> String {
-    join_lines(nodes.iter().map(|node| format!("node {node} IS MISSING: it did not respond")))
+    join_lines(nodes.iter().map(|node| format!("node {node} IS UNREACHABLE: its data is missing")))
 }
 
 pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Result<u8, Error> {
@@ -66,7 +66,7 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
 fn format_problem(problem: &ClientProblem) -> String {
     let mut client = problem.address.clone();
     for (label, text) in [
-        ("reports", &problem.reported_address),
+        ("own address", &problem.reported_address),
         ("application", &problem.app_name),
         ("user", &problem.user),
     ] {
@@ -98,7 +98,7 @@ pub fn explain(session: &Session, command: &ExplainCommand) -> Result<u8, Error>
 }
 
 fn describe_client(client: Option<IpAddr>) -> String {
-    client.map_or("A client".to_owned(), |address| format!("A client at {address}"))
+    client.map_or("By default, a client".to_owned(), |address| format!("A client at {address}"))
 }
 
 /// The heading, the verdict, and what exists instead.
@@ -150,7 +150,7 @@ fn describe_gray(gray: &GrayRule) -> String {
 
 fn describe_version(version: Option<&ConfigVersion>, group: &str) -> String {
     let Some(ConfigVersion { md5, source, link, gray }) = version else {
-        return "nothing, because the config does not exist for it".to_owned();
+        return "nothing, because the config does not exist".to_owned();
     };
     let content = gray.as_ref().map_or("the regular content".to_owned(), describe_gray);
     let origin = match source {
@@ -183,7 +183,7 @@ fn explain_config(
         let mut lines = opening("Config", &found.context, verdict);
         let selected = receives.as_ref().and_then(|version| version.gray.as_ref());
         let others = found.gray_rules.iter().filter(|rule| Some(*rule) != selected);
-        lines.extend(others.map(|rule| format!("  other clients receive {}", describe_gray(rule))));
+        lines.extend(others.map(|rule| format!("  matching clients receive {}", describe_gray(rule))));
 
         let clients = found.clients.iter().map(|it| {
             let state = match it.current {
@@ -194,7 +194,7 @@ fn explain_config(
             let version = describe_version(it.receives.as_ref(), &it.client.group_name);
             (&it.client, [version, state.to_owned()])
         });
-        let columns = ["RECEIVES", "ITS COPY"];
+        let columns = ["RECEIVES", "STATE"];
         join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
     })?;
     Ok(receives.is_some())

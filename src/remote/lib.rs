@@ -124,7 +124,7 @@ pub fn status(
 
 fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
     match command {
-        ConfigCommand::Get(name) => config::print_config(session, name)?,
+        ConfigCommand::Get { name, linked } => config::print_config(session, name, *linked)?,
         ConfigCommand::Put(put) => config::put(session, put, check)?,
         ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
         ConfigCommand::List(filter) => config::print_config_list(session, filter)?,

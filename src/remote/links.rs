@@ -89,7 +89,7 @@ pub fn note_service(session: &Session, name: &ServiceName, links: &ServiceSource
     for source in links.sources.iter().filter(|source| source.active) {
         let instances = pluralize(source.instance_count, "instance");
         let source = describe_source(&source.source, &name.group);
-        note(&format!("through a link, clients receive {instances} of {source}"));
+        note(&format!("a link supplies {instances} of {source}; see nacre explain service"));
     }
     if links.dependent_count == 0 {
         return;

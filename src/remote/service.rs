@@ -1,12 +1,11 @@
 //! `nacre service` and `nacre instance`.
 
 use crate::args::{InstanceCommand, InstanceSelector, ListFilter, ServiceName};
-use crate::client::{Session, parse_response};
+use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::output::{table, to_cell};
 use crate::{links, namespace};
-use nacre_messages::sharing::Source;
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
@@ -39,9 +38,6 @@ pub struct Instance {
     ephemeral: bool,
     #[serde(default)]
     metadata: Value,
-    /// Set for an instance that a link supplies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    source: Option<Source>,
 }
 
 impl Instance {
@@ -109,21 +105,15 @@ pub fn format_instances(instances: &[Instance]) -> String {
     table(["ADDRESS", "CLUSTER", "HEALTHY", "ENABLED", "EPHEMERAL", "WEIGHT", "METADATA"], rows)
 }
 
-/// Prints the service's own instances or, if it has none, those that it gets through a link.
+/// Prints the service's own instances, and says what links add to them.
 pub fn print_instances(session: &Session, name: &ServiceName) -> Result<(), Error> {
     let own = fetch_instances(session, name);
     if own.as_ref().is_err_and(|error| !matches!(error, Error::NotFound(_))) {
         return own.map(drop);
     }
-    let sources = links::service_sources(session, name)?;
-    links::note_service(session, name, &sources);
+    links::note_service(session, name, &links::service_sources(session, name)?);
 
-    let is_linked = sources.sources.iter().any(|source| source.active);
-    let all = match own {
-        Ok(own) if !own.is_empty() || !is_linked => own,
-        Err(error) if !is_linked => return Err(error),
-        _ => parse_response("the sources", json!(sources.instances))?,
-    };
+    let all = own?;
     session.output.print(&json!(all), || format_instances(&all))
 }
 

@@ -55,7 +55,7 @@ fn inspection_covers_all_nodes_and_names_those_that_are_missing() {
     assert_eq!(cli.json("status")["nodes"][2]["status"]["clients"], 1);
 
     nodes.nodes[2].kill();
-    let missing = format!("node {} IS MISSING", nodes.nodes[2].address());
+    let missing = format!("node {} IS UNREACHABLE", nodes.nodes[2].address());
     assert_contains(&cli.ok("inspect clients"), &missing);
 }
 
@@ -105,7 +105,7 @@ fn remote_administration_needs_an_administrator_and_authentication() {
     let line = format!("user admin --generate --server {}", auth.server.address());
     cli.fails(2, &line, "runs on a node's host");
     let request =
-        nacre_testkit::http::request(&auth.server, "POST", "/nacos/v3/console/nacre/admin");
+        nacre_testkit::http::request(&auth.server, "POST", "/nacos/v3/console/nacre/commands");
     let request = request.header("accessToken", &auth.admin_token);
     let response = request.body(r#"{"user": {"admin": {"hash": "x"}}}"#).send();
     assert_contains(response.text(), "refused");
@@ -156,6 +156,13 @@ fn context_supplies_a_login_only_to_its_own_servers() {
     cli.fails(4, &format!("config list --server {address}"), "authentication is required");
     cli.fails(2, "config list --user other", "no password for other");
     cli.fails(2, "config list --context test", "context test does not exist");
+
+    fs::create_dir_all(cli.path("data/raft")).unwrap();
+    cli.fails(2, "user list", "specify --context prod or --data");
+    assert_contains(&cli.ok("user list --context prod"), "nacos");
+
+    cli.fails(0, &format!("context set prod -s {address},{address}"), "no longer stored");
+    cli.fails(2, "config list", "no password for nacos");
 
     fs::set_permissions(cli.path("contexts.json"), fs::Permissions::from_mode(0o644)).unwrap();
     cli.fails(2, "config list", "chmod 600");

@@ -6,6 +6,7 @@ use nacre_client::{AckMode, Client, Profile, ServiceName, instance};
 use nacre_testkit::grpc::{self, call_json};
 use nacre_testkit::http::{metric, request, send, send_ok};
 use nacre_testkit::nodes::Nodes;
+use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
@@ -171,7 +172,8 @@ fn reads_of_missing_names_count_only_with_a_near_match() {
 
 #[test]
 fn unacknowledged_changes_and_limits_are_problems() {
-    let (server, cli) = start();
+    let server = Server::start_with(&["-D", "nacos.plugin.control.manager.type=nacos"]);
+    let cli = Cli::new(&server.address());
     let client = grpc::config_client(&server);
     client.set_ack_mode(AckMode::Manual);
     listen(&client, "", &["app.yaml"], "");
@@ -254,15 +256,21 @@ fn commands_name_the_source_of_a_linked_name() {
     let linked = ServiceName { namespace: "shop".into(), ..ServiceName::public("sms") };
     consumer.subscribe(&linked, "").unwrap();
 
-    assert_eq!(cli.get_config("db.yaml -n shop"), "pool: 10\n");
-    assert_contains(&cli.ok("service get sms -n shop"), "127.0.0.9:80");
+    assert_eq!(cli.get_config("db.yaml --linked -n shop"), "pool: 10\n");
+    assert_contains(&cli.ok("explain service sms -n shop"), "127.0.0.9:80");
     cli.fails(0, "service get sms -n platform", "linked subscribers in namespace shop: 127.0.0.1");
+
+    cli.ok("problems");
+    cli.ok("instance disable sms 127.0.0.9:80 --force -n platform");
+    until("the linked subscriber has a problem", || cli.run("problems").exit == 1);
+    assert_contains(&cli.exits(1, "problems -n shop").stdout, "no-providers");
 
     cli.write("configs/DEFAULT_GROUP/db.yaml", "pool: 20\n");
     cli.write("configs/DEFAULT_GROUP/own.yaml", "a: 1\n");
     for (exit, line) in [
-        (0, "config get db.yaml"),
-        (0, "service get sms"),
+        (1, "config get db.yaml"),
+        (0, "config get db.yaml --linked"),
+        (1, "service get sms"),
         (1, "config delete db.yaml"),
         (0, "config put db.yaml configs/DEFAULT_GROUP/db.yaml --dry-run"),
         (1, "config diff configs"),

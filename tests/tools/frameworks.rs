@@ -18,7 +18,6 @@ fn start(tool: &str, arguments: &[String], ready: &str) -> (Process, Directory) 
 
     let mut command = tool_command(tool);
     command.args(arguments).current_dir(home.path());
-    command.env("DUBBO_IP_TO_BIND", "127.0.0.2").env("DUBBO_IP_TO_REGISTRY", "127.0.0.2");
     command.stdout(file.try_clone().expect("share the log")).stderr(file);
     let mut process = Process(command.spawn().expect("start the application"));
 

@@ -172,7 +172,7 @@ fn is_route_without_namespace(path: &str) -> bool {
         "/copilot/",
         "/console/plugin",
         "/console/nacre/limits",
-        "/console/nacre/admin",
+        "/console/nacre/commands",
         "/v1/as/",
         "/v1/cmdb/",
         "/v0/",

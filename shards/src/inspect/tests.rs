@@ -159,7 +159,7 @@ fn client_list_is_paginated_and_filtered() {
     let mut from = Some(0);
     let mut steps = 0;
     while let Some(slot) = from {
-        let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &filter);
+        let reply = bench.home.inspect_clients(bench.now_ms, slot, &filter);
         let InspectionReply::Clients { rows, next } = reply else { panic!() };
         assert!(rows.len() <= INSPECTION_ROWS_MAX);
         all.extend(rows);
@@ -170,17 +170,17 @@ fn client_list_is_paginated_and_filtered() {
     assert_eq!(&*all[0].ip, "192.0.2.2");
     // A connection that has not sent its setup request yet is listed too.
     bench.connect(10_000);
-    let without_setup = bench.home.cx.conns.inspect_clients(bench.now_ms, 10_000, &filter);
+    let without_setup = bench.home.inspect_clients(bench.now_ms, 10_000, &filter);
     let InspectionReply::Clients { rows, .. } = without_setup else { panic!() };
     assert_eq!((rows.len(), &*rows[0].version, rows[0].module), (1, "", ""));
     let unmatched = RowFilter { text: "no such".to_owned(), ..filter.clone() };
-    let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, 0, &unmatched);
+    let reply = bench.home.inspect_clients(bench.now_ms, 0, &unmatched);
     assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.is_empty()));
     let congested = RowFilter { congested: true, ..filter };
     let conn = bench.connect_client(20_000);
     bench.handle(Message::Congested { conn, congested: true });
     for (slot, found) in [(20_000, 1), (0, 0)] {
-        let reply = bench.home.cx.conns.inspect_clients(bench.now_ms, slot, &congested);
+        let reply = bench.home.inspect_clients(bench.now_ms, slot, &congested);
         assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(

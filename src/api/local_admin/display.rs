@@ -16,7 +16,7 @@ pub fn zoned_time(unix_ms: u64) -> String {
 pub fn silent_nodes(response: &Value) -> String {
     let nodes = response["silent_nodes"].as_object().into_iter().flatten();
     let line = |(node, why): (&String, &Value)| {
-        format!("node {} IS MISSING: {}\n", escape_line(node), cell_text(why))
+        format!("node {} IS UNREACHABLE: {}\n", escape_line(node), cell_text(why))
     };
     nodes.map(line).collect()
 }

@@ -42,12 +42,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
     let process = ProcessStats::read();
     let group = context.replica.raft_group().map(|group| group.status());
-    let state = match context.readiness.reported_state() {
-        health::ReadinessState::Starting => "starting",
-        health::ReadinessState::Up => "up",
-        health::ReadinessState::Stopping => "stopping",
-        health::ReadinessState::Impaired => "not ready",
-    };
+    let state = state_name(context.readiness.reported_state());
     let store = group.as_ref().map(store_json);
     let limits = limits_json(handler, &cores, &process, group.as_ref());
     let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
@@ -98,6 +93,15 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "members": context.members.snapshot().iter().map(member_json).collect::<Vec<_>>(),
         "limits": limits,
     })
+}
+
+fn state_name(state: health::ReadinessState) -> &'static str {
+    match state {
+        health::ReadinessState::Starting => "starting",
+        health::ReadinessState::Up => "up",
+        health::ReadinessState::Stopping => "stopping",
+        health::ReadinessState::Impaired => "not ready",
+    }
 }
 
 /// Counts the problems that need no scan.

@@ -14,7 +14,7 @@ use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::audit;
-use crate::grpc_api::unary::{self, AuthGate, UnaryOutcome};
+use crate::grpc_api::unary::{self, UnaryOutcome};
 use crate::probe::Prober;
 use crate::problems;
 use crate::telemetry::counter::{Counter, Gauge};
@@ -158,20 +158,13 @@ impl CoreState {
         let mut resumed = self.authenticator.wake_waiting_tasks();
         while let Some((call, decision)) = self.deferred.pop_ready() {
             resumed += 1;
-            let gate = match &decision {
-                DeferredOutcome::ReadFailed(error) => {
-                    self.effects.push(failed_read_reply(call.conn, call.stream, *error));
+            let gate = match decision.gate(&self.authenticator, self.now) {
+                Ok(gate) => gate,
+                Err(error) => {
+                    self.effects.push(failed_read_reply(call.conn, call.stream, error));
                     self.run_effects(sends);
                     continue;
                 }
-                DeferredOutcome::Authenticated | DeferredOutcome::Linearized(None) => {
-                    AuthGate::Authenticator(&self.authenticator, self.now)
-                }
-                DeferredOutcome::PolicyChecked(decisions)
-                | DeferredOutcome::Linearized(Some(decisions)) => {
-                    AuthGate::PolicyChecked(&self.authenticator, self.now, decisions)
-                }
-                DeferredOutcome::Denied(denial) => AuthGate::Denied(*denial),
             };
             let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
             let mode = self.shard.function_mode();

@@ -6,6 +6,7 @@ use super::limits::{
     READS_WAITING_BYTES_MAX, READS_WAITING_MAX,
 };
 use super::read_barrier::{ReadBarrier, ReadError};
+use crate::grpc_api::unary::AuthGate;
 use nacre_auth::Authenticator;
 use nacre_auth::credentials::OwnedCredentials;
 use nacre_auth::ext_authz::AuthzCheck;
@@ -18,6 +19,7 @@ use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::Message;
 use nacre_shards::message::effect::Effect;
 use nacre_shards::response;
+use nacre_shards::time::Now;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -40,6 +42,26 @@ pub enum DeferredOutcome {
     /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
     Linearized(Option<Box<[bool]>>),
     ReadFailed(ReadError),
+}
+
+impl DeferredOutcome {
+    /// How the resumed call is authorized. Fails if it cannot be resumed.
+    pub fn gate<'a>(
+        &'a self,
+        authenticator: &'a Authenticator,
+        now: Now,
+    ) -> Result<AuthGate<'a>, ReadError> {
+        Ok(match self {
+            Self::ReadFailed(error) => return Err(*error),
+            Self::Authenticated | Self::Linearized(None) => {
+                AuthGate::Authenticator(authenticator, now)
+            }
+            Self::PolicyChecked(decisions) | Self::Linearized(Some(decisions)) => {
+                AuthGate::PolicyChecked(authenticator, now, decisions)
+            }
+            Self::Denied(denial) => AuthGate::Denied(*denial),
+        })
+    }
 }
 
 #[derive(Debug, Clone, Copy)]

@@ -166,13 +166,8 @@ impl IncomingHandler<'_> {
         if let Some(denial) = unary.denial() {
             problems::record_sdk_denial(self.shard, self.authenticator, (self.conn, bytes), denial);
         }
-        let limited = Point::for_request_kind(kind)
-            .map(|point| self.limits.check(point, || self.now.unix_ms));
-        if let Some(Err(error)) = limited {
-            let text = format!("Tps Flow restricted:{error}");
-            let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
-            let delay_ms = REJECTION_DELAY_MS;
-            return self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
+        if let Some(rejection) = self.reject_over_rate_limit(stream, kind) {
+            return self.effects.push(rejection);
         }
         if let Some(rejection) = self.deferred.reject_listing(self.conn, stream, kind) {
             return self.effects.push(rejection);
@@ -224,6 +219,13 @@ impl IncomingHandler<'_> {
                 self.postponed.responses.push((stream, failure));
             }
         }
+    }
+
+    fn reject_over_rate_limit(&self, stream: u32, kind: Kind) -> Option<Effect> {
+        let error = self.limits.check(Point::for_request_kind(kind)?, || self.now.unix_ms).err()?;
+        let text = format!("Tps Flow restricted:{error}");
+        let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
+        Some(Effect::Reply { conn: self.conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }
 
     #[cold]

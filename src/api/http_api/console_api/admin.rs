@@ -1,4 +1,4 @@
-//! The administration commands over HTTP: `/v3/console/nacre/admin`. The response is a stream in
+//! The administration commands over HTTP: `/v3/console/nacre/commands`. The response is a stream in
 //! the format of the administration socket.
 
 use super::nodes::{NodeQuery, query_node};
@@ -23,6 +23,11 @@ const FORWARDED_BYTES_MAX: usize = 4 << 20;
 
 /// Runs a request on this node, or a read on the member that the parameter `node` names.
 pub async fn run(api: &Api, input: &Input<'_>) -> Outcome {
+    // The node that runs a request audits it, so only a rejection is recorded here.
+    respond(api, input).await.inspect_err(|_| audit::require_record())
+}
+
+async fn respond(api: &Api, input: &Input<'_>) -> Outcome {
     let Some(claims) = input.claims.clone() else {
         let text = "remote administration is unavailable while authentication is off; run the \
                     command on a node's host, with --data";

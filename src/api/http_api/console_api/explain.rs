@@ -13,6 +13,7 @@ use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::message::inspection::diagnosis::Watcher;
+use nacre_shards::problems::Kind;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
@@ -101,8 +102,9 @@ impl Subject<'_> {
                 problem.resource.iter().map(|it| [&it.namespace_id, &it.group_name, &it.name]);
             let meant =
                 problem.matches.iter().map(|it| [&it.namespace_id, &it.group_name, &it.name]);
+            let is_about_namespace = problem.kind == Kind::UnknownNamespace.name();
             own.chain(meant).any(|other| {
-                other[0] == namespace && (other[2].is_empty() || other[1..] == [group, name])
+                other[0] == namespace && (is_about_namespace || other[1..] == [group, name])
             })
         };
         let is_wanted = |problem: &ClientProblem| match client {

@@ -142,7 +142,14 @@ fn restrict(api: &Api, input: &Input<'_>, mut problem: ClientProblem) -> Option<
     let name = [&*resource.namespace_id, &resource.group_name, &resource.name];
     let means_visible_namespace = problem.kind == Kind::UnknownNamespace.name()
         && problem.matches.iter().any(|found| found.difference == catalog::NAMESPACE_NAME);
-    (is_own || means_visible_namespace || may_see(api, input, kind, name)).then_some(problem)
+    if means_visible_namespace || may_see(api, input, kind, name) {
+        return Some(problem);
+    }
+
+    // A user who may not read a name learns only that one of its own requests failed.
+    (problem.resource, problem.permission) = (None, None);
+    problem.matches.clear();
+    is_own.then_some(problem)
 }
 
 /// Adds a problem, or merges it with the same one of another connection or node.

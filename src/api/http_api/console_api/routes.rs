@@ -69,7 +69,7 @@ pub static OPERATIONS: &[Operation] =
             .takes(&["{} node"])
             .accepts("AdminRequest")
             .format(ReplyFormat::Zip)
-            .route(Post, "/v3/console/nacre/admin", WRITE_CONSOLE),
+            .route(Post, "/v3/console/nacre/commands", WRITE_CONSOLE),
         naming!(catalog::get_readable_services)
             .authenticated()
             .exceeds_target()

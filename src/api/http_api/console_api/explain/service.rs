@@ -82,9 +82,9 @@ fn status(host: &Host, (filter, is_protected): (&Filter, bool)) -> &'static str 
     match host.healthy() {
         _ if !host.enabled() => "disabled",
         _ if !filter.selects_cluster(host.cluster()) => "other-cluster",
-        false if is_protected => "protected",
-        false => "unhealthy",
-        true if host.weight() <= 0.0 => "zero-weight",
+        false if !is_protected => "unhealthy",
+        _ if host.weight() <= 0.0 => "zero-weight",
+        false => "protected",
         true => "available",
     }
 }

@@ -10,11 +10,14 @@ use arc_swap::ArcSwapOption;
 use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::sharing::record::Kind as SharedKind;
+use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::inspection::diagnosis::{DiagnosisQuery, DiagnosisReply};
 use nacre_shards::message::inspection::rollout::{Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, Topic};
+use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::problems::names::{Relation, dubbo_interface, stem};
 use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, PER_KIND_MAX, Problem, Target};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -50,6 +53,13 @@ impl Finding {
 
 fn name_of(target: &Target) -> [String; 3] {
     [&target.namespace, &target.group, &target.name].map(|part| part.to_string())
+}
+
+/// Whether a link supplies a service with an instance that clients can use.
+fn has_available_source(rules: &Rules, available: &BTreeSet<ServiceKey>, key: &ServiceKey) -> bool {
+    rules.sources(SharedKind::Service, key.parts()).any(|[namespace, group, name]| {
+        ServiceKey::new(namespace, group, name).is_ok_and(|source| available.contains(&source))
+    })
 }
 
 pub async fn node_problems(api: &Api) -> Result<Vec<ClientProblem>, CallError> {
@@ -244,7 +254,6 @@ impl<'a> Scan<'a> {
     }
 
     async fn services(&mut self) -> Result<(), CallError> {
-        let sharing = self.api.tables.sharing().load_full();
         let (mut available, mut watched) = (BTreeSet::new(), BTreeSet::new());
         let mut unknown_namespaces = BTreeSet::new();
         catalog::for_each_service(self.api, |row| {
@@ -252,8 +261,7 @@ impl<'a> Scan<'a> {
             if !is_known && row.instances > 0 {
                 unknown_namespaces.insert(row.service.namespace().to_owned());
             }
-            let is_served = row.any_available || sharing.active_source(&row.service).is_some();
-            if (row.watched || row.pollers > 0) && (!is_served || !is_known) {
+            if (row.watched || row.pollers > 0) && (!row.any_available || !is_known) {
                 watched.insert(row.service.clone());
             }
             available.extend(row.any_available.then_some(row.service));
@@ -264,12 +272,15 @@ impl<'a> Scan<'a> {
             self.publishers(namespace).await?;
         }
 
+        let rules = self.api.tables.sharing().rules();
+        watched.retain(|key| !has_available_source(&rules, &available, key));
+
         let mut reads = BTreeMap::<ServiceKey, Vec<Problem>>::new();
         for problem in self.api.tables.problems().recent(Kind::NoProviders, self.now_ms) {
             let [namespace, group, name] = problem.target.as_ref().map(name_of).unwrap_or_default();
             let key = ServiceKey::new(&namespace, &group, &name).ok();
-            let key =
-                key.filter(|it| !available.contains(it) && sharing.active_source(it).is_none());
+            let key = key.filter(|it| !available.contains(it));
+            let key = key.filter(|it| !has_available_source(&rules, &available, it));
             key.into_iter().for_each(|key| reads.entry(key).or_default().push(problem.clone()));
         }
 

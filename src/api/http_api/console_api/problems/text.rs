@@ -44,7 +44,7 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::RevokedToken => format!("{user} was deleted or has a new password"),
         Kind::InvalidToken => "the token is malformed, or another cluster issued it".to_owned(),
         Kind::NoCredentials if problem.after_failed_login => {
-            "requests have no token, probably because the login from this address fails".to_owned()
+            "requests have no credentials, and a login from the same address fails".to_owned()
         }
         Kind::NoCredentials => "requests have no credentials".to_owned(),
         Kind::AccessKeyOnly => "requests have only an access key".to_owned(),
@@ -71,7 +71,9 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::ExpiredToken | Kind::RevokedToken | Kind::InvalidToken => {
             "give the application a new API token, or a password with which it can log in again"
         }
-        Kind::NoCredentials if problem.after_failed_login => "fix the login first",
+        Kind::NoCredentials if problem.after_failed_login => {
+            "if that login is this application's, fix it; otherwise set username and password"
+        }
         Kind::NoCredentials | Kind::AccessKeyOnly => {
             "set username and password in the application, for both config and discovery"
         }
