@@ -54,8 +54,8 @@ export function Name({ children }: { children: string }) {
 }
 
 /** Relative within the last day, with the exact time as a tooltip. A future time means clock skew. */
-export function Time({ value }: { value: number | string }) {
-  const at = new Date(Number(value) || value);
+export function Time({ value }: { value: number | string | null }) {
+  const at = new Date(Number(value) || (value ?? 0));
   if (!value || Number.isNaN(at.getTime())) return <>—</>;
   const [age, exact] = [Date.now() - at.getTime(), formatTime(at.getTime())];
   const relative = age < NOW_MS ? common.justNow : common.ago(formatDuration(age));

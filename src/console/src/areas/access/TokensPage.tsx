@@ -3,6 +3,7 @@ import KeyRound from "~icons/key-round";
 import Plus from "~icons/plus";
 import { api } from "@/lib/api";
 import { formatTime } from "@/lib/format";
+import type { ApiToken, CreatedApiToken } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
 import { common } from "@/lib/texts";
 import {
@@ -35,14 +36,6 @@ const LIFETIMES = [1, 7, 30, 90, 365].map((days) => ({
   label: t.days(days),
 }));
 
-interface Token {
-  name: string;
-  role: string;
-  createdBy: string;
-  createTime: number;
-  expireTime: number;
-}
-
 function TokenDialog({ roles, close }: { roles: Role[]; close: () => void }) {
   const [name, setName] = useState("");
   const [role, setRole] = useState("");
@@ -50,7 +43,7 @@ function TokenDialog({ roles, close }: { roles: Role[]; close: () => void }) {
   const [token, setToken] = useState<string>();
   async function submit() {
     setToken(
-      (await api.post<{ token: string }>(PATH, { name: name.trim(), role, ttlSeconds })).token,
+      (await api.post<CreatedApiToken>(PATH, { name: name.trim(), role, ttlSeconds })).token,
     );
     refreshAll();
     return false;
@@ -105,7 +98,7 @@ async function create() {
   void openDialog((close) => <TokenDialog roles={roles} close={close} />);
 }
 
-const revoke = ({ name }: Token) =>
+const revoke = ({ name }: ApiToken) =>
   void confirm({
     title: t.revokeTitle(name),
     reach: t.revokeReach,
@@ -114,7 +107,7 @@ const revoke = ({ name }: Token) =>
     run: () => api.delete(PATH, { name }).finally(refreshAll),
   });
 
-const columns: Column<Token>[] = [
+const columns: Column<ApiToken>[] = [
   { header: common.name, kind: "name", cell: (token) => token.name },
   { header: t.role, cell: (token) => token.role },
   { header: t.createdBy, secondary: true, cell: (token) => token.createdBy },
@@ -140,7 +133,7 @@ const columns: Column<Token>[] = [
 ];
 
 export function TokensPage() {
-  const tokens = useQuery((signal) => api.get<Token[]>(`${PATH}/list`, {}, { signal }), []);
+  const tokens = useQuery((signal) => api.get<ApiToken[]>(`${PATH}/list`, {}, { signal }), []);
   const actions = tokens.data && (
     <Button variant="primary" icon={Plus} onClick={create}>
       {t.createToken}

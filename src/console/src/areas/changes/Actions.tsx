@@ -1,6 +1,7 @@
 // The buttons of a change. The server decides which exist: `Change.actions`.
 
 import { useState } from "preact/hooks";
+import type { Change } from "@/lib/messages";
 import { listUrl, navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Button, FormDialog, Menu, Name, openDialog } from "@/ui";
@@ -8,16 +9,7 @@ import { CommentField, isCommentTooLong } from "../configs/comment";
 import { t as configTexts } from "../configs/texts";
 import { OperationBadge } from "./EditDiff";
 import { GateLimits, PlanFields, toPlan, toPlanForm } from "./PlanFields";
-import {
-  type Action,
-  type Change,
-  act,
-  changeUrl,
-  isEditable,
-  isStale,
-  nameOf,
-  updateChange,
-} from "./api";
+import { type Action, act, changeUrl, isEditable, isStale, nameOf, updateChange } from "./api";
 import { t } from "./texts";
 
 const BUTTONS: Action[] = [

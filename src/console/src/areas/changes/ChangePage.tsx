@@ -1,4 +1,5 @@
 import { useRef } from "preact/hooks";
+import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -7,7 +8,7 @@ import { Actions } from "./Actions";
 import { ItemCard } from "./ItemCard";
 import { openRebase } from "./RebaseDialog";
 import { Rollout } from "./Rollout";
-import { type Change, changeUrl, getChange, isDraft, isStale, nameOf } from "./api";
+import { changeUrl, getChange, isDraft, isStale, nameOf } from "./api";
 import { detailOf, reasonOf, titleOf } from "./events";
 import { Status } from "./status";
 import { t } from "./texts";
@@ -65,11 +66,11 @@ function Summary({ change }: { change: Change }) {
   );
 }
 
-function Activity({ change: { events = [], comment } }: { change: Change }) {
+function Activity({ change: { events, comment } }: { change: Change }) {
   return (
     <Card title={t.activity}>
       <ol class="change-events" reversed>
-        {events.toReversed().map((event, index) => (
+        {events?.toReversed().map((event, index) => (
           <li key={index}>
             <div class="row">
               <strong>{titleOf(event)}</strong>
@@ -93,7 +94,7 @@ function useRecentEditors(change: Change | undefined): string {
   const first = useRef(change);
   first.current ??= change;
   if (!change || !first.current || first.current.digest === change.digest) return "";
-  const since = first.current.modifyTime;
+  const since = first.current.modifyTime ?? 0;
   const edits = change.events?.filter(
     ({ type, time, user }) => type === "edited" && time > since && user !== username,
   );

@@ -1,4 +1,5 @@
 import GitPullRequest from "~icons/git-pull-request";
+import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, setQuery, usePaging } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -20,7 +21,7 @@ import {
 } from "@/ui";
 import { t as configTexts } from "../configs/texts";
 import { WaitingChanges } from "./WaitingChanges";
-import { type Change, changeUrl, isDraft, isRollingOut, isStale, listChanges, nameOf } from "./api";
+import { changeUrl, isDraft, isRollingOut, isStale, listChanges, nameOf } from "./api";
 import { Status } from "./status";
 import { t } from "./texts";
 

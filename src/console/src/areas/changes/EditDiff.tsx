@@ -1,9 +1,10 @@
+import type { ChangeItem } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { Alert, Async, Badge, Name } from "@/ui";
 import { Diff, FieldChanges, changedDetails } from "../configs/Diff";
 import { formatToCheck, keyOfRow, review } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
-import { type Edit, type Item, nameOf } from "./api";
+import { type Edit, nameOf } from "./api";
 import { t } from "./texts";
 
 let queue: Promise<unknown> = Promise.resolve();
@@ -15,7 +16,7 @@ function enqueue<T>(request: () => Promise<T>): Promise<T> {
   return result;
 }
 
-export function OperationBadge({ action, baseMd5 }: Pick<Item, "action" | "baseMd5">) {
+export function OperationBadge({ action, baseMd5 }: Pick<ChangeItem, "action" | "baseMd5">) {
   if (action === "delete") return <Badge tone="danger">{t.operations.delete}</Badge>;
   return baseMd5 ? (
     <Badge>{t.operations.update}</Badge>

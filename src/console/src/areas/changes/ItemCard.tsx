@@ -1,6 +1,7 @@
 // One item of a change: its diff, or an editor for its content.
 
 import { useState } from "preact/hooks";
+import type { Change, ChangeItem } from "@/lib/messages";
 import { configUrl } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Name, confirm, toast } from "@/ui";
@@ -12,22 +13,12 @@ import { t as configTexts } from "../configs/texts";
 import { WriteImpact } from "../sharing/parts";
 import { EditDiff, OperationBadge } from "./EditDiff";
 import { canBeStaged } from "./ProposeDialog";
-import {
-  type Change,
-  type Item,
-  getEdit,
-  getEdits,
-  isDraft,
-  isEditable,
-  nameOf,
-  putEdits,
-  updateChange,
-} from "./api";
+import { getEdit, getEdits, isDraft, isEditable, nameOf, putEdits, updateChange } from "./api";
 import { t } from "./texts";
 
 interface Props {
   change: Change;
-  item: Item;
+  item: ChangeItem;
   reload: () => void;
 }
 

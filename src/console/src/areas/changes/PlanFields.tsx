@@ -1,7 +1,7 @@
 import Plus from "~icons/plus";
 import X from "~icons/x";
+import type { RolloutPlan, RolloutStage } from "@/lib/messages";
 import { Alert, Button, Checkbox, SelectField, TextAreaField, TextField } from "@/ui";
-import type { RolloutPlan, Stage } from "./api";
 import { t } from "./texts";
 
 // The server's limits.
@@ -50,10 +50,10 @@ export const toPlanForm = (plan: RolloutPlan | null): PlanForm => ({
 });
 
 /** A plan with the given stages, or none if there are none. */
-export const planOf = (stages: Stage[] = []): RolloutPlan | null =>
+export const planOf = (stages: RolloutStage[] = []): RolloutPlan | null =>
   stages.length > 0 ? { stages } : null;
 
-export const formatStages = (stages: Stage[]): string =>
+export const formatStages = (stages: RolloutStage[]): string =>
   stages.map((stage) => `${stage.clients || `${stage.percent}%`}:${stage.bakeSeconds}s`).join(",");
 
 /** Throws if the stages do not grow. */

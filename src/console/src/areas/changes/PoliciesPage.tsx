@@ -3,6 +3,7 @@ import Plus from "~icons/plus";
 import Stamp from "~icons/stamp";
 import Trash from "~icons/trash";
 import { api } from "@/lib/api";
+import type { Policy, PolicyRequest, SavedPolicy } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
 import type { PageProps } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -29,7 +30,7 @@ import { Choices } from "../access/parts";
 import { t as configTexts } from "../configs/texts";
 import { StageFields, formatStages, planOf, toPlan, toPlanForm } from "./PlanFields";
 import { nameOf } from "./api";
-import { POLICY_PATH, type Policy, type PolicyEffect, listPolicies } from "./policies";
+import { POLICY_PATH, listPolicies } from "./policies";
 import { t } from "./texts";
 
 /** The server's limit. */
@@ -43,12 +44,13 @@ const DEFAULTS: Policy = {
   approverRoles: [],
   bypassRoles: [ADMIN_ROLE],
   exemptUsers: [],
+  minimumStages: [],
 };
 
 interface DialogProps {
   namespaceId: string;
   existing?: Policy;
-  onSaved: (effect: PolicyEffect) => void;
+  onSaved: (effect: SavedPolicy) => void;
 }
 
 function PolicyDialog({
@@ -70,7 +72,7 @@ function PolicyDialog({
     onChange: (value: (typeof form)[K]) => setForm((form) => ({ ...form, [field]: value })),
   });
   async function save() {
-    const policy: Policy = {
+    const policy: PolicyRequest = {
       ...form,
       name: form.name.trim(),
       groupName: form.groupName.trim(),
@@ -85,7 +87,7 @@ function PolicyDialog({
     // The request would replace it.
     if (!existing && (await listPolicies(namespaceId)).some(({ name }) => name === policy.name))
       throw new Error(t.policyExists);
-    onSaved(await api.json<PolicyEffect>("PUT", POLICY_PATH, { namespaceId }, policy));
+    onSaved(await api.json<SavedPolicy>("PUT", POLICY_PATH, { namespaceId }, policy));
     toast.success(t.policySaved);
     refreshAll();
   }
@@ -147,9 +149,9 @@ function PolicyDialog({
   );
 }
 
-function Effect({ effect }: { effect: PolicyEffect }) {
+function Effect({ effect }: { effect: SavedPolicy }) {
   const { name, coveredConfigs, possibleApprovers, warnings } = effect;
-  if (!warnings) return null;
+  if (coveredConfigs == null || possibleApprovers == null) return null;
   return (
     <Alert
       tone={warnings.length > 0 ? "warning" : "info"}
@@ -177,7 +179,7 @@ const names = (list: string[], none = "—") =>
 export function PoliciesPage({ namespace }: PageProps) {
   const me = useMe();
   const policies = useQuery((signal) => listPolicies(namespace, signal), [namespace]);
-  const [effect, onSaved] = useState<PolicyEffect>();
+  const [effect, onSaved] = useState<SavedPolicy>();
   const edit = (existing?: Policy) =>
     void openDialog((close) => (
       <PolicyDialog namespaceId={namespace} existing={existing} onSaved={onSaved} close={close} />

@@ -1,6 +1,7 @@
 // Merges a draft with what was published after its base.
 
 import { useState } from "preact/hooks";
+import type { Change } from "@/lib/messages";
 import { Alert, FormDialog, openDialog, toast } from "@/ui";
 import { type Choices, Conflicts, resolve } from "../configs/Conflicts";
 import {
@@ -15,7 +16,7 @@ import {
 import { t as configTexts } from "../configs/texts";
 import { EditDiff, EditHeading } from "./EditDiff";
 import { canBeStaged, editOf } from "./ProposeDialog";
-import { type Change, type Edit, getEdits, nameOf, updateChange } from "./api";
+import { type Edit, getEdits, nameOf, updateChange } from "./api";
 import { t } from "./texts";
 
 interface Rebase {

@@ -1,19 +1,12 @@
 import type { ComponentChildren } from "preact";
 import { formatDuration } from "@/lib/format";
+import type { Change, ChangeClients, RolloutPlan, RolloutSubject } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Card, type Column, Empty, Table, type Tone } from "@/ui";
 import { t as configTexts } from "../configs/texts";
 import { GateLimits, servicesOf } from "./PlanFields";
-import {
-  type Change,
-  type Clients,
-  type RolloutPlan,
-  type Subject,
-  getClients,
-  isDraft,
-  isRollingOut,
-} from "./api";
+import { getClients, isDraft, isRollingOut } from "./api";
 import { describe } from "./events";
 import { TONES } from "./status";
 import { t } from "./texts";
@@ -29,13 +22,13 @@ const SUBJECTS_SHOWN = 20;
 
 function Subjects(props: {
   title: string;
-  subjects?: Subject[];
+  subjects: RolloutSubject[];
   count?: number;
   hasStage: boolean;
 }) {
-  const { title, subjects = [], count = subjects.length, hasStage } = props;
+  const { title, subjects, count = subjects.length, hasStage } = props;
   const shown = subjects.slice(0, SUBJECTS_SHOWN);
-  const label = ({ name, selected, total }: Subject) =>
+  const label = ({ name, selected, total }: RolloutSubject) =>
     `${name} (${hasStage ? `${selected}/${total}` : total})`;
   const others = count > shown.length ? `, +${count - shown.length}` : "";
   return (
@@ -47,7 +40,7 @@ function Subjects(props: {
 }
 
 /** What the gate watches, and what it cannot see. */
-function Evidence({ change, clients }: { change: Change; clients: Clients }) {
+function Evidence({ change, clients }: { change: Change; clients: ChangeClients }) {
   const { services, serviceCount, configs, warnings = [], gate } = clients;
   const findings = new Set([...(gate?.blocker ? [gate.blocker] : []), ...warnings].map(describe));
   const hasStage = isRollingOut(change) && change.stage > 0;
@@ -56,10 +49,10 @@ function Evidence({ change, clients }: { change: Change; clients: Clients }) {
       <Subjects
         title={t.watchedInstances}
         {...{ hasStage }}
-        subjects={services}
+        subjects={services ?? []}
         count={serviceCount}
       />
-      <Subjects title={t.watchedListeners} {...{ hasStage }} subjects={configs} />
+      <Subjects title={t.watchedListeners} {...{ hasStage }} subjects={configs ?? []} />
       {[...findings].map((text) => (
         <Alert key={text} tone="warning">
           {text}
@@ -69,7 +62,7 @@ function Evidence({ change, clients }: { change: Change; clients: Clients }) {
   );
 }
 
-function Stages(props: { change: Change; plan: RolloutPlan; observed: Clients | undefined }) {
+function Stages(props: { change: Change; plan: RolloutPlan; observed: ChangeClients | undefined }) {
   const { change, plan, observed } = props;
   const gate = isRollingOut(change) ? observed?.gate : null;
   const watched = <span class="muted small name">{t.watching(servicesOf(plan))}</span>;
@@ -110,7 +103,7 @@ function Stages(props: { change: Change; plan: RolloutPlan; observed: Clients | 
   );
 }
 
-const columns: Column<Clients["rows"][number]>[] = [
+const columns: Column<ChangeClients["rows"][number]>[] = [
   {
     header: configTexts.address,
     kind: "name",
@@ -145,7 +138,7 @@ const columns: Column<Clients["rows"][number]>[] = [
   },
 ];
 
-function ClientsCard({ query }: { query: Query<Clients> }) {
+function ClientsCard({ query }: { query: Query<ChangeClients> }) {
   const summary = query.data && <span class="muted small">{t.clientSummary(query.data)}</span>;
   return (
     <Card flush title={t.clients} actions={summary}>
@@ -178,7 +171,16 @@ interface Props {
   children: ComponentChildren;
 }
 
-const NO_CLIENTS: Clients = { addresses: 0, selected: 0, updated: 0, rows: [], unreachable: [] };
+const NO_CLIENTS: ChangeClients = {
+  addresses: 0,
+  selected: 0,
+  updated: 0,
+  rows: [],
+  unreachable: [],
+  serviceCount: 0,
+  warnings: [],
+  gate: null,
+};
 
 export function Rollout({ change, children }: Props) {
   const { plan, state, stage, digest } = change;

@@ -1,10 +1,11 @@
+import type { WaitingChange } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Card, type Column, Table, Time, type Tone } from "@/ui";
 import { nullIfNotFound } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
-import { type WaitingChange, changeUrl, listWaiting } from "./api";
+import { changeUrl, listWaiting } from "./api";
 import { detailOf } from "./events";
 import { t } from "./texts";
 
@@ -24,7 +25,9 @@ function Need({ change: { needs, lastEvent } }: { change: WaitingChange }) {
       <Badge dot tone={TONES[needs]}>
         {t.needs[needs]}
       </Badge>
-      {hasStopped && <div class="config-comment-line muted small">{detailOf(lastEvent)}</div>}
+      {hasStopped && lastEvent && (
+        <div class="config-comment-line muted small">{detailOf(lastEvent)}</div>
+      )}
     </>
   );
 }

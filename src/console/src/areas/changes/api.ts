@@ -1,6 +1,15 @@
 // The routes of changes: docs/changes-api.md.
 
 import { api } from "@/lib/api";
+import type {
+  Change,
+  ChangeClients,
+  ChangeItem,
+  DraftRequest,
+  ItemContents,
+  ItemVersion,
+  WaitingChanges,
+} from "@/lib/messages";
 import { listUrl } from "@/lib/router";
 import { type Version, detailsOf } from "../configs/api";
 
@@ -9,15 +18,7 @@ const PATH = "console/cs/change";
 /** The server's limit. */
 export const ITEMS_MAX = 100;
 
-export type State =
-  | "draft"
-  | "approved"
-  | "rolling-out"
-  | "paused"
-  | "completed"
-  | "withdrawn"
-  | "rolled-back"
-  | "rejected";
+export type State = Change["state"];
 
 export type Action =
   | "approve"
@@ -34,112 +35,13 @@ export type Action =
   | "comment"
   | "retry";
 
-export interface Stage {
-  clients?: number;
-  percent?: number;
-  bakeSeconds: number;
-}
-
-export interface RolloutPlan {
-  stages: Stage[];
-  services?: { groupName: string; serviceName: string }[];
-  conditions?: string[];
-  replaceSeconds?: number;
-}
-
-export interface ConfigName {
-  groupName: string;
-  dataId: string;
-}
-
-export interface Item extends ConfigName {
-  action: "publish" | "delete";
-  /** Empty if the configuration did not exist. */
-  baseMd5: string;
-  md5: string;
-  stale: boolean;
-}
+export type ConfigName = Pick<ChangeItem, "groupName" | "dataId">;
 
 /** An item with its contents. `null` means that the configuration does not exist. */
 export interface Edit extends ConfigName {
   baseMd5: string;
   before: Version | null;
   after: Version | null;
-}
-
-/** What the gate reports. `text` is English; `code` and `arguments` are for translations. */
-export interface Finding {
-  code: string;
-  arguments: string[];
-  text: string;
-}
-
-export interface ChangeEvent {
-  time: number;
-  /** Empty for the server. */
-  user: string;
-  type: string;
-  stage: number;
-  reason: string;
-  text: string;
-  finding?: Finding | null;
-}
-
-export interface Change {
-  id: number;
-  namespaceId: string;
-  state: State;
-  author: string;
-  editors: string[];
-  comment: string;
-  createTime: number;
-  modifyTime: number;
-  plan: RolloutPlan | null;
-  digest: string;
-  items: Item[];
-  approvals: { user: string; time: number }[];
-  approvalsMissing: number;
-  policies: string[];
-  /** A policy has a minimum plan, so that advancing by hand is a bypass. */
-  requiresStages?: boolean;
-  /** From 1; 0 before the first. */
-  stage: number;
-  reverts: number | null;
-  actions: (Action | "edit")[];
-  /** Absent in lists. */
-  events?: ChangeEvent[];
-}
-
-export interface WaitingChange extends Change {
-  needs: "approval" | "publish" | "paused" | "rolled-back";
-  lastEvent: ChangeEvent;
-}
-
-/** A service or a configuration, with the number of its instances or listeners. */
-export interface Subject {
-  name: string;
-  total: number;
-  selected: number;
-}
-
-/** Nodes of earlier releases omit the optional fields. */
-export interface Clients {
-  addresses: number;
-  selected: number;
-  updated: number;
-  rows: {
-    ip: string;
-    sourceIp?: string | null;
-    selected: boolean;
-    listeners: number;
-    updated: number;
-  }[];
-  unreachable: string[];
-  configs?: Subject[];
-  services?: Subject[];
-  serviceCount?: number;
-  warnings?: Finding[];
-  gate?: { remainingSeconds: number; blocker: Finding | null } | null;
 }
 
 interface Draft extends Pick<Change, "comment" | "plan"> {
@@ -166,23 +68,22 @@ export const listChanges = (namespaceId: string, open: true | null, signal: Abor
   api.get<Change[]>(`${PATH}/list`, { namespaceId, open }, { signal });
 
 export const listWaiting = (signal: AbortSignal) =>
-  api.get<{ total: number; rows: WaitingChange[] }>(`${PATH}/attention`, {}, { signal });
+  api.get<WaitingChanges>(`${PATH}/attention`, {}, { signal });
 
 export const getChange = (key: ChangeKey, signal?: AbortSignal) =>
   api.get<Change>(PATH, paramsOf(key), { signal });
 
 export const getClients = (key: ChangeKey, signal: AbortSignal) =>
-  api.get<Clients>(`${PATH}/clients`, paramsOf(key), { signal });
+  api.get<ChangeClients>(`${PATH}/clients`, paramsOf(key), { signal });
 
 export async function getEdit(
   change: Change,
-  { groupName, dataId, baseMd5 }: Item,
+  { groupName, dataId, baseMd5 }: ChangeItem,
   signal?: AbortSignal,
 ): Promise<Edit> {
-  type Side = (Version & { encryptedDataKey?: string }) | null;
   const query = { ...paramsOf(change), groupName, dataId };
-  const sides = await api.get<{ before: Side; after: Side }>(`${PATH}/item`, query, { signal });
-  const versionOf = (side: Side) =>
+  const sides = await api.get<ItemContents>(`${PATH}/item`, query, { signal });
+  const versionOf = (side: ItemVersion | null) =>
     side && {
       ...detailsOf(side),
       content: side.content,
@@ -203,7 +104,7 @@ export async function getEdits(change: Change, signal?: AbortSignal): Promise<Ed
   return edits;
 }
 
-const bodyOf = ({ comment, plan, edits }: Draft) => ({
+const bodyOf = ({ comment, plan, edits }: Draft): DraftRequest => ({
   comment: comment.trim(),
   plan: plan ?? undefined,
   items: edits.map(({ groupName, dataId, baseMd5, after }) => ({

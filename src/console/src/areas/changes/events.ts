@@ -1,7 +1,7 @@
 // The texts of a change's events, and of what the gate reports.
 
 import { defineTexts } from "@/lib/i18n";
-import type { ChangeEvent, Finding } from "./api";
+import type { ChangeEvent, Finding } from "@/lib/messages";
 import { t } from "./texts";
 
 /** By code. `{0}` is the first argument. The server's own text is the English one. */

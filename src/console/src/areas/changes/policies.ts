@@ -1,29 +1,11 @@
 import { api } from "@/lib/api";
+import type { Policy } from "@/lib/messages";
 import { matchesPattern } from "@/lib/pattern";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import type { Stage } from "./api";
 
 export const POLICY_PATH = "console/cs/policy";
-
-export interface Policy {
-  name: string;
-  groupName: string;
-  dataId: string;
-  approvals: number;
-  approverRoles: string[];
-  bypassRoles: string[];
-  exemptUsers: string[];
-  minimumStages?: Stage[];
-}
-
-/** The response to a saved policy. */
-export interface PolicyEffect extends Policy {
-  coveredConfigs: number;
-  possibleApprovers: number;
-  warnings?: string[];
-}
 
 export const listPolicies = (namespaceId: string, signal?: AbortSignal) =>
   api.get<Policy[]>(`${POLICY_PATH}/list`, { namespaceId }, { signal });

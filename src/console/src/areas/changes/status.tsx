@@ -1,16 +1,9 @@
+import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { Alert, Badge, type Tone } from "@/ui";
 import type { Config } from "../configs/api";
-import {
-  type Change,
-  type State,
-  changeUrl,
-  isDraft,
-  isRollingOut,
-  isStale,
-  listChanges,
-} from "./api";
+import { type State, changeUrl, isDraft, isRollingOut, isStale, listChanges } from "./api";
 import { t } from "./texts";
 
 export const TONES: Record<State, Tone> = {

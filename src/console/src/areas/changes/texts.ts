@@ -1,5 +1,5 @@
+import type { ChangeClients } from "@/lib/messages";
 import { defineTexts, plural } from "@/lib/i18n";
-import type { Clients } from "./api";
 
 export const t = defineTexts(
   {
@@ -243,7 +243,7 @@ export const t = defineTexts(
     notRun: "Not run",
     clients: "Clients",
     clientCount: (n: number) => plural(n, "client"),
-    clientSummary: ({ addresses, selected, updated }: Clients) =>
+    clientSummary: ({ addresses, selected, updated }: ChangeClients) =>
       `${selected} of ${plural(addresses, "client")} selected, ${updated} updated`,
     notSelected: "Not selected",
     awaitingContent: "Awaiting the new content",

@@ -1,11 +1,11 @@
 // Changes of one or several instances. Each sends only the fields that it changes.
 
 import { useState } from "preact/hooks";
+import type { ServiceSources } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Button, confirm, Dialog, FormDialog, openDialog, TextField, toast } from "@/ui";
-import type { ServiceSources } from "../sharing/api";
 import { useSourceName } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
 import {

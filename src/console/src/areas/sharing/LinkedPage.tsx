@@ -1,6 +1,7 @@
 // The names that a namespace gets through its links. Its own lists do not include them.
 
 import { orIfForbidden } from "@/lib/api";
+import type { LinkedName } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, configUrl, listUrl, serviceUrl, setQuery, usePaging } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -18,7 +19,7 @@ import {
   Table,
   Toolbar,
 } from "@/ui";
-import { type Kind, type LinkedName, listLinked } from "./api";
+import { type Kind, listLinked } from "./api";
 import { ActiveBadge, SourceLink } from "./parts";
 import { t } from "./texts";
 

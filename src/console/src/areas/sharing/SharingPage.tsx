@@ -1,11 +1,12 @@
 import Plus from "~icons/plus";
 import Trash from "~icons/trash";
+import type { Export, Link, Sharing } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, type Column, Empty, Page, Table } from "@/ui";
-import { type Export, type Link, type Rule, type Sharing, getSharing } from "./api";
+import { type Rule, getSharing } from "./api";
 import { Pattern, deleteExport, deleteLink, editExport, editLink } from "./dialogs";
 import { useSourceName } from "./parts";
 import { t } from "./texts";

@@ -1,5 +1,6 @@
 // The sources of one configuration or service.
 
+import type { ConfigSource, ConfigSources, ServiceSource, Source } from "@/lib/messages";
 import { type ResourceKey, configUrl, serviceUrl, usePaging } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Badge, Card, type Column, Empty, Pagination, Table } from "@/ui";
@@ -7,13 +8,13 @@ import { t as configTexts } from "../configs/texts";
 import { addressOf, instanceKey } from "../naming/api";
 import { InstanceHealth } from "../naming/status";
 import { t as namingTexts } from "../naming/texts";
-import type { ConfigSources, ServiceSources, Source, Sources } from "./api";
+import type { ServiceSourcesWithInstances } from "./api";
 import { ActiveBadge, SourceLink, useSourceName } from "./parts";
 import { t } from "./texts";
 
 interface CardProps<T> {
   name: string;
-  sources: Sources<T>;
+  sources: { link: string | null; sources: T[] };
   urlOf: (key: ResourceKey) => string;
   rule: string;
   detail: Column<T>;
@@ -21,7 +22,13 @@ interface CardProps<T> {
 
 const keyOf = (source: Source | null) => `${source?.namespaceId}/${source?.groupName}`;
 
-function SourcesCard<T>({ name, sources: { link, sources }, urlOf, rule, detail }: CardProps<T>) {
+function SourcesCard<T extends ConfigSource | ServiceSource>({
+  name,
+  sources: { link, sources },
+  urlOf,
+  rule,
+  detail,
+}: CardProps<T>) {
   return (
     <Card
       flush
@@ -52,7 +59,7 @@ function SourcesCard<T>({ name, sources: { link, sources }, urlOf, rule, detail 
 }
 
 export const ConfigSourcesCard = (props: { name: string; sources: ConfigSources }) => (
-  <SourcesCard<ConfigSources["sources"][number]>
+  <SourcesCard<ConfigSource>
     {...props}
     urlOf={configUrl}
     rule={t.configRule}
@@ -69,7 +76,7 @@ export function ServiceSourcesTab({
   query,
 }: {
   name: string;
-  sources: ServiceSources;
+  sources: ServiceSourcesWithInstances;
   query: URLSearchParams;
 }) {
   const { mode, minAvailable, instances, instanceCount } = sources;
@@ -80,7 +87,7 @@ export function ServiceSourcesTab({
   );
   return (
     <>
-      <SourcesCard<ServiceSources["sources"][number]>
+      <SourcesCard<ServiceSource>
         name={name}
         sources={sources}
         urlOf={serviceUrl}

@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import ArrowUp from "~icons/arrow-up";
 import Plus from "~icons/plus";
 import X from "~icons/x";
+import type { Export, Link, Source } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
@@ -18,15 +19,7 @@ import {
   toast,
 } from "@/ui";
 import { Choices } from "../access/parts";
-import {
-  type Export,
-  type Link,
-  type Rule,
-  type Source,
-  deleteRule,
-  getSharing,
-  saveRule,
-} from "./api";
+import { type ExportForm, type LinkForm, type Rule, deleteRule, getSharing, saveRule } from "./api";
 import { t } from "./texts";
 
 // The server's limits.
@@ -109,7 +102,7 @@ function Dependents({ dependents, consumers }: Pick<Export, "dependents" | "cons
   );
 }
 
-function ExportDialog({ opened, close }: { opened: Export; close: () => void }) {
+function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void }) {
   const me = useMe();
   const [rule, setRule] = useState<Rule>(opened);
   const [consumers, setConsumers] = useState(opened.consumers);
@@ -229,7 +222,7 @@ function LinkDialog({
   offers,
   close,
 }: {
-  opened: Link;
+  opened: LinkForm;
   offers: Rule[];
   close: () => void;
 }) {
@@ -305,10 +298,10 @@ function LinkDialog({
 }
 
 /** Reads an export again, because the page's list of its dependents may be paused or old. */
-const reread = async (record: Export) =>
+const reread = async (record: ExportForm) =>
   (await getSharing(record.namespaceId)).exports.find(({ name }) => name === record.name) ?? record;
 
-export async function editExport(record: Export): Promise<void> {
+export async function editExport(record: ExportForm): Promise<void> {
   const opened = await reread(record);
   void openDialog((close) => <ExportDialog opened={opened} close={close} />);
 }
@@ -325,7 +318,7 @@ export async function deleteExport(record: Export): Promise<void> {
   });
 }
 
-export const editLink = (opened: Link, offers: Rule[]): void =>
+export const editLink = (opened: LinkForm, offers: Rule[]): void =>
   void openDialog((close) => <LinkDialog opened={opened} offers={offers} close={close} />);
 
 export const deleteLink = (link: Link): void =>

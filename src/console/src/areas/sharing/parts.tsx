@@ -1,10 +1,11 @@
 // What the pages of configurations and services show about sharing.
 
+import type { Source } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Badge, ErrorAlert, Name } from "@/ui";
-import { type Source, type Sources, activeSources, getConfigSources } from "./api";
+import { type Sources, activeSources, getConfigSources } from "./api";
 import { t } from "./texts";
 
 export function useSourceName() {

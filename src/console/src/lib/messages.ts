@@ -1,0 +1,943 @@
+// Generated from src/messages/schemas.json by `npm run messages`. Do not edit.
+
+export type AdminRequest =
+  | ("status" | "users" | "unblock-locks" | "confirm-kubernetes-deletions" | "backup")
+  | "store"
+  | {
+      services: ListRequest;
+    }
+  | {
+      clients: ListRequest;
+    }
+  | {
+      configs: ListRequest;
+    }
+  | {
+      "subscriber-counts": [string, string, string][];
+    }
+  | {
+      "listener-counts": [string, string, string][];
+    }
+  | {
+      user: UserChange;
+    }
+  | {
+      member: MemberChange;
+    }
+  | {
+      trace: TraceTarget;
+    }
+  | {
+      events: EventSelection;
+    };
+/**
+ * A change to a user. The CLI hashes passwords, so no plaintext is sent.
+ */
+export type UserChange =
+  | {
+      admin: {
+        hash: Hash;
+      };
+    }
+  | {
+      add: {
+        hash: Hash;
+        name: string;
+      };
+    }
+  | {
+      password: {
+        hash: Hash;
+        name: string;
+      };
+    }
+  | {
+      remove: {
+        name: string;
+      };
+    };
+/**
+ * A password hash, which its `Debug` output hides.
+ */
+export type Hash = string;
+/**
+ * A change of the cluster's members, by host and HTTP port.
+ */
+export type MemberChange =
+  | {
+      add: {
+        address: string;
+        replaces?: string | null;
+      };
+    }
+  | {
+      remove: {
+        address: string;
+      };
+    }
+  | {
+      "transfer-leader": {
+        address: string;
+      };
+    };
+export type TraceTarget =
+  | {
+      service: {
+        group: string;
+        name: string;
+        namespace: string;
+      };
+    }
+  | {
+      config: {
+        data_id: string;
+        group: string;
+        namespace: string;
+      };
+    };
+export type ItemAction = "publish" | "delete" | "keep" | "claim";
+
+export interface ListRequest {
+  /**
+   * The cursor from the previous response.
+   */
+  from?: string | null;
+  limit: number;
+  /**
+   * A substring of the name; empty matches all.
+   */
+  name: string;
+  namespace?: string | null;
+}
+/**
+ * An event filter. An empty list matches everything.
+ */
+export interface EventSelection {
+  kinds: string[];
+  namespaces: string[];
+  /**
+   * The cursor from an earlier response, at which to resume.
+   */
+  resume: string;
+}
+export interface ApiToken {
+  createTime: number;
+  createdBy: string;
+  expireTime: number;
+  name: string;
+  role: string;
+}
+/**
+ * Identifies a run of `nacre config apply`.
+ */
+export interface ApplyLogEntry {
+  after: number;
+  digest: string;
+  group: string;
+  revision: string;
+}
+export interface Approval {
+  time: number;
+  user: string;
+}
+export interface Change {
+  /**
+   * The actions that the caller may take.
+   */
+  actions: string[];
+  approvals: Approval[];
+  approvalsMissing: number;
+  author: string;
+  /**
+   * Only in the response to the check of a draft that has a plan.
+   */
+  clients?: ChangeClients | null;
+  comment: string;
+  /**
+   * Null in the response to a check.
+   */
+  createTime: number | null;
+  digest: string;
+  editors: string[];
+  /**
+   * Absent in lists.
+   */
+  events?: ChangeEvent[] | null;
+  id: number;
+  items: ChangeItem[];
+  modifyTime: number | null;
+  namespaceId: string;
+  plan: RolloutPlan | null;
+  policies: string[];
+  /**
+   * A policy has a minimum plan, so advancing by hand is a bypass.
+   */
+  requiresStages: boolean;
+  reverts: number | null;
+  /**
+   * The directory from which `nacre config apply` submitted the change, or empty.
+   */
+  source: string;
+  /**
+   * Counts from 1; 0 before the first stage.
+   */
+  stage: number;
+  state:
+    | "draft"
+    | "approved"
+    | "rolling-out"
+    | "paused"
+    | "completed"
+    | "withdrawn"
+    | "rolled-back"
+    | "rejected";
+}
+/**
+ * The clients of a change. The lists are limited, and the numbers count all.
+ */
+export interface ChangeClients {
+  addresses: number;
+  /**
+   * Earlier releases omit the configs and the services.
+   */
+  configs?: RolloutSubject[] | null;
+  /**
+   * Null unless the leader has reported it.
+   */
+  gate: GateStatus | null;
+  rows: ChangeClient[];
+  selected: number;
+  serviceCount: number;
+  services?: RolloutSubject[] | null;
+  unreachable: string[];
+  updated: number;
+  warnings: Finding[];
+}
+/**
+ * A service or a config, with the number of its instances or listeners.
+ */
+export interface RolloutSubject {
+  name: string;
+  selected: number;
+  total: number;
+}
+export interface GateStatus {
+  blocker: Finding | null;
+  remainingSeconds: number;
+}
+/**
+ * What the gate reports. `text` is English; `code` and `arguments` are for translations.
+ */
+export interface Finding {
+  arguments: string[];
+  code: string;
+  text: string;
+}
+export interface ChangeClient {
+  applications: number;
+  ip: string;
+  listeners: number;
+  selected: boolean;
+  sourceIp: string | null;
+  updated: number;
+}
+export interface ChangeEvent {
+  finding: Finding | null;
+  reason: string;
+  stage: number;
+  text: string;
+  time: number;
+  type: string;
+  /**
+   * Empty for the server.
+   */
+  user: string;
+}
+export interface ChangeItem {
+  action: "publish" | "delete";
+  /**
+   * Empty if the config did not exist.
+   */
+  baseMd5: string;
+  dataId: string;
+  groupName: string;
+  /**
+   * Empty for a deletion.
+   */
+  md5: string;
+  /**
+   * The config has changed since the draft was saved.
+   */
+  stale: boolean;
+}
+export interface RolloutPlan {
+  conditions?: string[];
+  replaceSeconds?: number | null;
+  services?: WatchedService[];
+  stages: RolloutStage[];
+}
+export interface WatchedService {
+  groupName?: string;
+  serviceName: string;
+}
+/**
+ * A stage selects either a number of clients or a percentage.
+ */
+export interface RolloutStage {
+  bakeSeconds: number;
+  clients?: number | null;
+  percent?: number | null;
+}
+export interface ClientProblem {
+  /**
+   * The address from which the client connects.
+   */
+  address: string;
+  /**
+   * A login from the same address has failed, which explains missing credentials.
+   */
+  afterFailedLogin: boolean;
+  appName: string;
+  /**
+   * Its gRPC connections; none for HTTP.
+   */
+  clientIds: string[];
+  count: number;
+  /**
+   * The text of the limit or of the TLS error; else empty.
+   */
+  detail: string;
+  firstTime: number;
+  kind:
+    | "wrong-password"
+    | "unknown-user"
+    | "login-throttled"
+    | "expired-token"
+    | "revoked-token"
+    | "invalid-token"
+    | "no-credentials"
+    | "access-key-only"
+    | "permission-denied"
+    | "policy-denied"
+    | "unknown-namespace"
+    | "missing-config"
+    | "no-providers"
+    | "unacknowledged"
+    | "not-fetched"
+    | "limit"
+    | "tls-handshake";
+  lastTime: number;
+  /**
+   * The names that the client probably means.
+   */
+  matches: NearMatch[];
+  /**
+   * The problem and its remedy, in English.
+   */
+  message: string;
+  nodes: string[];
+  /**
+   * True for a state, such as a subscription, and false for failed requests.
+   */
+  ongoing: boolean;
+  /**
+   * The permission that a denied request lacks.
+   */
+  permission: Permission | null;
+  remedy: string;
+  /**
+   * The address that the client reports, if it differs; else empty.
+   */
+  reportedAddress: string;
+  resource: ProblemResource | null;
+  /**
+   * Empty if the user is unknown.
+   */
+  user: string;
+}
+/**
+ * An existing name that differs from the requested one in one respect.
+ */
+export interface NearMatch {
+  /**
+   * With `namespace-name`, the client uses the name of this namespace in place of its ID.
+   */
+  difference:
+    "namespace-name" | "extension" | "case" | "group" | "namespace" | "version" | "spelling";
+  groupName: string;
+  name: string;
+  namespaceId: string;
+}
+export interface Permission {
+  /**
+   * `r` or `w`.
+   */
+  action: string;
+  resource: string;
+}
+/**
+ * The group and name are empty if the problem concerns the whole namespace.
+ */
+export interface ProblemResource {
+  groupName: string;
+  name: string;
+  namespaceId: string;
+  type: "config" | "naming" | "ai" | "lock";
+}
+export interface ClientProblems {
+  rows: ClientProblem[];
+  /**
+   * The nodes that did not respond.
+   */
+  silent: string[];
+  /**
+   * Also counts the problems that `rows` omits.
+   */
+  total: number;
+}
+/**
+ * A client that listens or subscribes, directly or through a link from its own namespace.
+ */
+export interface ConfigClient {
+  address: string;
+  appName: string;
+  /**
+   * Empty for HTTP.
+   */
+  clientId: string;
+  /**
+   * Whether its copy is the version that it should have.
+   */
+  current: boolean;
+  groupName: string;
+  namespaceId: string;
+  node: string;
+  receives: ConfigVersion | null;
+  user: string;
+  /**
+   * Its user has lost the read permission, so it receives no changes.
+   */
+  withheld: boolean;
+}
+export interface ConfigVersion {
+  /**
+   * Null for the regular content.
+   */
+  gray: GrayRule | null;
+  link: string | null;
+  md5: string;
+  /**
+   * Null for the namespace's own config.
+   */
+  source: Source | null;
+}
+export interface GrayRule {
+  /**
+   * The change that is being rolled out.
+   */
+  change: number | null;
+  /**
+   * Empty for a rollout, and if the caller may not read the source.
+   */
+  expression: string;
+  name: string;
+  type: "beta" | "tag" | "tagv2" | "rollout";
+}
+/**
+ * The namespace and group from which a linked name is served.
+ */
+export interface Source {
+  /**
+   * Empty in a link that keeps the requested group.
+   */
+  groupName: string;
+  namespaceId: string;
+}
+/**
+ * The fields that the explanations of configs and services have in common.
+ */
+export interface ConfigExplanation {
+  clients: ConfigClient[];
+  /**
+   * All gray releases and the rollout that can apply, in the order in which they are tried.
+   */
+  grayRules: GrayRule[];
+  groupName: string;
+  /**
+   * Whether there are more clients than `clients` lists.
+   */
+  hasMoreClients: boolean;
+  /**
+   * Similar names, if this one gives clients nothing.
+   */
+  matches: NearMatch[];
+  name: string;
+  namespaceExists: boolean;
+  namespaceId: string;
+  /**
+   * The problems of the given client, or else those that concern this name.
+   */
+  problems: ClientProblem[];
+  /**
+   * What a client without labels receives at the given address. Null if it receives nothing.
+   */
+  receives: ConfigVersion | null;
+  /**
+   * The nodes that did not respond.
+   */
+  silent: string[];
+}
+/**
+ * The namespace and group from which a linked name is served.
+ */
+export interface ConfigSource {
+  active: boolean;
+  /**
+   * Empty in a link that keeps the requested group.
+   */
+  groupName: string;
+  /**
+   * Null if the source has no such config.
+   */
+  md5: string | null;
+  namespaceId: string;
+}
+export interface ConfigSources {
+  /**
+   * The source that clients would receive if the namespace's own config were deleted.
+   */
+  activatedByDeletion: Source | null;
+  /**
+   * The content of the active source.
+   */
+  content: string | null;
+  /**
+   * The number of linked names that have this config as a source.
+   */
+  dependentCount: number;
+  link: string | null;
+  sources: ConfigSource[];
+  type: string | null;
+}
+export interface CreatedApiToken {
+  createTime: number;
+  createdBy: string;
+  expireTime: number;
+  name: string;
+  role: string;
+  /**
+   * The secret, which cannot be read again.
+   */
+  token: string;
+}
+export interface DependentLink {
+  groupName: string;
+  name: string;
+  namespaceId: string;
+  pattern: string;
+}
+export interface DraftRequest {
+  apply?: ApplyLogEntry | null;
+  comment?: string | null;
+  items: ItemRequest[];
+  plan?: RolloutPlan | null;
+}
+/**
+ * One write of a draft or a batch. The fields after `content` are those of a single publish.
+ */
+export interface ItemRequest {
+  action: ItemAction;
+  appName?: string | null;
+  /**
+   * The MD5 that the config must have; empty if it must not exist.
+   */
+  baseMd5: string;
+  comment?: string | null;
+  configTags?: string | null;
+  content?: string;
+  dataId: string;
+  desc?: string | null;
+  effect?: string | null;
+  encryptedDataKey?: string | null;
+  groupName: string;
+  schema?: string | null;
+  type?: string | null;
+  use?: string | null;
+}
+export interface ExplainedInstance {
+  clusterName: string;
+  ip: string;
+  /**
+   * An operator has set its weight, state or metadata.
+   */
+  overridden: boolean;
+  port: number;
+  /**
+   * Null for the namespace's own instances.
+   */
+  source: Source | null;
+  /**
+   * `protected` is an unhealthy instance that clients are told is healthy.
+   */
+  status: "available" | "protected" | "unhealthy" | "zero-weight" | "disabled" | "other-cluster";
+  weight: number;
+}
+/**
+ * The fields that exports and links have in common.
+ */
+export interface Export {
+  comment: string;
+  consumers: string[];
+  /**
+   * Absent means true.
+   */
+  countInRollouts?: boolean | null;
+  dependents: DependentLink[];
+  groupName: string;
+  kind: "service" | "config";
+  modifyTime: number;
+  name: string;
+  namespaceId: string;
+  pattern: string;
+  revision: number;
+  user: string;
+}
+export interface ExportRequest {
+  comment?: string;
+  consumers: string[];
+  /**
+   * True by default.
+   */
+  countInRollouts?: boolean | null;
+  groupName: string;
+  kind: "service" | "config";
+  pattern: string;
+}
+/**
+ * A config before and after a change; null where it does not exist.
+ */
+export interface ItemContents {
+  after: ItemVersion | null;
+  before: ItemVersion | null;
+  digest: string;
+}
+export interface ItemVersion {
+  appName: string;
+  configTags: string;
+  content: string;
+  desc: string;
+  effect: string;
+  encryptedDataKey: string;
+  schema: string;
+  type: string;
+  use: string;
+}
+/**
+ * The fields that exports and links have in common.
+ */
+export interface Link {
+  bypassApproval: boolean;
+  comment: string;
+  groupName: string;
+  kind: "service" | "config";
+  minAvailable: number;
+  mode: "fallback" | "merge";
+  modifyTime: number;
+  name: string;
+  namespaceId: string;
+  pattern: string;
+  revision: number;
+  sources: LinkSource[];
+  stableSeconds: number;
+  user: string;
+}
+/**
+ * The namespace and group from which a linked name is served.
+ */
+export interface LinkSource {
+  exported: boolean;
+  /**
+   * Empty in a link that keeps the requested group.
+   */
+  groupName: string;
+  namespaceId: string;
+}
+export interface LinkRequest {
+  bypassApproval?: boolean;
+  comment?: string;
+  groupName: string;
+  kind: "service" | "config";
+  minAvailable?: number | null;
+  /**
+   * `fallback`, the default, or `merge`.
+   */
+  mode?: string | null;
+  pattern: string;
+  sources: SourceRequest[];
+  stableSeconds?: number | null;
+}
+export interface SourceRequest {
+  /**
+   * The requested group by default.
+   */
+  groupName?: string | null;
+  namespaceId: string;
+}
+export interface LinkedName {
+  /**
+   * False while the namespace's own config or instances take precedence.
+   */
+  active: boolean;
+  groupName: string;
+  link: string | null;
+  name: string;
+  source: Source;
+}
+export interface LinkedNames {
+  pageItems: LinkedName[];
+  totalCount: number;
+}
+export interface Policy {
+  approvals: number;
+  /**
+   * If empty, any user with write permission may approve.
+   */
+  approverRoles: string[];
+  bypassRoles: string[];
+  dataId: string;
+  exemptUsers: string[];
+  groupName: string;
+  minimumStages: RolloutStage[];
+  name: string;
+}
+export interface PolicyRequest {
+  /**
+   * 1 by default.
+   */
+  approvals?: number | null;
+  approverRoles?: string[] | null;
+  /**
+   * `ROLE_ADMIN` by default.
+   */
+  bypassRoles?: string[] | null;
+  /**
+   * A pattern; `*` by default.
+   */
+  dataId?: string | null;
+  exemptUsers?: string[] | null;
+  /**
+   * A pattern; `*` by default.
+   */
+  groupName?: string | null;
+  minimumStages?: RolloutStage[] | null;
+  name: string;
+}
+/**
+ * A policy that was just saved, with its effect. Earlier releases do not report the effect.
+ */
+export interface SavedPolicy {
+  approvals: number;
+  /**
+   * If empty, any user with write permission may approve.
+   */
+  approverRoles: string[];
+  bypassRoles: string[];
+  coveredConfigs?: number | null;
+  dataId: string;
+  exemptUsers: string[];
+  groupName: string;
+  minimumStages: RolloutStage[];
+  name: string;
+  possibleApprovers?: number | null;
+  warnings: string[];
+}
+/**
+ * A client that listens or subscribes, directly or through a link from its own namespace.
+ */
+export interface ServiceClient {
+  address: string;
+  appName: string;
+  /**
+   * Empty for HTTP.
+   */
+  clientId: string;
+  /**
+   * The clusters that it selects, separated by commas; empty for all.
+   */
+  clusters: string;
+  groupName: string;
+  namespaceId: string;
+  node: string;
+  user: string;
+  /**
+   * Its user has lost the read permission, so it receives no changes.
+   */
+  withheld: boolean;
+}
+/**
+ * The fields that the explanations of configs and services have in common.
+ */
+export interface ServiceExplanation {
+  clients: ServiceClient[];
+  /**
+   * The clusters that the given client selects, separated by commas; empty for all.
+   */
+  clusters: string;
+  groupName: string;
+  /**
+   * Whether there are more clients than `clients` lists.
+   */
+  hasMoreClients: boolean;
+  /**
+   * Also counts the instances that `instances` omits.
+   */
+  instanceCount: number;
+  instances: ExplainedInstance[];
+  link: string | null;
+  /**
+   * Similar names, if this one gives clients nothing.
+   */
+  matches: NearMatch[];
+  name: string;
+  namespaceExists: boolean;
+  namespaceId: string;
+  /**
+   * The problems of the given client, or else those that concern this name.
+   */
+  problems: ClientProblem[];
+  protectThreshold: number;
+  /**
+   * Too few instances are healthy, so clients are told that all are.
+   */
+  protected: boolean;
+  /**
+   * The nodes that did not respond.
+   */
+  silent: string[];
+}
+/**
+ * The namespace and group from which a linked name is served.
+ */
+export interface ServiceSource {
+  active: boolean;
+  availableCount: number;
+  /**
+   * Empty in a link that keeps the requested group.
+   */
+  groupName: string;
+  instanceCount: number;
+  namespaceId: string;
+}
+export interface ServiceSources {
+  activatedByDeletion: Source | null;
+  /**
+   * The namespace's own available instances.
+   */
+  availableCount: number;
+  dependentCount: number;
+  instanceCount: number;
+  /**
+   * At most 1,000 of the instances that clients receive.
+   */
+  instances: SourcedInstance[];
+  link: string | null;
+  minAvailable: number | null;
+  /**
+   * `fallback` or `merge`.
+   */
+  mode: string | null;
+  sources: ServiceSource[];
+}
+/**
+ * An instance in Nacos' format, with its source.
+ */
+export interface SourcedInstance {
+  /**
+   * Null for the namespace's own instances.
+   */
+  source: Source | null;
+  [k: string]: unknown;
+}
+export interface Sharing {
+  exports: Export[];
+  links: Link[];
+  /**
+   * The exports of other namespaces that this one may use.
+   */
+  offers: SharingRule[];
+}
+/**
+ * The fields that exports and links have in common.
+ */
+export interface SharingRule {
+  comment: string;
+  groupName: string;
+  kind: "service" | "config";
+  modifyTime: number;
+  name: string;
+  namespaceId: string;
+  pattern: string;
+  revision: number;
+  user: string;
+}
+export interface WaitingChange {
+  /**
+   * The actions that the caller may take.
+   */
+  actions: string[];
+  approvals: Approval[];
+  approvalsMissing: number;
+  author: string;
+  /**
+   * Only in the response to the check of a draft that has a plan.
+   */
+  clients?: ChangeClients | null;
+  comment: string;
+  /**
+   * Null in the response to a check.
+   */
+  createTime: number | null;
+  digest: string;
+  editors: string[];
+  /**
+   * Absent in lists.
+   */
+  events?: ChangeEvent[] | null;
+  id: number;
+  items: ChangeItem[];
+  lastEvent: ChangeEvent | null;
+  modifyTime: number | null;
+  namespaceId: string;
+  needs: "approval" | "publish" | "paused" | "rolled-back";
+  plan: RolloutPlan | null;
+  policies: string[];
+  /**
+   * A policy has a minimum plan, so advancing by hand is a bypass.
+   */
+  requiresStages: boolean;
+  reverts: number | null;
+  /**
+   * The directory from which `nacre config apply` submitted the change, or empty.
+   */
+  source: string;
+  /**
+   * Counts from 1; 0 before the first stage.
+   */
+  stage: number;
+  state:
+    | "draft"
+    | "approved"
+    | "rolling-out"
+    | "paused"
+    | "completed"
+    | "withdrawn"
+    | "rolled-back"
+    | "rejected";
+}
+/**
+ * The changes of all namespaces that need a person. `total` also counts those that are omitted.
+ */
+export interface WaitingChanges {
+  rows: WaitingChange[];
+  total: number;
+}
