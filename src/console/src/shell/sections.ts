@@ -51,12 +51,12 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
-  { title: "", sections: ["overview", "clients", "locks"] },
+  { title: "", sections: ["overview", "clients"] },
   { title: t.configuration, sections: ["configs", "changes", "policies", "compare", "deleted"] },
   { title: t.discovery, sections: ["services", "dependencies", "ai"] },
   {
     title: t.administration,
-    sections: ["namespaces", "sharing", "cluster", "limits", "users", "roles", "tokens"],
+    sections: ["namespaces", "sharing", "cluster", "limits", "locks", "users", "roles", "tokens"],
   },
 ];
 

@@ -434,7 +434,7 @@ export const t = defineTexts(
     linesChanged: (added, removed) => `新增 ${added} 行，删除 ${removed} 行`,
     noNewline: "文件末尾没有换行符",
     sameContent: "配置内容相同。",
-    tooLarge: "内容超过 1 MiB，不进行比较和格式检查。",
+    tooLarge: "内容超过 1 MiB，不进行对比和格式检查。",
     diffTruncated: "差异过多，仅显示开头部分。",
     anotherUser: "其他用户",
     publishedMeanwhile: (user) => `${user} 已发布新版本，预览时将合并。`,
@@ -457,7 +457,7 @@ export const t = defineTexts(
     grayRelease: (name) => `灰度版本 ${name}`,
     grayCount: (n) => `${n} 个灰度版本`,
     grayOrder: "客户端使用第一个命中的灰度版本。",
-    newGray: "新建灰度",
+    newGray: "创建灰度",
     grayNotFound: "灰度版本不存在",
     grayTaken: (name) => `灰度版本 ${name} 已存在。`,
     releaseName: "灰度名称",
@@ -511,7 +511,7 @@ export const t = defineTexts(
     grayOperations: { I: "开始灰度", U: "更新灰度", D: "停止灰度" },
     changedBy: (user, address) => (user ? `操作人 ${user}，来源 ${address}` : `来源 ${address}`),
     versionChanges: "本次变更",
-    comparedWithCurrent: "与当前版本比较",
+    comparedWithCurrent: "与当前版本对比",
     sameAsCurrent: "与当前版本相同",
     noHistory: "暂无历史版本",
     retentionHint: "历史版本的保留天数由 nacos.config.retention.days 设置。",
@@ -564,7 +564,7 @@ export const t = defineTexts(
     cloneReviewHint: "覆盖前会先显示差异供你确认。",
     cloneReviewTitle: "覆盖已存在的配置？",
     cloneOverwrites: (n, created, namespace) =>
-      `将覆盖 ${namespace} 中的 ${n} 个配置${created > 0 ? `，并新建 ${created} 个` : ""}，并立即通知监听者。预览之后又被修改的配置不会被覆盖。`,
+      `将覆盖 ${namespace} 中的 ${n} 个配置${created > 0 ? `，并创建 ${created} 个` : ""}，并立即通知监听者。预览之后又被修改的配置不会被覆盖。`,
     back: "上一步",
     reportTitle: { import: "导入结果", clone: "克隆结果" },
     reportCounts: (kind, done, skipped, failed) =>
@@ -578,9 +578,9 @@ export const t = defineTexts(
     dismiss: "关闭",
 
     // Comparison.
-    compare: "比较命名空间",
+    compare: "配置对比",
     compareHint: "列出内容或格式不同的配置。",
-    compareEmpty: "请选择要比较的命名空间",
+    compareEmpty: "请选择要对比的命名空间",
     otherNamespace: "另一个命名空间",
     noOtherNamespace: "没有其他命名空间",
     noDifferences: "没有差异",

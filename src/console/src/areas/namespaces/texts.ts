@@ -36,7 +36,7 @@ export const t = defineTexts(
     configs: "配置数",
     isDefault: "默认",
     filter: "按名称或 ID 筛选",
-    create: "新建命名空间",
+    create: "创建命名空间",
     edit: "编辑命名空间",
     saved: (name) => `命名空间 ${name} 已保存。`,
     deleteTitle: (name) => `删除命名空间 ${name}？`,

@@ -92,7 +92,7 @@ export const t = defineTexts(
     noChanges: "暂无变更",
     change: "变更",
     time: "时间",
-    operations: { I: "新建", U: "更新", D: "删除" },
+    operations: { I: "创建", U: "更新", D: "删除" },
     gray: "灰度发布",
     grayStopped: "灰度结束",
     undo: "回滚",
