@@ -10,6 +10,7 @@ import { t as configTexts } from "../configs/texts";
 import { OperationBadge } from "./EditDiff";
 import { GateLimits, PlanFields, toPlan, toPlanForm } from "./PlanFields";
 import { type Action, act, changeUrl, isEditable, isStale, nameOf, updateChange } from "./api";
+import { EndsRollouts } from "./status";
 import { t } from "./texts";
 
 const BUTTONS: Action[] = [
@@ -73,6 +74,7 @@ function ActionDialog({
         <Alert tone="warning">{t.editedMeanwhile(recentEditors)}</Alert>
       )}
       {isBypass ? <Alert tone="danger">{reach}</Alert> : <p>{reach}</p>}
+      {action === "bypass" && <EndsRollouts change={change} />}
       {skipsRequiredStage && <p>{t.advanceIsBypass}</p>}
       <ul class="config-list" tabIndex={0} aria-label={t.configs}>
         {change.items.map((item) => (

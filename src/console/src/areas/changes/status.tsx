@@ -1,9 +1,9 @@
 import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
-import { Alert, Badge, type Tone } from "@/ui";
+import { Alert, Badge, ErrorAlert, type Tone } from "@/ui";
 import type { Config } from "../configs/api";
-import { type State, changeUrl, isDraft, isRollingOut, isStale, listChanges } from "./api";
+import { type State, changeUrl, isDraft, isRollingOut, isStale, listChanges, nameOf } from "./api";
 import { t } from "./texts";
 
 export const TONES: Record<State, Tone> = {
@@ -40,6 +40,31 @@ export const EndsRollout = ({ config }: { config: Config | null }) =>
   config?.rollout ? (
     <Alert tone="danger">{t.endsRollout(config.dataId, config.rollout)}</Alert>
   ) : null;
+
+/** For the confirmation of an emergency publish. */
+export function EndsRollouts({ change }: { change: Change }) {
+  const { data = [], error } = useQuery(
+    (signal) => listChanges(change.namespaceId, true, signal),
+    [],
+    { live: true },
+  );
+  const names = new Set(change.items.map(nameOf));
+  return (
+    <>
+      {error && <ErrorAlert error={error} />}
+      {data.filter(isRollingOut).map(({ id, items }) => {
+        const shared = items.find((item) => names.has(nameOf(item)));
+        return (
+          shared && (
+            <Alert key={id} tone="danger">
+              {t.endsRollout(shared.dataId, id)}
+            </Alert>
+          )
+        );
+      })}
+    </>
+  );
+}
 
 /** The open changes that include a configuration. A server without changes has none. */
 export function OpenChanges({ config: { namespace, group, name } }: { config: ResourceKey }) {
