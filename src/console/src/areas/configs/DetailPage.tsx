@@ -211,6 +211,11 @@ export function DetailPage(props: PageProps) {
           </Button>
         </>
       )}
+      {!config && query.data?.sources?.content && canWrite && (
+        <Button variant="primary" icon={Pencil} href={`${url}/edit`}>
+          {sharingTexts.override}
+        </Button>
+      )}
       {row && (
         <Menu
           label={t.moreActions}

@@ -1,6 +1,7 @@
 import Plus from "~icons/plus";
 import Trash from "~icons/trash";
 import type { Export, Link, Sharing } from "@/lib/messages";
+import { matchesPattern } from "@/lib/pattern";
 import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -90,6 +91,16 @@ function behaviourOf({ kind, mode, minAvailable = 1, bypassApproval }: Link) {
   );
 }
 
+/** Whether a link already includes every name of another namespace's export. */
+const covers = (link: Link, offer: Rule) =>
+  link.kind === offer.kind &&
+  matchesPattern(link.pattern, offer.pattern) &&
+  link.sources.some(
+    ({ namespaceId, groupName }) =>
+      namespaceId === offer.namespaceId &&
+      matchesPattern(groupName || link.groupName, offer.groupName),
+  );
+
 function Records({ namespace, exports, links, offers }: Sharing & { namespace: string }) {
   const kind = useMe().isEnabled("services") ? "service" : "config";
   // No default pattern: sharing everything must be typed.
@@ -174,15 +185,18 @@ function Records({ namespace, exports, links, offers }: Sharing & { namespace: s
               {
                 header: common.actions,
                 kind: "actions",
-                cell: (offer) => (
-                  <Button
-                    small
-                    label={`${t.link} ${offer.name}`}
-                    onClick={() => createLink(offer, offer.namespaceId)}
-                  >
-                    {t.link}
-                  </Button>
-                ),
+                cell: (offer) =>
+                  links.some((link) => covers(link, offer)) ? (
+                    <Badge tone="success">{t.alreadyLinked}</Badge>
+                  ) : (
+                    <Button
+                      small
+                      label={`${t.link} ${offer.name}`}
+                      onClick={() => createLink(offer, offer.namespaceId)}
+                    >
+                      {t.link}
+                    </Button>
+                  ),
               },
             ]}
           />

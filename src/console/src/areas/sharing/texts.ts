@@ -85,6 +85,10 @@ export const t = defineTexts(
     noSource: "No source exports this name",
     servedFrom: (names: string) => `Served from ${names}`,
     sharedWith: (n: number) => `Source of ${plural(n, "linked name")}`,
+    override: "Override here",
+    overrideHint:
+      "Publishing creates a configuration in this namespace. Its clients then receive it in place of the linked one, and no longer follow the source.",
+    alreadyLinked: "Linked",
     onlyLinked:
       "This name does not exist in this namespace. Its clients are served through a link.",
     servedInstances: "Instances that clients receive",
@@ -174,6 +178,9 @@ export const t = defineTexts(
     noSource: "没有来源开放此名称",
     servedFrom: (names) => `来自 ${names}`,
     sharedWith: (n) => `被 ${n} 处引用`,
+    override: "在此覆盖",
+    overrideHint: "发布后将在此命名空间中创建配置。客户端将改用该配置，不再跟随来源的变更。",
+    alreadyLinked: "已引用",
     onlyLinked: "此命名空间中不存在该名称，客户端通过引用获取数据。",
     servedInstances: "客户端收到的实例",
     thisNamespace: "本命名空间",

@@ -8,6 +8,7 @@ import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
 import { useNeedsApproval } from "../../changes/policies";
 import { OpenChanges } from "../../changes/status";
 import { t as changeTexts } from "../../changes/texts";
+import { t as sharingTexts } from "../../sharing/texts";
 import { resolve } from "../Conflicts";
 import { grayEditUrl } from "../GrayReleases";
 import { EMPTY_MD5, type Review, authorOf, formatToCheck, publisherOf } from "../api";
@@ -43,7 +44,7 @@ export function EditForm({ session }: { session: Session }) {
   const source = opened.gray ?? opened.config;
   const { draft, setDraft, ...drafts } = useDraft(draftKey(key, mode), {
     baseMd5: source?.md5 ?? EMPTY_MD5,
-    content: source?.content ?? "",
+    content: (source ?? opened.linked)?.content ?? "",
     edits: {},
   });
   const fields = fieldsOf(key, mode, opened, draft.edits);
@@ -171,12 +172,13 @@ export function EditForm({ session }: { session: Session }) {
         </Alert>
       )}
       {key.name && <OpenChanges config={key} />}
+      {opened.linked && <Alert>{sharingTexts.overrideHint}</Alert>}
       {drafts.isTooLarge && <Alert tone="warning">{t.draftTooLarge}</Alert>}
       {source?.dataKey && <Alert>{t.ciphertextReadOnly}</Alert>}
       {step?.plan.isTaken && <Taken plan={step.plan} />}
       <FieldsCard
         mode={mode}
-        allowsGray={!needsApproval}
+        allowsGray={!needsApproval && !opened.linked}
         fields={fields}
         errors={shownErrors}
         onChange={(edits) => update({ edits: { ...latest.current.edits, ...edits } })}
@@ -226,6 +228,7 @@ export function EditForm({ session }: { session: Session }) {
         ) : (
           <ReviewDialog
             mode={mode}
+            isNew={!source}
             {...step}
             needsApproval={needsApproval}
             onProposed={drafts.end}

@@ -6,6 +6,7 @@ import { type PageProps, type ResourceKey, configUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Button, Card, Empty, Page } from "@/ui";
+import { getConfigSources } from "../../sharing/api";
 import { getConfig, keyOfPage } from "../api";
 import { useCrumbs } from "../crumbs";
 import { getGray } from "../gray";
@@ -27,7 +28,11 @@ async function load(key: ResourceKey, mode: Mode, signal: AbortSignal): Promise<
     getConfig(key, signal),
     mode.kind === "gray" ? getGray(key, mode.grayName, signal) : null,
   ]);
-  return { config, gray };
+  const sources = mode.kind === "edit" && !config ? await getConfigSources(key, signal) : null;
+  if (!sources?.content) return { config, gray };
+  // A copy of ciphertext would lack its data key.
+  const content = key.name.startsWith("cipher-") ? "" : sources.content;
+  return { config, gray, linked: { content, type: sources.type ?? "text" } };
 }
 
 function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }) {
@@ -39,7 +44,11 @@ function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }
   // The edit keeps the state that it began with, whatever is loaded later.
   const session = useRef<Session>();
   const opened = query.data;
-  if (opened && (mode.kind === "create" || (mode.kind === "gray" ? opened.gray : opened.config))) {
+  if (
+    opened &&
+    (mode.kind === "create" ||
+      (mode.kind === "gray" ? opened.gray : (opened.config ?? opened.linked)))
+  ) {
     session.current ??= { key, mode, opened };
   }
   if (canWrite && session.current) return <EditForm session={session.current} />;

@@ -26,6 +26,8 @@ function changedFields({ release, stored: { config, gray }, fields }: Plan): Fie
 
 interface Props {
   mode: Mode;
+  /** The editor was opened for a name that the namespace does not have. */
+  isNew: boolean;
   plan: Plan;
   note?: string;
   comment: string;
@@ -58,7 +60,7 @@ export function ReviewDialog({
       <UnknownNamespace namespace={target.namespace} />
       {note && <Alert>{note}</Alert>}
       {plan.isOutdated && <Alert tone="danger">{t.overwrites(publisherOf(base))}</Alert>}
-      {!base && mode.kind !== "create" && (
+      {!base && !props.isNew && (
         <Alert tone="warning">
           {mode.kind === "gray" ? t.stoppedMeanwhile : t.deletedMeanwhile}
         </Alert>

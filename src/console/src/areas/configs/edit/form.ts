@@ -21,6 +21,8 @@ export interface Fields extends Details {
 export interface Stored {
   config: Config | null;
   gray: Gray | null;
+  /** What clients receive through a link, if the namespace has no such configuration. */
+  linked?: Pick<Config, "content" | "type">;
 }
 
 export type Errors = Partial<Record<keyof Fields | "content", string>>;
@@ -44,11 +46,11 @@ function formatOf(name: string): string {
 export function fieldsOf(
   key: ResourceKey,
   mode: Mode,
-  { config, gray }: Stored,
+  { config, gray, linked }: Stored,
   edits: Partial<Fields>,
 ): Fields {
   const fields: Fields = {
-    ...detailsOf(gray ?? config ?? { type: formatOf(edits.name ?? "") }),
+    ...detailsOf(gray ?? config ?? linked ?? { type: formatOf(edits.name ?? "") }),
     name: key.name,
     group: key.group || "DEFAULT_GROUP",
     audience: gray?.rule.type ?? (mode.kind === "create" || mode.kind === "edit" ? "all" : "beta"),

@@ -63,7 +63,11 @@ async function loadState({ key, mode, opened }: Session, { edits }: Draft) {
     grayName ? getGray(target, grayName) : null,
   ]);
   // What was deleted meanwhile is created again as it was opened.
-  const latest = { config: config ?? opened.config, gray: opened.gray && (gray ?? opened.gray) };
+  const latest = {
+    ...opened,
+    config: config ?? opened.config,
+    gray: opened.gray && (gray ?? opened.gray),
+  };
   const fields = fieldsOf(key, mode, latest, edits);
   const release = releaseOf(mode, fields);
   const casMd5 = (release ? gray : config)?.md5 ?? EMPTY_MD5;
