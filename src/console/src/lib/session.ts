@@ -5,6 +5,7 @@ import { ME_URL, api, send } from "./api";
 import { matchesPattern } from "./pattern";
 import type { ResourceKey } from "./router";
 import { Store, useStore } from "./store";
+import { common } from "./texts";
 
 export const MODULES = ["services", "configs", "ai"] as const;
 
@@ -54,6 +55,8 @@ function mayCoverKind(resource: string, kind: Module) {
 
 function withHelpers(me: MeResponse) {
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
+  // Other users cannot tell a missing namespace from one that they may not read.
+  const isMissing = (id: string) => me.administrator && !find(id);
   const isEnabled = (kind: Module) =>
     kind === "ai" ? me.aiEnabled : me.functionMode !== (kind === "services" ? "config" : "naming");
   function writes(namespace: string, kind: Module, accepts: (resource: string) => boolean) {
@@ -70,6 +73,13 @@ function withHelpers(me: MeResponse) {
     ...me,
     isEnabled,
     namespaceName: (id: string) => find(id)?.name || id,
+    /** The name with the ID, which is what clients must use. */
+    namespaceTitle(id: string): string {
+      if (isMissing(id)) return common.missingNamespace(id);
+      const name = find(id)?.name || id;
+      return name === id ? id : common.namespaceWithId(name, id);
+    },
+    isMissingNamespace: isMissing,
     /** Whether the user may read only some groups or names of a namespace. */
     readsPartly(namespace: string, kind: Module): boolean {
       const access = find(namespace);

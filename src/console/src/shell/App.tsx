@@ -106,7 +106,7 @@ function Console({ me }: { me: Me }) {
           onNamespace={selectNamespace}
           onMenu={() => setMenuOpen(!menuOpen)}
         />
-        <Banners />
+        <Banners namespace={match?.params.namespace} section={section} />
         <main ref={main} tabIndex={-1} data-url={match ? hash : undefined}>
           {match && (
             <ErrorBoundary key={`${path} ${namespace}`}>

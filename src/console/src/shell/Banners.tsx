@@ -1,6 +1,8 @@
+import { UnknownNamespace } from "@/areas/namespaces/UnknownNamespace";
 import { nodeAlerts } from "@/lib/alerts";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
+import type { Section } from "@/lib/router";
 import { serverState } from "@/lib/server";
 import { reloadMe, useMe, viewingAs } from "@/lib/session";
 import { useStore } from "@/lib/store";
@@ -9,8 +11,8 @@ import { t } from "./texts";
 
 const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname);
 
-/** Conditions that concern every page. */
-export function Banners() {
+/** Conditions that concern every page. `namespace` is the one in the URL, if any. */
+export function Banners({ namespace, section }: { namespace?: string; section?: Section }) {
   const me = useMe();
   const since = useStore(unreachableSince);
   const { writesRejected } = useStore(nodeAlerts);
@@ -30,6 +32,7 @@ export function Banners() {
           ))}
         </Alert>
       )}
+      {namespace && <UnknownNamespace namespace={namespace} section={section} />}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
       {me.knownPasswords.length > 0 && (
         <Alert

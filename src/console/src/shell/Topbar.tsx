@@ -84,7 +84,10 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
   useShortcut("?", openShortcuts);
   // A namespace in the URL is listed even if it does not exist or is not readable.
   const ids = new Set([...me.namespaces.map((each) => each.namespace), namespace]);
-  const options = [...ids].map((id) => ({ value: id, label: me.namespaceName(id) }));
+  const options = [...ids].map((id) => ({
+    value: id,
+    label: me.isMissingNamespace(id) ? common.missingNamespace(id) : me.namespaceName(id),
+  }));
   const isReadOnly = !MODULES.some((module) => me.canWriteIn(namespace, module));
   const isProtected = me.isProtected(namespace);
   return (

@@ -43,6 +43,13 @@ export function NamespaceBadge({ namespace }: { namespace: string }) {
   );
 }
 
+/** For tables of what clients use, which may be a namespace that was never created. */
+export function NamespaceName({ id }: { id: string }) {
+  const me = useMe();
+  if (!me.isMissingNamespace(id)) return <span title={id}>{me.namespaceName(id)}</span>;
+  return <span class="badge badge-wrap tone-warning">{common.missingNamespace(id)}</span>;
+}
+
 /** A name that wraps after its separators if it is long, as Dubbo's are. */
 export function Name({ children }: { children: string }) {
   const parts = children.length > 32 ? children.split(/(?<=[.:/@_])(?=\D)/) : [children];

@@ -124,7 +124,7 @@ export function ListPage({ namespace, params, query }: PageProps) {
     active: each === kind,
   }));
   return (
-    <Page title={t.title} subtitle={t.subtitle(me.namespaceName(namespace))} actions={actions}>
+    <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))} actions={actions}>
       <Tabs label={t.types} items={tabs} />
       <Card flush>
         <Toolbar>

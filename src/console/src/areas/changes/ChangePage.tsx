@@ -108,7 +108,7 @@ export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
   const { data: change, reload } = query;
   const recentEditors = useRecentEditors(change);
   const crumbs = [
-    { label: useMe().namespaceName(namespace) },
+    { label: useMe().namespaceTitle(namespace) },
     { label: t.changes, href: listUrl(namespace, "changes") },
   ];
   const rebase = change?.actions.includes("edit") && (

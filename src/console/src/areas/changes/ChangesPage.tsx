@@ -96,7 +96,7 @@ export function ChangesPage({ namespace, query }: PageProps) {
     </Empty>
   );
   return (
-    <Page title={t.changes} subtitle={me.namespaceName(namespace)}>
+    <Page title={t.changes} subtitle={me.namespaceTitle(namespace)}>
       <Card flush>
         <Tabs
           label={common.status}

@@ -226,7 +226,7 @@ export function PoliciesPage({ namespace }: PageProps) {
     </Empty>
   );
   return (
-    <Page title={t.policies} subtitle={me.namespaceName(namespace)} actions={create}>
+    <Page title={t.policies} subtitle={me.namespaceTitle(namespace)} actions={create}>
       {!me.loginsOn && <Alert tone="warning">{t.policiesNeedAuth}</Alert>}
       {effect && policies.data?.some(({ name }) => name === effect.name) && (
         <Effect effect={effect} />

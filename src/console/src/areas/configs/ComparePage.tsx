@@ -339,7 +339,7 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
     <Page title={t.compare} subtitle={t.compareHint}>
       <Card flush>
         <div class="toolbar config-filters">
-          <strong>{me.namespaceName(namespace)}</strong>
+          <strong>{me.namespaceTitle(namespace)}</strong>
           <ArrowLeftRight size={16} />
           <SelectField
             inline

@@ -76,7 +76,7 @@ export function DeletedPage({ namespace, query }: PageProps) {
     </Empty>
   );
   return (
-    <Page title={t.recentlyDeleted} subtitle={me.namespaceName(namespace)}>
+    <Page title={t.recentlyDeleted} subtitle={me.namespaceTitle(namespace)}>
       <Card flush>
         <Toolbar>
           <SearchField label={t.dataId} value={name} onChange={filter} />

@@ -33,7 +33,6 @@ import {
 import { useNeedsApproval } from "../changes/policies";
 import { LinkedPreview } from "../sharing/LinkedPage";
 import { confirmDelete } from "./DeleteDialog";
-import { UnknownNamespace } from "./UnknownNamespace";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
 import { getOrphans } from "./gray";
 import { t } from "./texts";
@@ -285,11 +284,10 @@ export function ListPage({ namespace, query }: PageProps) {
   return (
     <Page
       title={t.configs}
-      subtitle={me.namespaceName(namespace)}
+      subtitle={me.namespaceTitle(namespace)}
       badges={!canWrite && <Badge>{t.readOnly}</Badge>}
       actions={actions}
     >
-      {me.administrator && <UnknownNamespace namespace={namespace} />}
       <TransferReport />
       <Card flush>
         <Filters query={query} />

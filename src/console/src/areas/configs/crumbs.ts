@@ -6,7 +6,7 @@ import { t } from "./texts";
 export function useCrumbs(key: ResourceKey, subpage?: string) {
   const list = listUrl(key.namespace, "configs");
   return [
-    { label: useMe().namespaceName(key.namespace) },
+    { label: useMe().namespaceTitle(key.namespace) },
     { label: t.configs, href: list },
     ...(key.group
       ? [

@@ -21,8 +21,6 @@ export const t = defineTexts(
     filterHint: "Application and tag must match in full.",
     partialList: "Only the configurations that you may read are listed.",
     notWritable: "You do not have write permission for this group and data ID.",
-    unknownNamespace: (id: string) =>
-      `No namespace has the ID ${id}. It may have been deleted, or the URL may contain its name instead.`,
     searchEverywhere: "Search all namespaces",
     actionsFor: (name: string) => `Actions for ${name}`,
     moreActions: "More actions",
@@ -325,8 +323,6 @@ export const t = defineTexts(
     filterHint: "归属应用和标签需完整匹配。",
     partialList: "仅列出您有权读取的配置。",
     notWritable: "您没有此分组和 Data ID 的写权限。",
-    unknownNamespace: (id) =>
-      `不存在 ID 为 ${id} 的命名空间。它可能已被删除，或 URL 中填写的是名称。`,
     searchEverywhere: "在所有命名空间中搜索",
     actionsFor: (name) => `${name} 的操作`,
     moreActions: "更多操作",

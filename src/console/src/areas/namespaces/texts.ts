@@ -23,6 +23,13 @@ export const t = defineTexts(
     notEmpty: (configs: number, services: number) =>
       `It contains ${plural(configs, "configuration")} and ${plural(services, "service")}. Delete them first.`,
     deleted: (name: string) => `Namespace ${name} deleted.`,
+    unknown: (id: string) => `No namespace has the ID ${id}.`,
+    unreadable: (id: string) => `No namespace that you can read has the ID ${id}.`,
+    unknownHint:
+      "It was never created, or was deleted. Clients can still store data under this ID.",
+    isName: (name: string, id: string) =>
+      `${name} is the name of the namespace with the ID ${id}. Clients and URLs must use the ID.`,
+    open: (id: string) => `Open ${id}`,
   },
   {
     title: "命名空间",
@@ -45,5 +52,10 @@ export const t = defineTexts(
     notEmpty: (configs, services) =>
       `其中有 ${configs} 个配置和 ${services} 个服务，请先删除它们。`,
     deleted: (name) => `命名空间 ${name} 已删除。`,
+    unknown: (id) => `不存在 ID 为 ${id} 的命名空间。`,
+    unreadable: (id) => `您有权读取的命名空间中没有 ID 为 ${id} 的。`,
+    unknownHint: "它从未创建，或已被删除。客户端仍可在此 ID 下写入数据。",
+    isName: (name, id) => `${name} 是命名空间的名称，其 ID 为 ${id}。客户端和 URL 必须使用 ID。`,
+    open: (id) => `打开 ${id}`,
   },
 );

@@ -120,7 +120,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
   );
   const crumbs = [
     { label: t.services, href: listUrl(namespace, "services") },
-    { label: me.namespaceName(namespace) },
+    { label: me.namespaceTitle(namespace) },
     { label: key.group },
   ];
   if (sourcesTab && error instanceof ApiError && error.isNotFound)

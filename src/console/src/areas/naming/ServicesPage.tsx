@@ -153,7 +153,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
     </Button>
   );
   return (
-    <Page title={t.services} subtitle={t.servicesIn(me.namespaceName(namespace))} actions={create}>
+    <Page title={t.services} subtitle={t.servicesIn(me.namespaceTitle(namespace))} actions={create}>
       <Card flush>
         <Toolbar>
           <SearchField label={t.serviceName} value={name} onChange={(name) => filter({ name })} />

@@ -92,7 +92,7 @@ export function OverviewPage({ namespace }: PageProps) {
     live: true,
   });
   return (
-    <Page title={t.title} subtitle={t.subtitle(me.namespaceName(namespace))}>
+    <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
       <NodeAlerts />
       <Async query={query}>
         {(data) => (

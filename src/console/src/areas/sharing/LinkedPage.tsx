@@ -97,7 +97,7 @@ function LinkedPage({ namespace, kind, query }: PageProps & Props) {
     live: true,
   });
   return (
-    <Page title={t.linked[kind]} subtitle={useMe().namespaceName(namespace)}>
+    <Page title={t.linked[kind]} subtitle={useMe().namespaceTitle(namespace)}>
       <Card flush>
         <Toolbar>
           <SearchField

@@ -209,7 +209,7 @@ function Records({ namespace, exports, links, offers }: Sharing & { namespace: s
 export function SharingPage({ namespace }: PageProps) {
   const sharing = useQuery((signal) => getSharing(namespace, signal), [namespace], { live: true });
   return (
-    <Page title={t.sharing} subtitle={`${useMe().namespaceName(namespace)} · ${t.subtitle}`}>
+    <Page title={t.sharing} subtitle={`${useMe().namespaceTitle(namespace)} · ${t.subtitle}`}>
       <Async query={sharing}>{(data) => <Records namespace={namespace} {...data} />}</Async>
     </Page>
   );

@@ -1,0 +1,29 @@
+import { listUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import { Alert, Button } from "@/ui";
+import { t } from "./texts";
+
+/** A warning only: the server also serves data under IDs that were never created. */
+export function UnknownNamespace({ namespace, section }: { namespace: string; section?: string }) {
+  const me = useMe();
+  if (me.namespaces.some((each) => each.namespace === namespace)) return null;
+
+  const named = me.namespaces.find(({ name }) => name.toLowerCase() === namespace.toLowerCase());
+  // The page itself reports a namespace that the user may not read.
+  if (section && !named && !me.administrator) return null;
+
+  const open = section && named && (
+    <Button small href={listUrl(named.namespace, section)}>
+      {t.open(named.namespace)}
+    </Button>
+  );
+  return (
+    <Alert
+      tone="warning"
+      title={(me.administrator ? t.unknown : t.unreadable)(namespace)}
+      action={open}
+    >
+      {named ? t.isName(named.name, named.namespace) : t.unknownHint}
+    </Alert>
+  );
+}
