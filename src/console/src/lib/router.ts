@@ -9,6 +9,7 @@ export type Section =
   | "dependencies"
   | "ai"
   | "clients"
+  | "problems"
   | "locks"
   | "configs"
   | "changes"

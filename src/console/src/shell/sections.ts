@@ -14,6 +14,7 @@ import Server from "~icons/server";
 import Share from "~icons/share-2";
 import ShieldCheck from "~icons/shield-check";
 import Stamp from "~icons/stamp";
+import Stethoscope from "~icons/stethoscope";
 import Users from "~icons/users";
 import Waypoints from "~icons/waypoints";
 import { type Section, listUrl } from "@/lib/router";
@@ -35,6 +36,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   dependencies: { icon: Waypoints, module: "services" },
   ai: { icon: Bot, module: "ai" },
   clients: { icon: Plug, url: "#/clients" },
+  problems: { icon: Stethoscope, url: "#/problems" },
   locks: { icon: Lock, url: "#/locks" },
   configs: { icon: FileCog, module: "configs" },
   changes: { icon: GitPullRequest, module: "configs" },
@@ -51,7 +53,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
-  { title: "", sections: ["overview", "clients"] },
+  { title: "", sections: ["overview", "clients", "problems"] },
   { title: t.configuration, sections: ["configs", "changes", "policies", "compare", "deleted"] },
   { title: t.discovery, sections: ["services", "dependencies", "ai"] },
   {

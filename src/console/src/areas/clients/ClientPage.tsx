@@ -24,6 +24,7 @@ import {
   Empty,
   Facts,
   Name,
+  NamespaceName,
   NoResults,
   Page,
   Pagination,
@@ -34,6 +35,9 @@ import {
   toast,
   Toolbar,
 } from "@/ui";
+import { explainUrl, problemsUrl, useProblems } from "../diagnosis/api";
+import { ProblemsPreview } from "../diagnosis/Problems";
+import { t as diagnosisTexts } from "../diagnosis/texts";
 import { addressOf } from "../naming/api";
 import { type Client, getClient, type ServiceRef, setClientEnabled } from "./api";
 import { ClientStatus } from "./ClientsPage";
@@ -59,13 +63,17 @@ function rowsOf({ publishes, subscribes, listens }: Client): Record<(typeof TABS
       extra: <span class="mono">{addressOf(each)}</span>,
     })),
     subscriptions: subscribes.map((each) => ofService(each)),
-    configs: listens.map(({ namespaceId, groupName, dataId, hasNewest }) => {
+    configs: listens.map(({ namespaceId, groupName, dataId, hasNewest, exists }) => {
       const key = { namespace: namespaceId, group: groupName, name: dataId };
-      const extra = (
-        <Badge dot tone={hasNewest ? "success" : "warning"}>
-          {hasNewest ? t.upToDate : t.outdated}
-        </Badge>
-      );
+      // Not a warning: frameworks listen to many configurations that do not exist.
+      const extra =
+        exists === false ? (
+          <Badge dot>{t.missing}</Badge>
+        ) : (
+          <Badge dot tone={hasNewest ? "success" : "warning"}>
+            {hasNewest ? t.upToDate : t.outdated}
+          </Badge>
+        );
       return { ...key, id: configUrl(key), href: configUrl(key), extra };
     }),
   };
@@ -103,7 +111,6 @@ async function setEnabled({ clientId, ip, publishes }: Client, enabled: boolean)
 }
 
 function Resources({ client, query }: { client: Client; query: URLSearchParams }) {
-  const me = useMe();
   const { page, pageSize } = usePaging(query);
   const all = rowsOf(client);
   const tab =
@@ -126,11 +133,28 @@ function Resources({ client, query }: { client: Client; query: URLSearchParams }
       ),
     },
     { header: common.group, cell: ({ group }) => group },
-    { header: common.namespace, cell: ({ namespace }) => me.namespaceName(namespace) },
+    { header: common.namespace, cell: ({ namespace }) => <NamespaceName id={namespace} /> },
     tab !== "subscriptions" && {
       header: tab === "configs" ? common.status : t.address,
       kind: "nowrap",
       cell: ({ extra }) => extra,
+    },
+    {
+      header: common.actions,
+      kind: "actions",
+      cell: (row) => (
+        <Button
+          small
+          label={`${diagnosisTexts.explain} ${row.name}`}
+          href={explainUrl(
+            tab === "configs" ? "config" : "naming",
+            row,
+            tab === "instances" ? undefined : client.ip,
+          )}
+        >
+          {diagnosisTexts.explain}
+        </Button>
+      ),
     },
   ];
   return (
@@ -165,6 +189,7 @@ export function ClientPage({ params, query }: PageProps) {
   const id = params.id ?? "";
   const me = useMe();
   const loaded = useQuery((signal) => getClient(id, signal), [id], { live: true });
+  const problems = useProblems({ client: id });
   const { data, error } = loaded;
   const canWrite = data?.publishes.some(({ namespaceId, groupName, serviceName }) =>
     me.canWrite({ namespace: namespaceId, group: groupName, name: serviceName }, "services"),
@@ -173,7 +198,7 @@ export function ClientPage({ params, query }: PageProps) {
     <Page
       title={data?.ip ?? t.client}
       crumbs={[{ label: t.clients, href: "#/clients" }]}
-      badges={data && <ClientStatus stalled={data.doesNotRead} />}
+      badges={data && <ClientStatus client={data} problems={problems} />}
       actions={
         data &&
         canWrite && (
@@ -184,6 +209,7 @@ export function ClientPage({ params, query }: PageProps) {
         )
       }
     >
+      <ProblemsPreview query={problems} href={problemsUrl({ client: id })} />
       {error instanceof ApiError && error.isNotFound ? (
         <Card flush>
           <Empty icon={Unplug} title={t.notConnected}>
@@ -199,6 +225,7 @@ export function ClientPage({ params, query }: PageProps) {
                 <Facts
                   items={[
                     [t.application, client.appName],
+                    [t.user, client.user],
                     [t.version, client.version],
                     [t.connected, <Time key="connected" value={client.connectedTime ?? 0} />],
                     [t.lastSeen, <Time key="seen" value={client.lastSign ?? 0} />],

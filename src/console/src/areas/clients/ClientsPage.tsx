@@ -1,7 +1,8 @@
 import ChevronRight from "~icons/chevron-right";
 import Plug from "~icons/plug";
 import { formatNumber } from "@/lib/format";
-import { useQuery } from "@/lib/query";
+import type { ClientProblems } from "@/lib/messages";
+import { type Query, useQuery } from "@/lib/query";
 import { clientUrl, type PageProps, setQuery } from "@/lib/router";
 import { common } from "@/lib/texts";
 import {
@@ -12,6 +13,8 @@ import {
   Checkbox,
   type Column,
   Empty,
+  ErrorAlert,
+  NamespaceName,
   NoResults,
   Page,
   SearchField,
@@ -19,14 +22,49 @@ import {
   Time,
   Toolbar,
 } from "@/ui";
+import { isLoginFrom, useProblems } from "../diagnosis/api";
+import { titleOf } from "../diagnosis/Problems";
 import { UnreachableNodes } from "../naming/status";
-import { type ClientSummary, listClients } from "./api";
+import { type Client, type ClientSummary, listClients } from "./api";
 import { t } from "./texts";
 
-export function ClientStatus({ stalled }: { stalled: boolean }) {
+interface StatusProps {
+  client: Pick<Client, "clientId" | "doesNotRead" | "user">;
+  problems: Query<ClientProblems | null>;
+}
+
+export function ClientStatus({ client: { clientId, doesNotRead, user }, problems }: StatusProps) {
+  if (doesNotRead)
+    return (
+      <Badge dot tone="danger">
+        {t.stalled}
+      </Badge>
+    );
+
+  const { rows = [], total = 0 } = problems.data ?? {};
+  const own = rows.filter(({ clientIds }) => clientIds.includes(clientId));
+  const login = rows.find((problem) => isLoginFrom(problem, clientId));
+  // Missing credentials are only the effect of a failed login.
+  const cause = own[0]?.afterFailedLogin ? (login ?? own[0]) : own[0];
+  if (cause)
+    return (
+      <Badge dot tone="danger" title={own.map(titleOf).join(", ")}>
+        {titleOf(cause)}
+        {own.length > 1 && ` +${own.length - 1}`}
+      </Badge>
+    );
+  if (login && !user)
+    return (
+      <Badge dot tone="warning" title={t.failedLoginHint}>
+        {t.failedLogin}
+      </Badge>
+    );
+
+  // Green only if the client is known to have no problem.
+  const isKnown = problems.data !== undefined && total === rows.length;
   return (
-    <Badge dot tone={stalled ? "danger" : "success"}>
-      {stalled ? t.stalled : t.active}
+    <Badge dot tone={isKnown ? "success" : "neutral"}>
+      {t.active}
     </Badge>
   );
 }
@@ -39,29 +77,43 @@ export function ClientsPage({ query }: PageProps) {
     [text, stalled, from],
     { live: true },
   );
+  const problems = useProblems();
   const filter = (changes: Parameters<typeof setQuery>[0]) =>
     setQuery({ ...changes, from: null }, { replace: true });
   const columns: (Column<ClientSummary> | false)[] = [
     {
       header: t.address,
       kind: "name",
-      cell: ({ clientId, ip }) => (
-        <a class="mono" href={clientUrl(clientId)} title={clientId}>
-          {ip}
-        </a>
+      cell: ({ clientId, ip, version }) => (
+        <>
+          <a class="mono" href={clientUrl(clientId)} title={clientId}>
+            {ip}
+          </a>
+          <div class="muted small">{version.replace(/^Nacos-(.+)-Client:/, "$1 ")}</div>
+        </>
       ),
     },
-    { header: t.application, cell: ({ appName }) => appName || "—" },
-    { header: common.status, cell: ({ doesNotRead }) => <ClientStatus stalled={doesNotRead} /> },
+    {
+      header: t.application,
+      cell: ({ appName, module = "" }) => (
+        <>
+          {appName || "—"}
+          <div class="muted small">{t.modules[module] ?? module}</div>
+        </>
+      ),
+    },
+    { header: t.user, cell: ({ user }) => user || "—" },
+    {
+      header: common.namespace,
+      cell: ({ namespace }) => (namespace ? <NamespaceName id={namespace} /> : "—"),
+    },
+    {
+      header: common.status,
+      cell: (client) => <ClientStatus client={client} problems={problems} />,
+    },
     { header: t.instances, kind: "number", cell: ({ publishes }) => formatNumber(publishes) },
     { header: t.subscriptions, kind: "number", cell: ({ subscribes }) => formatNumber(subscribes) },
     { header: t.configs, kind: "number", cell: ({ listens }) => formatNumber(listens) },
-    {
-      header: t.version,
-      kind: "nowrap",
-      secondary: true,
-      cell: ({ version }) => version.replace(/^Nacos-(.+)-Client:/, "$1 "),
-    },
     Boolean(clients.data?.rows.some(({ node }) => node)) && {
       header: t.node,
       kind: "nowrap",
@@ -132,6 +184,7 @@ export function ClientsPage({ query }: PageProps) {
           )}
         </Async>
       </Card>
+      {problems.error && !clients.error && <ErrorAlert error={problems.error} />}
       <UnreachableNodes nodes={clients.data?.silent ?? []} />
     </Page>
   );

@@ -8,6 +8,10 @@ export interface ClientSummary {
   appName: string;
   version: string;
   node: string;
+  /** Nodes of earlier releases omit these three. Each is empty if it is unknown. */
+  user?: string;
+  module?: string;
+  namespace?: string;
   publishes: number;
   subscribes: number;
   listens: number;
@@ -33,6 +37,7 @@ export interface Client {
   clientId: string;
   ip: string;
   appName?: string;
+  user?: string | null;
   version?: string;
   node: string;
   connectedTime?: number;
@@ -40,7 +45,13 @@ export interface Client {
   doesNotRead: boolean;
   publishes: (ServiceRef & { ip: string; port: number; clusterName: string })[];
   subscribes: ServiceRef[];
-  listens: { namespaceId: string; groupName: string; dataId: string; hasNewest: boolean }[];
+  listens: {
+    namespaceId: string;
+    groupName: string;
+    dataId: string;
+    hasNewest: boolean;
+    exists?: boolean;
+  }[];
 }
 
 const PATH = "console/nacre/clients";

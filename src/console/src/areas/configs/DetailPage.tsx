@@ -5,6 +5,7 @@ import GitBranch from "~icons/git-branch";
 import History from "~icons/rotate-ccw-clock";
 import Pencil from "~icons/pencil";
 import Search from "~icons/search";
+import Stethoscope from "~icons/stethoscope";
 import { formatBytes } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { type PageProps, type ResourceKey, configUrl, listUrl, navigate } from "@/lib/router";
@@ -27,6 +28,8 @@ import {
 import { useNeedsApproval } from "../changes/policies";
 import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { explainUrl } from "../diagnosis/api";
+import { t as diagnosisTexts } from "../diagnosis/texts";
 import { ConfigSourcesCard } from "../sharing/Sources";
 import { getConfigSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
@@ -196,6 +199,9 @@ export function DetailPage(props: PageProps) {
   const row = config && { ...config, grayCount: config.grayNames?.length };
   const actions = (
     <>
+      <Button icon={Stethoscope} href={explainUrl("config", key)}>
+        {diagnosisTexts.explain}
+      </Button>
       <Button icon={History} href={`${url}/versions`}>
         {t.history}
       </Button>
@@ -283,7 +289,10 @@ export function DetailPage(props: PageProps) {
               )
             )}
             {sources?.link && <ConfigSourcesCard name={key.name} sources={sources} />}
-            <Listeners delivery={delivery} />
+            <Listeners
+              delivery={delivery}
+              exists={Boolean(config || sources?.content) || grays.length > 0}
+            />
           </>
         )}
       </Async>

@@ -36,7 +36,7 @@ export function DeliveryBadge({ delivery: { clients, haveNewest } }: { delivery:
   );
 }
 
-const columns: Column<Listener>[] = [
+const columnsOf = (exists: boolean): Column<Listener>[] => [
   {
     header: t.address,
     kind: "name",
@@ -49,11 +49,14 @@ const columns: Column<Listener>[] = [
   { header: t.application, cell: (row) => row.appName },
   {
     header: common.status,
-    cell: (row) => (
-      <Badge dot tone={row.hasNewest ? "success" : "warning"}>
-        {row.hasNewest ? t.upToDate : (t.pushStates[row.state] ?? row.state)}
-      </Badge>
-    ),
+    cell: (row) =>
+      !exists && row.hasNewest ? (
+        <Badge dot>{t.hasNoContent}</Badge>
+      ) : (
+        <Badge dot tone={row.hasNewest ? "success" : "warning"}>
+          {row.hasNewest ? t.upToDate : (t.pushStates[row.state] ?? row.state)}
+        </Badge>
+      ),
   },
   { header: t.lastPush, cell: (row) => row.pushedTime && <Time value={row.pushedTime} /> },
   {
@@ -64,7 +67,7 @@ const columns: Column<Listener>[] = [
   },
 ];
 
-export function Listeners({ delivery }: { delivery: Delivery }) {
+export function Listeners({ delivery, exists }: { delivery: Delivery; exists: boolean }) {
   const { clients, longPolls, rows, silent, slowestMs } = delivery;
   const summary = [
     longPolls > 0 && t.longPolls(longPolls),
@@ -80,7 +83,7 @@ export function Listeners({ delivery }: { delivery: Delivery }) {
       {silent.length > 0 && <Alert tone="warning">{t.silentNodes(silent.join(", "))}</Alert>}
       <Table
         label={t.listeners}
-        columns={columns}
+        columns={columnsOf(exists)}
         rows={rows}
         rowKey={(row) => row.clientId}
         empty={

@@ -36,6 +36,7 @@ export const t = defineTexts(
 
     // Listeners.
     listeners: "Listeners",
+    hasNoContent: "No content",
     listenerCount: (n: number) => plural(n, "listener"),
     noListeners: "No listeners",
     noGrpcListeners: "No gRPC listeners",
@@ -338,6 +339,7 @@ export const t = defineTexts(
 
     // Listeners.
     listeners: "监听者",
+    hasNoContent: "无内容",
     listenerCount: (n) => `${n} 个监听者`,
     noListeners: "暂无监听者",
     noGrpcListeners: "暂无 gRPC 监听者",

@@ -1,5 +1,6 @@
 import { useRef } from "preact/hooks";
 import Pencil from "~icons/pencil";
+import Stethoscope from "~icons/stethoscope";
 import Trash from "~icons/trash";
 import { ApiError } from "@/lib/api";
 import { formatNumber } from "@/lib/format";
@@ -8,6 +9,9 @@ import { listUrl, type PageProps, type ResourceKey, serviceUrl } from "@/lib/rou
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Button, Page, Stat, Stats, Tabs } from "@/ui";
+import { explainUrl } from "../diagnosis/api";
+import { LinkedSubscribers } from "../diagnosis/ExplainServicePage";
+import { t as diagnosisTexts } from "../diagnosis/texts";
 import { ServiceSourcesTab } from "../sharing/Sources";
 import { getServiceSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
@@ -123,9 +127,20 @@ export function ServicePage({ namespace, params, query }: PageProps) {
     { label: me.namespaceTitle(namespace) },
     { label: key.group },
   ];
+  const explain = (
+    <Button icon={Stethoscope} href={explainUrl("naming", key)}>
+      {diagnosisTexts.explain}
+    </Button>
+  );
+  const isShared = Boolean(sources?.dependentCount);
   if (sourcesTab && error instanceof ApiError && error.isNotFound)
     return (
-      <Page title={key.name} crumbs={crumbs} badges={<SharingBadges sources={sources} />}>
+      <Page
+        title={key.name}
+        crumbs={crumbs}
+        badges={<SharingBadges sources={sources} />}
+        actions={explain}
+      >
         <Alert>{sharingTexts.onlyLinked}</Alert>
         {sourcesTab}
       </Page>
@@ -151,17 +166,19 @@ export function ServicePage({ namespace, params, query }: PageProps) {
         )
       }
       actions={
-        data &&
-        canWrite && (
-          <>
-            <Button icon={Pencil} onClick={() => editService(key)}>
-              {t.editService}
-            </Button>
-            <Button icon={Trash} onClick={() => deleteService(key)}>
-              {common.delete}
-            </Button>
-          </>
-        )
+        <>
+          {explain}
+          {data && canWrite && (
+            <>
+              <Button icon={Pencil} onClick={() => editService(key)}>
+                {t.editService}
+              </Button>
+              <Button icon={Trash} onClick={() => deleteService(key)}>
+                {common.delete}
+              </Button>
+            </>
+          )}
+        </>
       }
     >
       <Async query={loaded}>
@@ -177,7 +194,8 @@ export function ServicePage({ namespace, params, query }: PageProps) {
               items={[
                 tabItem("instances", instances.counts.all),
                 Boolean(sourcesTab) && tabItem("sources"),
-                tabItem("subscribers", delivery.total),
+                // The total omits those that subscribe through links.
+                tabItem("subscribers", isShared ? undefined : delivery.total),
                 tabItem("dependencies"),
                 tabItem("settings"),
               ]}
@@ -194,9 +212,10 @@ export function ServicePage({ namespace, params, query }: PageProps) {
               />
             )}
             {tab === "sources" && sourcesTab}
-            {tab === "subscribers" && (
+            {tab === "subscribers" && (delivery.total > 0 || !isShared) && (
               <SubscribersTab service={key} delivery={delivery} query={query} />
             )}
+            {tab === "subscribers" && isShared && <LinkedSubscribers service={key} />}
             {tab === "dependencies" && (
               <Dependencies
                 service={key}

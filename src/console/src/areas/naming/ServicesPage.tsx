@@ -24,6 +24,8 @@ import {
   Table,
   Toolbar,
 } from "@/ui";
+import { problemsUrl, useProblems } from "../diagnosis/api";
+import { ProblemsPreview } from "../diagnosis/Problems";
 import { LinkedPreview } from "../sharing/LinkedPage";
 import { countsOf, listServices, type ServiceSummary } from "./api";
 import { createService, deleteService, editService } from "./serviceActions";
@@ -48,6 +50,11 @@ function Availability({ service }: { service: ServiceSummary }) {
       {`${formatNumber(available)} / ${formatNumber(all)}`}
     </span>
   );
+}
+
+/** A service that has only subscribers needs attention too, but is not in the list. */
+function NamespaceProblems(filter: { namespaceId: string }) {
+  return <ProblemsPreview query={useProblems(filter)} href={problemsUrl(filter)} />;
 }
 
 export function ServicesPage({ namespace, query }: PageProps) {
@@ -184,6 +191,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
+      {unhealthy && <NamespaceProblems namespaceId={namespace} />}
       {!services.error && <LinkedPreview kind="service" namespace={namespace} search={name} />}
     </Page>
   );

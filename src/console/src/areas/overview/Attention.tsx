@@ -6,6 +6,7 @@ import { useMe } from "@/lib/session";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
+import { problemsUrl } from "../diagnosis/api";
 import type { Overview, Trouble } from "./data";
 import { t } from "./texts";
 
@@ -29,9 +30,11 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 export function Attention({
   data: { troubles, nodes },
   namespace,
+  hasProblems,
 }: {
   data: Overview;
   namespace: string;
+  hasProblems: boolean;
 }) {
   const me = useMe();
   const { writesRejected, alerts } = useStore(nodeAlerts);
@@ -39,6 +42,7 @@ export function Attention({
   const down = nodes?.filter((node) => !node.isUp) ?? [];
   const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
+  const isListed = (id: string) => me.namespaces.some((each) => each.namespace === id);
   const url = (row: Trouble) =>
     serviceUrl({ namespace, group: row.groupName, name: row.serviceName });
   const total = count + down.length;
@@ -48,7 +52,7 @@ export function Attention({
     </>
   );
   const allWell = total + silent.length === 0 && !hasAlerts && (
-    <Empty icon={CircleCheck} tone="success" title={t.allHealthy}>
+    <Empty icon={CircleCheck} tone="success" title={hasProblems ? t.servicesHealthy : t.allHealthy}>
       {t.allHealthyHint}
     </Empty>
   );
@@ -90,8 +94,9 @@ export function Attention({
         <div class="overview-elsewhere row">
           <span class="muted">{t.elsewhere}</span>
           {Object.entries(elsewhere).map(([id, number]) => (
-            <a key={id} href={unhealthyUrl(id)}>
-              {me.namespaceName(id)} ({formatNumber(number)})
+            <a key={id} href={isListed(id) ? unhealthyUrl(id) : problemsUrl({ namespaceId: id })}>
+              {me.isMissingNamespace(id) ? common.missingNamespace(id) : me.namespaceName(id)} (
+              {formatNumber(number)})
             </a>
           ))}
         </div>

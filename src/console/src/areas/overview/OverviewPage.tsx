@@ -9,6 +9,8 @@ import { useMe } from "@/lib/session";
 import { useStore } from "@/lib/store";
 import { Alert, Async, Page, Stat, Stats, Time } from "@/ui";
 import { WaitingChanges } from "../changes/WaitingChanges";
+import { useProblems } from "../diagnosis/api";
+import { ProblemsPreview } from "../diagnosis/Problems";
 import { Attention } from "./Attention";
 import { Charts } from "./Charts";
 import { type Overview, loadOverview } from "./data";
@@ -91,9 +93,12 @@ export function OverviewPage({ namespace }: PageProps) {
   const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.administrator], {
     live: true,
   });
+  // Of all namespaces: a client that uses the wrong one is not in the selected one.
+  const problems = useProblems();
   return (
     <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
       <NodeAlerts />
+      <ProblemsPreview query={problems} href="#/problems" />
       <Async query={query}>
         {(data) => (
           <>
@@ -102,7 +107,13 @@ export function OverviewPage({ namespace }: PageProps) {
             {me.isEnabled("configs") && <WaitingChanges />}
             <Charts />
             <div class="overview-lists">
-              {(data.troubles || data.nodes) && <Attention data={data} namespace={namespace} />}
+              {(data.troubles || data.nodes) && (
+                <Attention
+                  data={data}
+                  namespace={namespace}
+                  hasProblems={Boolean(problems.data?.total)}
+                />
+              )}
               {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
             </div>
           </>

@@ -31,6 +31,7 @@ const NAME = /^[\p{L}\p{N}_.:-]+$/u;
 const IP_ADDRESS = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$|^[\da-f]*:[\da-f:.]+$/i;
 const TAG_LENGTH_MAX = 16;
 
+export const isAddress = (text: string) => IP_ADDRESS.test(text);
 export const isValidName = (name: string) => NAME.test(name);
 
 function formatOf(name: string): string {
@@ -101,7 +102,7 @@ export function validate(mode: Mode, fields: Fields, content: string): Errors {
   if (mode.kind === "create") (["name", "group"] as const).forEach(checkName);
   if (fields.audience === "beta") {
     const addresses = addressesOf(fields.expression);
-    const invalid = addresses.find((address) => !IP_ADDRESS.test(address));
+    const invalid = addresses.find((address) => !isAddress(address));
     if (addresses.length === 0) errors.expression = t.required;
     else if (invalid) errors.expression = t.invalidAddress(invalid);
   } else if (fields.audience === "tag" && mode.kind !== "gray") {

@@ -1,0 +1,66 @@
+// Client problems, and the explanations of what a client receives.
+
+import { api, orIfForbidden } from "@/lib/api";
+import type {
+  ClientProblem,
+  ClientProblems,
+  ConfigExplanation,
+  ServiceExplanation,
+} from "@/lib/messages";
+import { useQuery } from "@/lib/query";
+import { type ResourceKey, configUrl, serviceUrl } from "@/lib/router";
+import { nullIfNotFound, paramsOf } from "../configs/api";
+import { serviceParams } from "../naming/api";
+
+const PATH = "console/nacre";
+
+/** Each request makes all nodes scan their clients. */
+export const POLL_MS = 10_000;
+
+const LOGIN_KINDS: ClientProblem["kind"][] = ["wrong-password", "unknown-user", "login-throttled"];
+
+export const URLS = { config: configUrl, naming: serviceUrl };
+
+export type ResourceType = keyof typeof URLS;
+
+export interface ProblemFilter {
+  namespaceId?: string;
+  /** A client ID, an address or an application. */
+  client?: string;
+}
+
+export const problemsUrl = (filter: ProblemFilter) =>
+  `#/problems?${new URLSearchParams({ ...filter })}`;
+
+export const explainUrl = (type: ResourceType, key: ResourceKey, client?: string) =>
+  `${URLS[type](key)}/explain${client ? `?${new URLSearchParams({ client })}` : ""}`;
+
+/** The data is `null` from a node of an earlier release, which lacks the route. */
+export const useProblems = ({ namespaceId, client }: ProblemFilter = {}) =>
+  useQuery(
+    (signal) =>
+      api
+        .get<ClientProblems>(
+          `${PATH}/problems`,
+          { namespaceId: namespaceId || null, client: client || null },
+          { signal },
+        )
+        .catch(nullIfNotFound)
+        .catch(orIfForbidden(null)),
+    [namespaceId, client],
+    { live: POLL_MS },
+  );
+
+/** Logins use HTTP, so only the address ties one to a connection, whose ID contains it. */
+export const isLoginFrom = ({ kind, address }: ClientProblem, clientId: string) =>
+  LOGIN_KINDS.includes(kind) && address === clientId.split("_")[1];
+
+export const explainConfig = (key: ResourceKey, client: string | null, signal: AbortSignal) =>
+  api.get<ConfigExplanation>(`${PATH}/explain/config`, { ...paramsOf(key), client }, { signal });
+
+export const explainService = (key: ResourceKey, client: string | null, signal: AbortSignal) =>
+  api.get<ServiceExplanation>(
+    `${PATH}/explain/service`,
+    { ...serviceParams(key), client },
+    { signal },
+  );

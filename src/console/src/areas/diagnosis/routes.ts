@@ -1,0 +1,19 @@
+import type { Route } from "@/lib/router";
+import { ExplainConfigPage } from "./ExplainConfigPage";
+import { ExplainServicePage } from "./ExplainServicePage";
+import { ProblemsPage } from "./ProblemsPage";
+import "./diagnosis.css";
+
+export const routes: Route[] = [
+  { path: "problems", page: ProblemsPage, section: "problems" },
+  {
+    path: "ns/:namespace/configs/:group/:name/explain",
+    page: ExplainConfigPage,
+    section: "configs",
+  },
+  {
+    path: "ns/:namespace/services/:group/:name/explain",
+    page: ExplainServicePage,
+    section: "services",
+  },
+];

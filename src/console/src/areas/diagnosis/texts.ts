@@ -1,0 +1,441 @@
+import { formatNumber as n } from "@/lib/format";
+import { defineTexts, plural } from "@/lib/i18n";
+import type { ClientProblem } from "@/lib/messages";
+
+export interface Facts extends Pick<ClientProblem, "user" | "detail" | "afterFailedLogin"> {
+  namespace: string;
+  /** The configuration or service, with its namespace. */
+  subject: string;
+  /** The resource of the missing permission. */
+  target: string;
+  writes: boolean;
+}
+
+type Kinds = Record<
+  ClientProblem["kind"],
+  { title: string; describe: (facts: Facts) => [message: string, remedy: string] }
+>;
+
+const FIX_PASSWORD = {
+  en: "Correct the password in the application. Resetting it would disconnect this user's healthy clients.",
+  zh: "请修正应用中的密码。重置密码会使该用户其他正常的客户端断开。",
+};
+const NEW_TOKEN = {
+  en: "Give the application a new API token, or a password with which it can log in again.",
+  zh: "请为应用配置新的 API 令牌，或可用于重新登录的密码。",
+};
+const SET_LOGIN = {
+  en: "Set a user name and password in the application, for both configuration and discovery.",
+  zh: "请在应用中为配置和服务发现都设置用户名和密码。",
+};
+
+const KINDS_EN: Kinds = {
+  "wrong-password": {
+    title: "Wrong password",
+    describe: ({ user }) => [`The login as ${user} fails.`, FIX_PASSWORD.en],
+  },
+  "unknown-user": {
+    title: "Unknown user",
+    describe: () => [
+      "It logs in with a user name that does not exist.",
+      "Correct the user name in the application, or create the user.",
+    ],
+  },
+  "login-throttled": {
+    title: "Login throttled",
+    describe: () => ["Its logins are throttled after too many failures.", FIX_PASSWORD.en],
+  },
+  "expired-token": {
+    title: "Expired token",
+    describe: () => ["Its token has expired.", NEW_TOKEN.en],
+  },
+  "revoked-token": {
+    title: "Revoked token",
+    describe: ({ user }) => [
+      user
+        ? `The user ${user} was deleted or has a new password.`
+        : "Its API token was revoked, or is mistyped.",
+      NEW_TOKEN.en,
+    ],
+  },
+  "invalid-token": {
+    title: "Invalid token",
+    describe: () => ["Its token is malformed, or was not issued by this cluster.", NEW_TOKEN.en],
+  },
+  "no-credentials": {
+    title: "No credentials",
+    describe: ({ afterFailedLogin }) => [
+      afterFailedLogin
+        ? "Its requests have no token, because a login from this address failed."
+        : "Its requests have no credentials.",
+      afterFailedLogin ? "Fix the login first." : SET_LOGIN.en,
+    ],
+  },
+  "access-key-only": {
+    title: "Access key only",
+    describe: () => ["It sends only an access key, which nacre does not check.", SET_LOGIN.en],
+  },
+  "permission-denied": {
+    title: "Permission denied",
+    describe: ({ target, writes }) => [
+      target
+        ? `Its user may not ${writes ? "write" : "read"} ${target}.`
+        : "Its user lacks a permission.",
+      target.startsWith("console/")
+        ? "Only administrators may do this."
+        : "Grant this permission to one of the user's roles.",
+    ],
+  },
+  "policy-denied": {
+    title: "Denied by policy",
+    describe: ({ target, writes }) => [
+      `The policy service does not let it ${writes ? "write" : "read"} ${target}.`,
+      "See the log of the policy service.",
+    ],
+  },
+  "unknown-namespace": {
+    title: "Unknown namespace",
+    describe: ({ namespace }) => [
+      `It uses the namespace ID ${namespace}, which was never created.`,
+      "Correct the namespace ID in the application, or create the namespace.",
+    ],
+  },
+  "missing-config": {
+    title: "Missing configuration",
+    describe: ({ subject }) => [
+      `${subject} does not exist.`,
+      "Correct the name in the application, or publish the configuration.",
+    ],
+  },
+  "no-providers": {
+    title: "No providers",
+    describe: ({ subject }) => [
+      `${subject} has no available instance.`,
+      "Start or enable a provider, or correct the name in the application.",
+    ],
+  },
+  unacknowledged: {
+    title: "Not acknowledged",
+    describe: ({ subject }) => [
+      `It does not acknowledge changes${subject && ` of ${subject}`}.`,
+      "Check the application for long pauses, and check its network.",
+    ],
+  },
+  "not-fetched": {
+    title: "Not fetched",
+    describe: ({ subject }) => [
+      `It acknowledged a change of ${subject}, but did not fetch it.`,
+      "Check the application's log, and restart it if it is stuck.",
+    ],
+  },
+  limit: {
+    title: "Limit reached",
+    describe: ({ detail }) => [
+      `A limit rejects it: ${detail}`,
+      "Reduce the load, or raise the limit.",
+    ],
+  },
+  "tls-handshake": {
+    title: "TLS handshake failed",
+    describe: ({ detail }) => [
+      `Port ${detail}`,
+      "Check the client's TLS settings, and the CA that it trusts.",
+    ],
+  },
+};
+
+const KINDS_ZH: Kinds = {
+  "wrong-password": {
+    title: "密码错误",
+    describe: ({ user }) => [`用户 ${user} 登录失败。`, FIX_PASSWORD.zh],
+  },
+  "unknown-user": {
+    title: "用户不存在",
+    describe: () => ["客户端登录使用的用户名不存在。", "请修正应用中的用户名，或创建该用户。"],
+  },
+  "login-throttled": {
+    title: "登录被限流",
+    describe: () => ["登录失败次数过多，已被限流。", FIX_PASSWORD.zh],
+  },
+  "expired-token": {
+    title: "令牌已过期",
+    describe: () => ["客户端的令牌已过期。", NEW_TOKEN.zh],
+  },
+  "revoked-token": {
+    title: "令牌已失效",
+    describe: ({ user }) => [
+      user ? `用户 ${user} 已被删除，或密码已修改。` : "API 令牌已被吊销，或填写有误。",
+      NEW_TOKEN.zh,
+    ],
+  },
+  "invalid-token": {
+    title: "令牌无效",
+    describe: () => ["令牌格式有误，或不是由本集群签发的。", NEW_TOKEN.zh],
+  },
+  "no-credentials": {
+    title: "缺少凭据",
+    describe: ({ afterFailedLogin }) => [
+      afterFailedLogin ? "来自此地址的登录失败，因此请求没有携带令牌。" : "请求没有携带凭据。",
+      afterFailedLogin ? "请先解决登录问题。" : SET_LOGIN.zh,
+    ],
+  },
+  "access-key-only": {
+    title: "仅有 AccessKey",
+    describe: () => ["客户端只发送了 AccessKey，nacre 不校验 AccessKey。", SET_LOGIN.zh],
+  },
+  "permission-denied": {
+    title: "缺少权限",
+    describe: ({ target, writes }) => [
+      target ? `用户没有 ${target} 的${writes ? "写" : "读"}权限。` : "用户缺少所需的权限。",
+      target.startsWith("console/")
+        ? "只有管理员可以执行此操作。"
+        : "请将此权限授予该用户的某个角色。",
+    ],
+  },
+  "policy-denied": {
+    title: "被策略服务拒绝",
+    describe: ({ target, writes }) => [
+      `策略服务不允许客户端${writes ? "写入" : "读取"} ${target}。`,
+      "请查看策略服务的日志。",
+    ],
+  },
+  "unknown-namespace": {
+    title: "命名空间不存在",
+    describe: ({ namespace }) => [
+      `客户端使用的命名空间 ID ${namespace} 从未创建。`,
+      "请修正应用中的命名空间 ID，或创建该命名空间。",
+    ],
+  },
+  "missing-config": {
+    title: "配置不存在",
+    describe: ({ subject }) => [`${subject} 不存在。`, "请修正应用中的名称，或发布该配置。"],
+  },
+  "no-providers": {
+    title: "没有提供者",
+    describe: ({ subject }) => [
+      `${subject} 没有可用实例。`,
+      "请启动或上线提供者，或修正应用中的名称。",
+    ],
+  },
+  unacknowledged: {
+    title: "推送未确认",
+    describe: ({ subject }) => [
+      `客户端没有确认变更推送${subject && `：${subject}`}。`,
+      "请检查应用是否长时间停顿，以及网络是否正常。",
+    ],
+  },
+  "not-fetched": {
+    title: "变更未拉取",
+    describe: ({ subject }) => [
+      `客户端已确认变更，但没有拉取：${subject}。`,
+      "请查看应用日志；如果应用已卡住，请重启。",
+    ],
+  },
+  limit: {
+    title: "触发限制",
+    describe: ({ detail }) => [`客户端因超出限制被拒绝：${detail}`, "请降低负载，或提高上限。"],
+  },
+  "tls-handshake": {
+    title: "TLS 握手失败",
+    describe: ({ detail }) => [`端口 ${detail}`, "请检查客户端的 TLS 设置及其信任的 CA。"],
+  },
+};
+
+const are = (count: number) => plural(count, "instance is", "instances are");
+
+export const t = defineTexts(
+  {
+    problems: "Client problems",
+    problemsHint:
+      "On all nodes. A failed request stays listed for 15 minutes after it last occurred.",
+    problem: "Problem",
+    client: "Client",
+    application: "Application",
+    user: "User",
+    lastSeen: "Last seen",
+    ongoing: "Ongoing",
+    connected: "connected",
+    times: (count: number) => `${plural(count, "time")}, first`,
+    asUser: (user: string) => `user ${user}`,
+    via: (address: string) => `via ${address}`,
+    viewAll: (count: number) => `View all ${n(count)}`,
+    clientFilter: "Exact address, application or ID",
+    namespaceFilter: "Filter by namespace",
+    allNamespaces: "All namespaces",
+    noProblems: "No client problems",
+    noProblemsHint:
+      "Failed logins, denied requests, and names that are probably mistyped appear here.",
+    unavailable: "This node does not report client problems to you",
+    kinds: KINDS_EN,
+    subject: (name: string, namespace: string) => `${name} in namespace ${namespace}`,
+    differences: {
+      "namespace-name": "That is a namespace's name. Use its ID instead: ",
+      extension: "It exists with another extension: ",
+      case: "It exists in another letter case: ",
+      group: "It exists in another group: ",
+      namespace: "It exists in another namespace: ",
+      version: "It exists with another Dubbo version or group: ",
+      spelling: "A similar name exists: ",
+    },
+    explain: "Explain",
+    explainHint: "What a client receives, and why.",
+    lists: { config: "Configurations", naming: "Services" },
+    clientAddress: "Client's IP address",
+    invalidAddress: "Enter a complete IP address.",
+    received: "What clients receive",
+    receivedBy: (address: string) => `What ${address} receives`,
+    join: (sentences: unknown[]) => sentences.filter(Boolean).join(" "),
+    notWatching: {
+      config: (address: string) =>
+        `No client at ${address} listens to this configuration. The following applies to an authorized request from there.`,
+      naming: (address: string) =>
+        `No client at ${address} subscribes to this service. The following applies to an authorized request from there.`,
+    },
+    withheld: "No permission",
+    withheldHint: "Its user has lost the read permission, so it receives no changes.",
+    noNamespace: (id: string) => `The namespace ${id} was never created.`,
+    noClients: "No clients",
+    moreClients: "There are more clients than are listed.",
+    noContent: "Nothing: this configuration has no content for the client, here or through a link.",
+    ownContent: "The content comes from this namespace's own configuration.",
+    linkedContent: (source: string, link: string) =>
+      `The content comes from ${source}, through the link ${link}.`,
+    inGray: (name: string, rule: string) =>
+      `It is the gray release ${name}, because the client matches its rule${rule && ` ${rule}`}.`,
+    inRollout: "It is the new content of a rollout, which has selected this client.",
+    rollout: (id: number | null) => (id ? `Rollout of change ${id}` : "Rollout"),
+    noRuleMatches: "The client matches none of the gray rules below.",
+    rulesMayMatch:
+      "A client that matches one of the gray rules below receives that rule's content instead.",
+    notFetchedYet: "The client has not fetched this version yet.",
+    grayRules: "Gray rules",
+    firstMatchWins: "The first rule that matches applies.",
+    selects: "Selects",
+    stageClients: "Clients that its stages have selected",
+    listeners: "Listeners",
+    receives: "Receives",
+    regularContent: "Regular content",
+    noInstances: "Nothing: this service has no instances.",
+    usable: (count: number, total: number) =>
+      `Calls can go to ${n(count)} of ${plural(total, "instance")}.`,
+    partlyCounted: (count: number) => `The numbers cover only the first ${n(count)} instances.`,
+    linkedInstances: (sources: string, link: string) =>
+      `The link ${link} adds the instances of ${sources}.`,
+    linkUnused: (link: string) => `The link ${link} adds no instances at the moment.`,
+    selectsClusters: (clusters: string, count: number) =>
+      `The client's cluster filter, ${clusters}, excludes ${plural(count, "instance")}.`,
+    unhealthy: (count: number) => `${are(count)} unhealthy, which SDKs skip.`,
+    disabled: (count: number) => `${are(count)} disabled, and not sent to clients.`,
+    zeroWeight: (count: number) => `${are(count)} set to a weight of 0, which SDKs skip.`,
+    protection: (threshold: number, count: number) =>
+      `The share of healthy instances is at or below the protection threshold of ${n(threshold)}, so ${are(count)} sent as healthy despite being unhealthy.`,
+    overridden: (count: number) =>
+      `An operator has overridden the weight, state or metadata of ${plural(count, "instance")}.`,
+    override: "Overridden",
+    statuses: {
+      available: "Available",
+      protected: "Unhealthy, sent as healthy",
+      unhealthy: "Unhealthy",
+      "zero-weight": "Weight 0",
+      disabled: "Disabled",
+      "other-cluster": "In another cluster",
+    },
+    cluster: "Cluster",
+    clusterFilter: "Cluster filter",
+    allClusters: "All clusters",
+    linkedSubscribers: "Subscribers through links",
+  },
+  {
+    problems: "客户端问题",
+    problemsHint: "涵盖所有节点。失败的请求在最后一次发生后保留 15 分钟。",
+    problem: "问题",
+    client: "客户端",
+    application: "应用名",
+    user: "用户",
+    lastSeen: "最近发生",
+    ongoing: "持续中",
+    connected: "连接于",
+    times: (count) => `共 ${n(count)} 次，首次`,
+    asUser: (user) => `用户 ${user}`,
+    via: (address) => `经由 ${address}`,
+    viewAll: (count) => `查看全部 ${n(count)} 个`,
+    clientFilter: "完整的地址、应用名或 ID",
+    namespaceFilter: "按命名空间筛选",
+    allNamespaces: "所有命名空间",
+    noProblems: "没有客户端问题",
+    noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",
+    unavailable: "无法从此节点获取客户端问题",
+    kinds: KINDS_ZH,
+    subject: (name, namespace) => `命名空间 ${namespace} 中的 ${name}`,
+    differences: {
+      "namespace-name": "这是命名空间的名称，请改用其 ID：",
+      extension: "存在扩展名不同的配置：",
+      case: "存在大小写不同的名称：",
+      group: "它存在于另一个分组：",
+      namespace: "它存在于另一个命名空间：",
+      version: "存在 Dubbo 版本或分组不同的服务：",
+      spelling: "存在相似的名称：",
+    },
+    explain: "诊断",
+    explainHint: "客户端会收到什么，以及原因。",
+    lists: { config: "配置列表", naming: "服务列表" },
+    clientAddress: "客户端 IP 地址",
+    invalidAddress: "请输入完整的 IP 地址。",
+    received: "客户端收到的内容",
+    receivedBy: (address) => `${address} 收到的内容`,
+    join: (sentences) => sentences.filter(Boolean).join(""),
+    notWatching: {
+      config: (address) =>
+        `${address} 上没有客户端监听此配置。以下是该地址发出有权限的请求时的结果。`,
+      naming: (address) =>
+        `${address} 上没有客户端订阅此服务。以下是该地址发出有权限的请求时的结果。`,
+    },
+    withheld: "无权限",
+    withheldHint: "其用户已失去读权限，因此不会收到变更。",
+    noNamespace: (id) => `命名空间 ${id} 从未创建。`,
+    noClients: "暂无客户端",
+    moreClients: "仅列出部分客户端。",
+    noContent: "收不到内容：此命名空间及其引用中都没有适用于该客户端的配置。",
+    ownContent: "内容来自此命名空间自己的配置。",
+    linkedContent: (source, link) => `内容通过引用 ${link} 来自 ${source}。`,
+    inGray: (name, rule) => `客户端匹配灰度规则${rule && ` ${rule}`}，因此收到灰度版本 ${name}。`,
+    inRollout: "分批发布已选中此客户端，因此它收到的是新内容。",
+    rollout: (id) => (id ? `变更单 ${id} 的分批发布` : "分批发布"),
+    noRuleMatches: "客户端不匹配下列任何灰度规则。",
+    rulesMayMatch: "匹配下列灰度规则的客户端会改为收到相应的灰度内容。",
+    notFetchedYet: "客户端尚未拉取此版本。",
+    grayRules: "灰度规则",
+    firstMatchWins: "按顺序匹配，第一条匹配的规则生效。",
+    selects: "适用范围",
+    stageClients: "各批次已选中的客户端",
+    listeners: "监听者",
+    receives: "收到的版本",
+    regularContent: "正式版本",
+    noInstances: "收不到实例：此服务没有实例。",
+    usable: (count, total) => `${n(total)} 个实例中有 ${n(count)} 个可被调用。`,
+    partlyCounted: (count) => `以下数字仅统计前 ${n(count)} 个实例。`,
+    linkedInstances: (sources, link) => `引用 ${link} 提供了来自 ${sources} 的实例。`,
+    linkUnused: (link) => `引用 ${link} 当前没有提供实例。`,
+    selectsClusters: (clusters, count) =>
+      `客户端只订阅集群 ${clusters}，因此排除了 ${n(count)} 个实例。`,
+    unhealthy: (count) => `${n(count)} 个实例不健康，SDK 不会调用。`,
+    disabled: (count) => `${n(count)} 个实例已下线，不会发给客户端。`,
+    zeroWeight: (count) => `${n(count)} 个实例的权重为 0，SDK 不会调用。`,
+    protection: (threshold, count) =>
+      `健康实例的比例不高于保护阈值 ${n(threshold)}，因此 ${n(count)} 个不健康的实例也被当作健康实例发给客户端。`,
+    overridden: (count) => `${n(count)} 个实例的权重、状态或元数据已被运维人员覆盖。`,
+    override: "已覆盖",
+    statuses: {
+      available: "可用",
+      protected: "不健康，按健康下发",
+      unhealthy: "不健康",
+      "zero-weight": "权重为 0",
+      disabled: "已下线",
+      "other-cluster": "属于其他集群",
+    },
+    cluster: "集群",
+    clusterFilter: "订阅的集群",
+    allClusters: "所有集群",
+    linkedSubscribers: "通过引用订阅的客户端",
+  },
+);
