@@ -1,6 +1,5 @@
 import type { Route } from "@/lib/router";
-import { ExplainConfigPage } from "./ExplainConfigPage";
-import { ExplainServicePage } from "./ExplainServicePage";
+import { ExplainConfigPage, ExplainServicePage } from "./explain";
 import { ProblemsPage } from "./ProblemsPage";
 import "./diagnosis.css";
 

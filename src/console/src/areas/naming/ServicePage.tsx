@@ -10,7 +10,7 @@ import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Button, Page, Stat, Stats, Tabs } from "@/ui";
 import { explainUrl } from "../diagnosis/api";
-import { LinkedSubscribers } from "../diagnosis/ExplainServicePage";
+import { LinkedSubscribers } from "../diagnosis/explain";
 import { t as diagnosisTexts } from "../diagnosis/texts";
 import { ServiceSourcesTab } from "../sharing/Sources";
 import { getServiceSources } from "../sharing/api";

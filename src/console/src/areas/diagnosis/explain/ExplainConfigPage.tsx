@@ -2,11 +2,11 @@ import type { ConfigClient, ConfigExplanation, ConfigVersion, GrayRule } from "@
 import type { PageProps } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Badge, Card, Table } from "@/ui";
-import { changeUrl } from "../changes/api";
-import { t as clientTexts } from "../clients/texts";
-import { t as configTexts } from "../configs/texts";
-import { useSourceName } from "../sharing/parts";
-import { explainConfig } from "./api";
+import { changeUrl } from "../../changes/api";
+import { t as clientTexts } from "../../clients/texts";
+import { t as configTexts } from "../../configs/texts";
+import { useSourceName } from "../../sharing/parts";
+import { explainConfig } from "../api";
 import { ExplanationPage, Watchers, isDirect } from "./Explanation";
 import { t } from "./texts";
 

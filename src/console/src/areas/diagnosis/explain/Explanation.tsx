@@ -24,11 +24,12 @@ import {
   Table,
   Toolbar,
 } from "@/ui";
-import { keyOfPage } from "../configs/api";
-import { isAddress } from "../configs/edit/form";
-import { UnreachableNodes } from "../naming/status";
-import { POLL_MS, type ResourceType, URLS } from "./api";
-import { Match, ProblemTable } from "./Problems";
+import { keyOfPage } from "../../configs/api";
+import { isAddress } from "../../configs/edit/form";
+import { UnreachableNodes } from "../../naming/status";
+import { POLL_MS, type ResourceType, URLS } from "../api";
+import { Match, ProblemTable } from "../Problems";
+import { t as problemTexts } from "../texts";
 import { t } from "./texts";
 
 type Explanation = ConfigExplanation | ServiceExplanation;
@@ -62,7 +63,7 @@ export function Watchers<T extends Watcher>({ title, rows, hasMore, columns }: W
         empty={<Empty title={t.noClients} />}
         columns={[
           {
-            header: t.client,
+            header: problemTexts.client,
             kind: "name",
             cell: ({ clientId, address, withheld }) => (
               <span class="row">
@@ -127,7 +128,7 @@ export function ExplanationPage<T extends Explanation>({
     },
     { label: key.group },
     { label: key.name, href: URLS[type](key) },
-    { label: t.explain },
+    { label: problemTexts.explain },
   ];
   return (
     <Page title={key.name} subtitle={t.explainHint} crumbs={crumbs}>
@@ -160,7 +161,7 @@ export function ExplanationPage<T extends Explanation>({
                 </div>
               </Card>
               {explanation.problems.length > 0 && (
-                <Card flush title={t.problems}>
+                <Card flush title={problemTexts.problems}>
                   <ProblemTable rows={explanation.problems} />
                 </Card>
               )}

@@ -1,0 +1,141 @@
+import { formatNumber as n } from "@/lib/format";
+import { defineTexts, plural } from "@/lib/i18n";
+
+const are = (count: number) => plural(count, "instance is", "instances are");
+
+export const t = defineTexts(
+  {
+    application: "Application",
+    user: "User",
+    explainHint: "What a client receives, and why.",
+    lists: { config: "Configurations", naming: "Services" },
+    clientAddress: "Client's IP address",
+    invalidAddress: "Enter a complete IP address.",
+    received: "What clients receive",
+    receivedBy: (address: string) => `What ${address} receives`,
+    join: (sentences: unknown[]) => sentences.filter(Boolean).join(" "),
+    notWatching: {
+      config: (address: string) =>
+        `No client at ${address} listens to this configuration. The following applies to an authorized request from there.`,
+      naming: (address: string) =>
+        `No client at ${address} subscribes to this service. The following applies to an authorized request from there.`,
+    },
+    withheld: "No permission",
+    withheldHint: "Its user has lost the read permission, so it receives no changes.",
+    noNamespace: (id: string) => `The namespace ${id} was never created.`,
+    noClients: "No clients",
+    moreClients: "There are more clients than are listed.",
+    noContent: "Nothing: this configuration has no content for the client, here or through a link.",
+    ownContent: "The content comes from this namespace's own configuration.",
+    linkedContent: (source: string, link: string) =>
+      `The content comes from ${source}, through the link ${link}.`,
+    inGray: (name: string, rule: string) =>
+      `It is the gray release ${name}, because the client matches its rule${rule && ` ${rule}`}.`,
+    inRollout: "It is the new content of a rollout, which has selected this client.",
+    rollout: (id: number | null) => (id ? `Rollout of change ${id}` : "Rollout"),
+    noRuleMatches: "The client matches none of the gray rules below.",
+    rulesMayMatch:
+      "A client that matches one of the gray rules below receives that rule's content instead.",
+    notFetchedYet: "The client has not fetched this version yet.",
+    grayRules: "Gray rules",
+    firstMatchWins: "The first rule that matches applies.",
+    selects: "Selects",
+    stageClients: "Clients that its stages have selected",
+    listeners: "Listeners",
+    receives: "Receives",
+    regularContent: "Regular content",
+    noInstances: "Nothing: this service has no instances.",
+    usable: (count: number, total: number) =>
+      `Calls can go to ${n(count)} of ${plural(total, "instance")}.`,
+    partlyCounted: (count: number) => `The numbers cover only the first ${n(count)} instances.`,
+    linkedInstances: (sources: string, link: string) =>
+      `The link ${link} adds the instances of ${sources}.`,
+    linkUnused: (link: string) => `The link ${link} adds no instances at the moment.`,
+    selectsClusters: (clusters: string, count: number) =>
+      `The client's cluster filter, ${clusters}, excludes ${plural(count, "instance")}.`,
+    unhealthy: (count: number) => `${are(count)} unhealthy, which SDKs skip.`,
+    disabled: (count: number) => `${are(count)} disabled, and not sent to clients.`,
+    zeroWeight: (count: number) => `${are(count)} set to a weight of 0, which SDKs skip.`,
+    protection: (threshold: number, count: number) =>
+      `The share of healthy instances is at or below the protection threshold of ${n(threshold)}, so ${are(count)} sent as healthy despite being unhealthy.`,
+    overridden: (count: number) =>
+      `An operator has overridden the weight, state or metadata of ${plural(count, "instance")}.`,
+    override: "Overridden",
+    statuses: {
+      available: "Available",
+      protected: "Unhealthy, sent as healthy",
+      unhealthy: "Unhealthy",
+      "zero-weight": "Weight 0",
+      disabled: "Disabled",
+      "other-cluster": "In another cluster",
+    },
+    cluster: "Cluster",
+    clusterFilter: "Cluster filter",
+    allClusters: "All clusters",
+    linkedSubscribers: "Subscribers through links",
+  },
+  {
+    application: "应用名",
+    user: "用户",
+    explainHint: "客户端会收到什么，以及原因。",
+    lists: { config: "配置列表", naming: "服务列表" },
+    clientAddress: "客户端 IP 地址",
+    invalidAddress: "请输入完整的 IP 地址。",
+    received: "客户端收到的内容",
+    receivedBy: (address) => `${address} 收到的内容`,
+    join: (sentences) => sentences.filter(Boolean).join(""),
+    notWatching: {
+      config: (address) =>
+        `${address} 上没有客户端监听此配置。以下是该地址发出有权限的请求时的结果。`,
+      naming: (address) =>
+        `${address} 上没有客户端订阅此服务。以下是该地址发出有权限的请求时的结果。`,
+    },
+    withheld: "无权限",
+    withheldHint: "其用户已失去读权限，因此不会收到变更。",
+    noNamespace: (id) => `命名空间 ${id} 从未创建。`,
+    noClients: "暂无客户端",
+    moreClients: "仅列出部分客户端。",
+    noContent: "收不到内容：此命名空间及其引用中都没有适用于该客户端的配置。",
+    ownContent: "内容来自此命名空间自己的配置。",
+    linkedContent: (source, link) => `内容通过引用 ${link} 来自 ${source}。`,
+    inGray: (name, rule) => `客户端匹配灰度规则${rule && ` ${rule}`}，因此收到灰度版本 ${name}。`,
+    inRollout: "分批发布已选中此客户端，因此它收到的是新内容。",
+    rollout: (id) => (id ? `变更单 ${id} 的分批发布` : "分批发布"),
+    noRuleMatches: "客户端不匹配下列任何灰度规则。",
+    rulesMayMatch: "匹配下列灰度规则的客户端会改为收到相应的灰度内容。",
+    notFetchedYet: "客户端尚未拉取此版本。",
+    grayRules: "灰度规则",
+    firstMatchWins: "按顺序匹配，第一条匹配的规则生效。",
+    selects: "适用范围",
+    stageClients: "各批次已选中的客户端",
+    listeners: "监听者",
+    receives: "收到的版本",
+    regularContent: "正式版本",
+    noInstances: "收不到实例：此服务没有实例。",
+    usable: (count, total) => `${n(total)} 个实例中有 ${n(count)} 个可被调用。`,
+    partlyCounted: (count) => `以下数字仅统计前 ${n(count)} 个实例。`,
+    linkedInstances: (sources, link) => `引用 ${link} 提供了来自 ${sources} 的实例。`,
+    linkUnused: (link) => `引用 ${link} 当前没有提供实例。`,
+    selectsClusters: (clusters, count) =>
+      `客户端只订阅集群 ${clusters}，因此排除了 ${n(count)} 个实例。`,
+    unhealthy: (count) => `${n(count)} 个实例不健康，SDK 不会调用。`,
+    disabled: (count) => `${n(count)} 个实例已下线，不会发给客户端。`,
+    zeroWeight: (count) => `${n(count)} 个实例的权重为 0，SDK 不会调用。`,
+    protection: (threshold, count) =>
+      `健康实例的比例不高于保护阈值 ${n(threshold)}，因此 ${n(count)} 个不健康的实例也被当作健康实例发给客户端。`,
+    overridden: (count) => `${n(count)} 个实例的权重、状态或元数据已被运维人员覆盖。`,
+    override: "已覆盖",
+    statuses: {
+      available: "可用",
+      protected: "不健康，按健康下发",
+      unhealthy: "不健康",
+      "zero-weight": "权重为 0",
+      disabled: "已下线",
+      "other-cluster": "属于其他集群",
+    },
+    cluster: "集群",
+    clusterFilter: "订阅的集群",
+    allClusters: "所有集群",
+    linkedSubscribers: "通过引用订阅的客户端",
+  },
+);
