@@ -86,6 +86,11 @@ fn console_shows_clients() {
 }
 
 #[test]
+fn console_explains_client_problems() {
+    run_browser_tests("diagnosis");
+}
+
+#[test]
 fn console_manages_rate_limits() {
     run_browser_tests("limits");
 }

@@ -295,6 +295,25 @@ async function bypass({
   assert.equal((await config()).content, withPool("15").replace("db1", "db2"));
 }
 
+async function emergency({ server, open, see, click, fill, act, submit, protect, propose, shot }) {
+  await protect();
+  const plan = { stages: [{ clients: 1, bakeSeconds: 3600 }] };
+  const client = await server.client({ namespace: namespaceId });
+  await client.listen("orders.yaml");
+  await propose(withPool("20"), { plan });
+  await propose(withPool("30"), { plan });
+  await open("#/ns/prod/changes/1");
+  for (const name of ["Approve", "Start rollout"]) await act(name);
+  await open("#/ns/prod/changes/2");
+  for (const name of ["More actions", "Emergency publish"]) await click(name);
+  await see("Change 1 is rolling out orders.yaml. This write rolls back that whole change.");
+  await fill("Comment", "The pool is exhausted");
+  await shot("change-bypass-rollout");
+  await submit("Emergency publish");
+  const first = await server.json("GET", "v3/console/cs/change", { namespaceId, id: 1 });
+  assert.equal(first.state, "rolled-back");
+}
+
 async function tokens({ page, server, dialog, open, see, click, fill, submit, checkPage, shot }) {
   await open("#/tokens");
   await click("Create token");
@@ -319,6 +338,7 @@ async function tokens({ page, server, dialog, open, see, click, fill, submit, ch
 const journey = (steps) => ({ run: async (tab) => steps(await setUp(tab)) });
 
 module.exports = {
+  "an emergency publish warns that it ends a rollout": journey(emergency),
   "an author drafts an edit, a deletion and a difference": journey(author),
   "an approver reviews a change and controls its rollout": journey(approver),
   "an approver finds a change in another namespace, comments and rejects it": journey(rejection),

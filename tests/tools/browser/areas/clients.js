@@ -21,7 +21,7 @@ module.exports = {
       await rows.filter({ hasText: "billing" }).getByText("Stalled").waitFor();
       await checkAccessibility();
       await checkPhone();
-      await fill("Address, application or ID", "ordercenter");
+      await fill("Address, application, user or ID", "ordercenter");
       await until(async () => (await rows.count()) === 1);
       assert.match(await rows.innerText(), /OrderCenter/);
 

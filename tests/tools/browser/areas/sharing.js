@@ -116,6 +116,8 @@ async function configs({
   await open("#/ns/dev-ann/sharing");
   await click("Link common");
   await submit("Save");
+  await page.getByText("Linked", { exact: true }).waitFor();
+  assert.equal(await page.getByRole("button", { name: "Link common" }).count(), 0);
   await open(`#/ns/base/configs/DEFAULT_GROUP/${dataId}`);
   await see("Source of 1 linked name");
 
@@ -134,11 +136,23 @@ async function configs({
   await checkPage("Served from base", "sharing-config");
   assert.equal(await page.getByText("s3cret").count(), 0);
   assert.equal(await page.getByRole("link", { name: /Edit|base/ }).count(), 0);
+
+  await click("Override here", "link");
+  await checkPage("cache.base", "sharing-override");
+  await page.getByRole("textbox", { name: "Content" }).press("Control+End");
+  await page.keyboard.insertText("timeout: 5");
+  await page.keyboard.press("Control+s");
+  await see("This replaces it completely");
+  assert.doesNotMatch(await page.getByRole("dialog").innerText(), /deleted/);
+  await submit("Publish");
+  await until(() => client.contents[dataId] === `${shared}timeout: 5`);
+  const key = { namespaceId: "dev-ann", groupName: "DEFAULT_GROUP", dataId };
+  assert.equal((await server.json("GET", "v3/console/cs/config", key)).type, "yaml");
 }
 
 const journey = (steps) => ({ run: async (tab) => steps(await setUp(tab)) });
 
 module.exports = {
   "services are exported, linked and withdrawn": journey(services),
-  "deleting a configuration activates its source": journey(configs),
+  "deleting a configuration activates its source, which can be overridden": journey(configs),
 };
