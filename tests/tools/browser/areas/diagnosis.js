@@ -72,7 +72,7 @@ async function problems(tab) {
   await open("#/ns/Production/configs");
   await see(say("is the name of the namespace", "是命名空间的名称"));
   await checkPage("unknown-namespace");
-  await click(say(`Open ${PROD}`, `打开 ${PROD}`), "link");
+  await click(say("Open it", "前往"), "link");
   await see(say(`Production (ID: ${PROD})`, `Production（ID：${PROD}）`));
 
   await open("#/problems");
@@ -94,9 +94,8 @@ async function problems(tab) {
   await row("storefront", "shop", "Production", say("Configuration", "配置管理"));
   await checkPage("problems-clients");
   await click("127.0.3.2", "link");
-  await row("orders.yml", say("another extension", "扩展名不同"));
-  const listens = page.getByRole("table", { name: say("Configurations", "监听的配置") });
-  await listens.getByText(say("Does not exist", "不存在")).waitFor();
+  await see(say("another extension: orders.yaml", "扩展名不同的配置：orders.yaml"));
+  const listens = await row("orders.yml", say("Does not exist", "不存在"));
   await checkPage("problems-client");
   await listens.getByRole("link", { name: say("Explain", "诊断") }).click();
   await see(say("What 127.0.3.2 receives", "127.0.3.2 收到的内容"));
@@ -153,6 +152,31 @@ async function configs({ server, open, see, click, fill, say, connect, row, chec
   await open("#/ns/dev/configs/DEFAULT_GROUP/orders.yaml/explain?client=127.0.3.3");
   await see(say("through the link shared", "通过引用 shared"));
   await checkPage("explain-linked");
+
+  const key = { groupName: "DEFAULT_GROUP", dataId: "flags.yaml" };
+  await server.publish({ tenant: PROD, ...key, content: "on: false" });
+  await (await connect("orders", "127.0.3.4")).listen(key.dataId);
+  const { md5 } = await server.json("GET", "v3/console/cs/config", { namespaceId: PROD, ...key });
+  const { id, digest } = await server.sendJson(
+    "POST",
+    "v3/console/cs/change",
+    { namespaceId: PROD },
+    {
+      items: [{ action: "publish", ...key, baseMd5: md5, content: "on: true" }],
+      plan: { stages: [{ clients: 1, bakeSeconds: 3600 }] },
+    },
+  );
+  await server.api("POST", "v3/console/cs/change/action", {
+    namespaceId: PROD,
+    id,
+    digest,
+    action: "publish",
+  });
+  await open(`#/ns/${PROD}/configs/DEFAULT_GROUP/flags.yaml/explain?client=127.0.3.4`);
+  await see(say("a rollout, which has selected this client", "分批发布已选中此客户端"));
+  await checkPage("explain-rollout");
+  await click(say(`Rollout of change ${id}`, `变更单 ${id} 的分批发布`), "link");
+  await see("on: true");
 }
 
 async function services({ server, open, see, click, until, say, connect, row, checkPage }) {

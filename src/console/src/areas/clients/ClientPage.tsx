@@ -209,7 +209,7 @@ export function ClientPage({ params, query }: PageProps) {
         )
       }
     >
-      <ProblemsPreview query={problems} href={problemsUrl({ client: id })} />
+      <ProblemsPreview ofOneClient query={problems} href={problemsUrl({ client: id })} />
       {error instanceof ApiError && error.isNotFound ? (
         <Card flush>
           <Empty icon={Unplug} title={t.notConnected}>

@@ -14,6 +14,7 @@ import {
   type Column,
   Empty,
   ErrorAlert,
+  Name,
   NamespaceName,
   NoResults,
   Page,
@@ -80,7 +81,7 @@ export function ClientsPage({ query }: PageProps) {
   const problems = useProblems();
   const filter = (changes: Parameters<typeof setQuery>[0]) =>
     setQuery({ ...changes, from: null }, { replace: true });
-  const columns: (Column<ClientSummary> | false)[] = [
+  const columns: Column<ClientSummary>[] = [
     {
       header: t.address,
       kind: "name",
@@ -97,7 +98,7 @@ export function ClientsPage({ query }: PageProps) {
       header: t.application,
       cell: ({ appName, module = "" }) => (
         <>
-          {appName || "—"}
+          <Name>{appName || "—"}</Name>
           <div class="muted small">{t.modules[module] ?? module}</div>
         </>
       ),
@@ -111,21 +112,31 @@ export function ClientsPage({ query }: PageProps) {
       header: common.status,
       cell: (client) => <ClientStatus client={client} problems={problems} />,
     },
-    { header: t.instances, kind: "number", cell: ({ publishes }) => formatNumber(publishes) },
-    { header: t.subscriptions, kind: "number", cell: ({ subscribes }) => formatNumber(subscribes) },
-    { header: t.configs, kind: "number", cell: ({ listens }) => formatNumber(listens) },
-    Boolean(clients.data?.rows.some(({ node }) => node)) && {
-      header: t.node,
+    {
+      header: t.uses,
       kind: "nowrap",
-      secondary: true,
-      cell: ({ node }) => node,
+      cell: (client) => {
+        const kinds = (["publishes", "subscribes", "listens"] as const).filter(
+          (kind) => client[kind] > 0,
+        );
+        return kinds.length > 0
+          ? kinds.map((kind) => <div key={kind}>{t.counts[kind](client[kind])}</div>)
+          : "—";
+      },
     },
     {
       header: t.lastSeen,
       kind: "nowrap",
       width: "110px",
       secondary: true,
-      cell: ({ silentMs }) => <Time value={Date.now() - silentMs} />,
+      cell: ({ silentMs, node }) => (
+        <>
+          <Time value={Date.now() - silentMs} />
+          <div class="muted small" title={t.node}>
+            {node}
+          </div>
+        </>
+      ),
     },
   ];
   const emptyOf = (hasMore: boolean) => {

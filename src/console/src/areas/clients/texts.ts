@@ -17,6 +17,12 @@ export const t = defineTexts(
     address: "Address",
     application: "Application",
     user: "User",
+    uses: "Uses",
+    counts: {
+      publishes: (count: number) => plural(count, "instance"),
+      subscribes: (count: number) => plural(count, "subscription"),
+      listens: (count: number) => plural(count, "configuration"),
+    },
     modules: {
       naming: "Discovery",
       config: "Configuration",
@@ -78,6 +84,12 @@ export const t = defineTexts(
     address: "地址",
     application: "应用名",
     user: "用户",
+    uses: "使用情况",
+    counts: {
+      publishes: (count) => `注册 ${n(count)} 个实例`,
+      subscribes: (count) => `订阅 ${n(count)} 个服务`,
+      listens: (count) => `监听 ${n(count)} 个配置`,
+    },
     modules: {
       naming: "服务发现",
       config: "配置管理",

@@ -89,9 +89,11 @@ function Occurrence({ ongoing, count, firstTime, lastTime }: ClientProblem) {
   return (
     <>
       {ongoing ? t.ongoing : <Time value={lastTime} />}
-      <div class="muted small">
-        {ongoing ? t.connected : t.times(count)} <Time value={firstTime} />
-      </div>
+      {(ongoing || count > 1) && (
+        <div class="muted small">
+          {ongoing ? t.connected : t.times(count)} <Time value={firstTime} />
+        </div>
+      )}
     </>
   );
 }
@@ -130,6 +132,21 @@ export const ProblemTable = ({
   empty?: ComponentChildren;
 }) => <Table label={t.problems} columns={COLUMNS} rows={rows} rowKey={rowKey} empty={empty} />;
 
+/** For a page about one client, which needs no column to name it. */
+const ProblemList = ({ rows }: { rows: ClientProblem[] }) => (
+  <ul class="problem-list" aria-label={t.problems}>
+    {rows.map((problem) => (
+      <li key={rowKey(problem)} class="row">
+        <Description problem={problem} />
+        <div>
+          <Occurrence {...problem} />
+        </div>
+        <ExplainButton {...problem} />
+      </li>
+    ))}
+  </ul>
+);
+
 const PREVIEW_ROWS = 5;
 
 /** The first rows, taken from all kinds in turn, so that a frequent kind hides no other. */
@@ -142,14 +159,16 @@ function preview(rows: ClientProblem[]): ClientProblem[] {
     .map(({ row }) => row);
 }
 
-/** Renders nothing while there are no problems. */
-export function ProblemsPreview({
-  query,
-  href,
-}: {
+interface PreviewProps {
   query: Query<ClientProblems | null>;
+  /** The full list. */
   href: string;
-}) {
+  ofOneClient?: boolean;
+}
+
+/** Renders nothing while there are no problems. */
+export function ProblemsPreview({ query, href, ofOneClient }: PreviewProps) {
+  const Rows = ofOneClient ? ProblemList : ProblemTable;
   const { rows = [], total = 0, silent = [] } = query.data ?? {};
   if (total === 0 && !query.error) return null;
   const title = (
@@ -164,7 +183,7 @@ export function ProblemsPreview({
       actions={total > PREVIEW_ROWS && <a href={href}>{t.viewAll(total)}</a>}
     >
       <UnreachableNodes nodes={silent} />
-      <Async query={query}>{() => <ProblemTable rows={preview(rows)} />}</Async>
+      <Async query={query}>{() => <Rows rows={preview(rows)} />}</Async>
     </Card>
   );
 }

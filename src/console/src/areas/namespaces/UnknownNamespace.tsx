@@ -14,7 +14,7 @@ export function UnknownNamespace({ namespace, section }: { namespace: string; se
 
   const open = section && named && (
     <Button small href={listUrl(named.namespace, section)}>
-      {t.open(named.namespace)}
+      {t.open}
     </Button>
   );
   return (

@@ -29,7 +29,7 @@ export const t = defineTexts(
       "It was never created, or was deleted. Clients can still store data under this ID.",
     isName: (name: string, id: string) =>
       `${name} is the name of the namespace with the ID ${id}. Clients and URLs must use the ID.`,
-    open: (id: string) => `Open ${id}`,
+    open: "Open it",
   },
   {
     title: "命名空间",
@@ -56,6 +56,6 @@ export const t = defineTexts(
     unreadable: (id) => `您有权读取的命名空间中没有 ID 为 ${id} 的。`,
     unknownHint: "它从未创建，或已被删除。客户端仍可在此 ID 下写入数据。",
     isName: (name, id) => `${name} 是命名空间的名称，其 ID 为 ${id}。客户端和 URL 必须使用 ID。`,
-    open: (id) => `打开 ${id}`,
+    open: "前往",
   },
 );
