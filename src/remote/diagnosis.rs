@@ -183,7 +183,9 @@ fn explain_config(
         let mut lines = opening("Config", &found.context, verdict);
         let selected = receives.as_ref().and_then(|version| version.gray.as_ref());
         let others = found.gray_rules.iter().filter(|rule| Some(*rule) != selected);
-        lines.extend(others.map(|rule| format!("  matching clients receive {}", describe_gray(rule))));
+        lines.extend(
+            others.map(|rule| format!("  matching clients receive {}", describe_gray(rule))),
+        );
 
         let clients = found.clients.iter().map(|it| {
             let state = match it.current {

@@ -51,7 +51,7 @@ fn failed_logins_name_known_users_only() {
     let text = administrator(&auth).exits(1, "problems").stdout;
     assert_contains(&text, "the password of user orders-app is wrong");
     assert_contains(&text, "the user name does not exist");
-    assert_contains(&text, "probably because the login from this address fails");
+    assert_contains(&text, "a login from the same address fails");
     until("a log line", || auth.server.log().contains("user=\"orders-app\""));
     assert!(!text.contains("mistyped") && !auth.server.log().contains("mistyped"));
 
@@ -262,7 +262,9 @@ fn commands_name_the_source_of_a_linked_name() {
 
     cli.ok("problems");
     cli.ok("instance disable sms 127.0.0.9:80 --force -n platform");
-    until("the linked subscriber has a problem", || cli.run("problems").exit == 1);
+    until("the linked subscriber has a problem", || {
+        cli.spawn("problems", "").wait_exit_code() == Some(1)
+    });
     assert_contains(&cli.exits(1, "problems -n shop").stdout, "no-providers");
 
     cli.write("configs/DEFAULT_GROUP/db.yaml", "pool: 20\n");

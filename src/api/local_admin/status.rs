@@ -296,8 +296,11 @@ pub fn format_nodes(nodes: &[Value]) -> String {
     for node in nodes {
         let (address, status) = (display::cell_text(&node["address"]), &node["status"]);
         if status.is_null() {
-            let _ =
-                writeln!(warnings, "{address}: MISSING: {}", display::cell_text(&node["error"]));
+            let _ = writeln!(
+                warnings,
+                "{address}: UNREACHABLE: {}",
+                display::cell_text(&node["error"])
+            );
             continue;
         }
         let field = |name: &str| display::cell_text(&status[name]);

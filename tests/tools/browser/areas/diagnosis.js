@@ -61,7 +61,7 @@ async function problems(tab) {
 
   await open();
   await row(say("Wrong password", "密码错误"), "shop", say("Resetting it would", "重置密码会"));
-  await row("billing", say("Fix the login first.", "请先解决登录问题。"));
+  await row("billing", say("fix it first.", "请先解决登录问题。"));
   await row(MARKUP, "reports", `${PROD}:DEFAULT_GROUP:config/orders.yaml`);
   await row("search", say(`Use its ID instead: ${PROD}`, `请改用其 ID：${PROD}`));
   await checkPage("problems-overview");

@@ -11,7 +11,7 @@ use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
-use nacre_shards::config::sharing::rules::Rules;
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::inspection::diagnosis::{DiagnosisQuery, DiagnosisReply};
@@ -56,7 +56,11 @@ fn name_of(target: &Target) -> [String; 3] {
 }
 
 /// Whether a link supplies a service with an instance that clients can use.
-fn has_available_source(rules: &Rules, available: &BTreeSet<ServiceKey>, key: &ServiceKey) -> bool {
+fn has_available_source(
+    rules: &RuleSet,
+    available: &BTreeSet<ServiceKey>,
+    key: &ServiceKey,
+) -> bool {
     rules.sources(SharedKind::Service, key.parts()).any(|[namespace, group, name]| {
         ServiceKey::new(namespace, group, name).is_ok_and(|source| available.contains(&source))
     })

@@ -66,9 +66,11 @@ const KINDS_EN: Kinds = {
     title: "No credentials",
     describe: ({ afterFailedLogin }) => [
       afterFailedLogin
-        ? "Its requests have no token, because a login from this address failed."
+        ? "Its requests have no credentials, and a login from the same address failed."
         : "Its requests have no credentials.",
-      afterFailedLogin ? "Fix the login first." : SET_LOGIN.en,
+      afterFailedLogin
+        ? `If that login is this application's, fix it first. Otherwise: ${SET_LOGIN.en}`
+        : SET_LOGIN.en,
     ],
   },
   "access-key-only": {
@@ -175,8 +177,10 @@ const KINDS_ZH: Kinds = {
   "no-credentials": {
     title: "缺少凭据",
     describe: ({ afterFailedLogin }) => [
-      afterFailedLogin ? "来自此地址的登录失败，因此请求没有携带令牌。" : "请求没有携带凭据。",
-      afterFailedLogin ? "请先解决登录问题。" : SET_LOGIN.zh,
+      afterFailedLogin ? "请求没有携带凭据，且同一地址有登录失败。" : "请求没有携带凭据。",
+      afterFailedLogin
+        ? `如果失败的登录来自该应用，请先解决登录问题。否则：${SET_LOGIN.zh}`
+        : SET_LOGIN.zh,
     ],
   },
   "access-key-only": {
