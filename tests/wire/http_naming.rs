@@ -260,3 +260,33 @@ fn server_reports_its_status_address_and_namespaces() {
         assert_eq!(send_ok(&server, "GET", &full_path).json()["data"][0]["namespace"], "public");
     }
 }
+
+#[test]
+fn v3_lists_without_a_cluster_have_every_cluster() {
+    let server = shared_server();
+    for (port, cluster) in [(1, "east"), (2, "west")] {
+        let query =
+            format!("serviceName=http_zoned&ip=192.0.2.1&port={port}&clusterName={cluster}");
+        send_ok(&server, "POST", &format!("/nacos/v3/client/ns/instance?{query}"));
+    }
+
+    for api in ["client", "admin"] {
+        for (filter, count) in [("", 2), ("&clusterName=", 2), ("&clusterName=east", 1)] {
+            let path = format!("/nacos/v3/{api}/ns/instance/list?serviceName=http_zoned{filter}");
+            assert_eq!(get_data(&server, &path).as_array().map(Vec::len), Some(count), "{path}");
+        }
+    }
+}
+
+#[test]
+fn console_deletes_only_persistent_instances() {
+    let server = shared_server();
+    let query = "serviceName=http_console_delete&ip=127.0.0.1&port=1";
+    send_ok(&server, "POST", &format!("{INSTANCE}?{query}&ephemeral=false"));
+
+    let delete = format!("/v3/console/ns/instance?{query}");
+    assert_eq!(send(&server, "DELETE", &format!("{delete}&ephemeral=true")).status, 400);
+    assert_eq!(listed_hosts(&server, "http_console_delete").len(), 1);
+    send_ok(&server, "DELETE", &delete);
+    assert_eq!(listed_hosts(&server, "http_console_delete").len(), 0);
+}

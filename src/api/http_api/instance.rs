@@ -92,6 +92,19 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
+/// Removes a persistent instance. An ephemeral one belongs to its client, which would restore it.
+pub(super) async fn deregister_persistent(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.service_name()?, input.instance_address()?);
+    if input.flag("ephemeral")? == Some(true) {
+        let text = "only persistent instances can be deleted here; disable an ephemeral instance, \
+                    or stop its client";
+        return Err(CallError::invalid(text));
+    }
+
+    api.call_write(Call::Deregister { name, address, ephemeral: false }).await?;
+    Ok(response::ok_reply(input.version))
+}
+
 /// Replaces an instance's weight, `enabled` and metadata; omitted fields get their defaults.
 pub(super) async fn update_instance(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
@@ -175,10 +188,10 @@ fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
     Ok(wants_udp.then(|| Poller { to, user, agent: agent.into() }))
 }
 
-/// Lists a service's instances for the v3 client API. Uses the default cluster if none is given.
+/// Lists a service's instances for the v3 client API. Without a cluster, lists all of them.
 pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
-    let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
+    let clusters = input.string("clusterName");
     let call = Call::List {
         name,
         clusters,
@@ -193,7 +206,7 @@ pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
 /// Like [`list_hosts`], but for v3 admins. Responds with 404 to an unknown service or cluster.
 pub(super) async fn list_hosts_with_disabled(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
-    let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
+    let clusters = input.string("clusterName");
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (needs, poller) = (ExistenceCheck::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };

@@ -35,6 +35,10 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Delete, "/v2/ns/instance", Admin, WRITE)
         .route(Delete, "/v3/client/ns/instance", WRITE)
         .route(Delete, "/v3/admin/ns/instance", WRITE_ADMIN),
+    naming!(instance::deregister_persistent)
+        .point(Point::NamingInstanceDeregister)
+        .takes(&[ADDRESS, "ephemeral:b"])
+        .route(Delete, "/v3/console/ns/instance", WRITE_CONSOLE),
     naming!(instance::update_instance)
         .point(Point::NamingInstanceUpdate)
         .v1_format(ReplyFormat::Text)
