@@ -305,12 +305,14 @@ fn each_config_in_a_long_poll_or_named_by_row_id_is_authorized_separately() {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
     assert_elapsed(started_at.elapsed(), std::time::Duration::from_secs(2));
-    // For a row ID, the server authorizes the row's own namespace, not the request's `tenant`.
+    // A row ID outside the request's `tenant` is skipped.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
     let page = send(server, "GET", list, "", admin).json();
     let id = page["data"]["pageItems"][0]["id"].as_str().expect("an id").to_owned();
     let delete = format!("{configs}?delType=ids&ids={id}&tenant=dev");
-    assert_eq!(send(server, "DELETE", &delete, "", &dev).status, 403);
+    assert_eq!(send(server, "DELETE", &delete, "", &dev).status, 200);
+    let unscoped = format!("{configs}?delType=ids&ids={id}");
+    assert_eq!(send(server, "DELETE", &unscoped, "", &dev).status, 403);
     assert_eq!(send(server, "GET", &prod_config, "", admin).text(), "x");
     assert_eq!(send(server, "GET", list, "", &dev).status, 403, "only for administrators");
 }

@@ -283,3 +283,37 @@ fn configs_are_cloned_through_v1_admin_and_console_routes() {
     assert_eq!(code_and_data(&post(&nowhere, &body)).0, 22_001);
     assert_eq!(post(&admin, &json!({"not": "a list"})).status, 400);
 }
+
+#[test]
+fn config_ids_are_looked_up_in_the_named_namespace() {
+    let server = Server::start();
+    let [public, dev, prod] = ["public", "dev", "prod"].map(|namespace| {
+        if namespace != "public" {
+            create_namespace(&server, namespace);
+        }
+        publish_ok(&server, namespace, "a", namespace, "");
+        get_config_detail(&server, namespace, "a")["id"].as_str().expect("an id").to_owned()
+    });
+
+    let console = "/v3/console/cs/config/clone?namespaceId=dev&targetNamespaceId";
+    let admin = format!("{ADMIN}/clone?sourceNamespaceId=dev&namespaceId");
+    for (name, route) in [("console", console), ("admin", &admin)] {
+        let clone = |id: &str| {
+            let body = json!([{"cfgId": id, "dataId": name}]).to_string();
+            let lines = "content-type: application/json\r\n";
+            send_with(&server, "POST", &format!("{route}="), lines, body.as_bytes()).code()
+        };
+        assert_eq!((clone(&prod), clone(&dev)), (100_005, 0), "{name}");
+        assert_eq!(content(&server, "public", name).as_deref(), Some("dev"), "an empty target");
+    }
+
+    let remaining = || ["public", "dev", "prod"].map(|it| content(&server, it, "a").is_some());
+    let delete = format!("{ADMIN}/batch?ids={public},{dev},{prod}");
+    send_ok(&server, "DELETE", &format!("{delete}&namespaceId=dev"));
+    assert_eq!(remaining(), [true, false, true]);
+    send_ok(&server, "DELETE", &format!("{delete}&namespaceId="));
+    assert_eq!(remaining(), [false, false, true]);
+    // Maintainer SDKs before 3.2.3 send no namespace.
+    send_ok(&server, "DELETE", &delete);
+    assert_eq!(remaining(), [false; 3]);
+}

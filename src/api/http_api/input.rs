@@ -11,6 +11,7 @@ use nacre_proto::code::Code;
 use nacre_proto::open_api;
 use nacre_proto::quirks::is_sdk;
 use nacre_proto::text::Pairs;
+use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::{RawAddress, RawName};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::form::{Form, MultipartPart};
@@ -99,6 +100,20 @@ impl Input<'_> {
 
     pub fn get_or_alias(&self, name: &str, alias: &str) -> Option<&str> {
         self.get(name).or_else(|| self.get(alias))
+    }
+
+    /// The namespace in the first of these parameters that is not blank. If only blank ones were
+    /// sent, that is `public`; `None` if none was sent.
+    pub fn namespace(&self, names: &[&str]) -> Option<&str> {
+        let named = names.iter().find_map(|name| self.get(name)).map(str::trim);
+        let is_sent = || names.iter().any(|name| self.form.get(name).is_some());
+        named.or_else(|| is_sent().then_some(PUBLIC))
+    }
+
+    /// The namespace that a clone writes to.
+    pub fn clone_target(&self) -> Option<&str> {
+        let target = self.namespace(&["targetNamespaceId"]);
+        target.or_else(|| self.namespace(&["namespaceId", "tenant"]))
     }
 
     pub fn string(&self, name: &str) -> String {

@@ -199,7 +199,7 @@ pub(super) fn target_resource<'a>(route: &Route, input: &'a Input<'_>) -> Resour
             config(input.get("namespace"))
         }
         AuthTarget::Config | AuthTarget::ConfigOrImport => config(None),
-        AuthTarget::ClonedConfigs => config(input.get("targetNamespaceId")),
+        AuthTarget::ClonedConfigs => config(input.clone_target()),
         AuthTarget::Ai("") => for_ai(text("namespaceId").trim(), ""),
         AuthTarget::Ai(name) => for_ai(text("namespaceId").trim(), text(name)),
     }

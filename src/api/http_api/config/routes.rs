@@ -120,7 +120,7 @@ pub static OPERATIONS: &[Operation] =
             READ_CONSOLE,
         ),
         reader!(search::remove_by_ids)
-            .takes(&["ids!"])
+            .takes(&["ids! namespaceId"])
             .route(Delete, "/v3/admin/cs/config/batch", WRITE_ADMIN)
             .route(Delete, "/v3/console/cs/config/batchDelete", WRITE_CONSOLE),
         reader!(|api, input| gray::get_beta(api, input))
@@ -183,7 +183,7 @@ pub static OPERATIONS: &[Operation] =
             .route(Post, "/v3/console/cs/config/import", WRITE_CONSOLE),
         reader!(transfer::clone_configs)
             .target(AuthTarget::ClonedConfigs)
-            .takes(&["{} namespaceId targetNamespaceId policy src_user"])
+            .takes(&["{} namespaceId sourceNamespaceId targetNamespaceId policy src_user"])
             .route(Post, "/v3/admin/cs/config/clone", WRITE_CONSOLE)
             .route(Post, "/v3/console/cs/config/clone", WRITE_CONSOLE),
         config!(listeners::list_config_listeners)

@@ -301,7 +301,28 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
         true => Default::default(),
         false => (data_id, group),
     };
-    Ok(Filter { namespace, data_id, group, hidden, ids, ..Filter::default() })
+    Ok(Filter { data_id, group, hidden, ..id_filter(&namespace, ids) })
+}
+
+/// Selects configs by row id within one namespace. Other ids are skipped.
+fn id_filter(namespace: &str, ids: Vec<u64>) -> Filter {
+    Filter { namespace: namespace.to_owned(), ids, ..Filter::default() }
+}
+
+/// Finds configs by row id, in `namespace`. Without one, searches all namespaces: clients from
+/// before Nacos 3.2.3 send only the ids. The caller must authorize each result.
+pub async fn find_by_ids(
+    api: &Api,
+    namespace: Option<&str>,
+    mut ids: Vec<u64>,
+) -> Result<Vec<Arc<Entry>>, CallError> {
+    ids.sort_unstable();
+    let scope = namespace.map(|namespace| id_filter(namespace, ids.clone()));
+    let is_selected = move |entry: &Entry| {
+        entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
+            && scope.as_ref().is_none_or(|scope| scope.matches(entry))
+    };
+    scan_configs(api, is_selected).await
 }
 
 pub fn namespace_param<'a>(input: &'a Input<'_>) -> &'a str {
@@ -310,9 +331,7 @@ pub fn namespace_param<'a>(input: &'a Input<'_>) -> &'a str {
 
 pub async fn list_in_namespace(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
-    let requested =
-        required_param(input, name, input.get_or_alias("namespaceId", "tenant"))?.trim();
-    let requested = if requested.is_empty() { PUBLIC } else { requested };
+    let requested = required_param(input, name, input.namespace(&["namespaceId", "tenant"]))?;
     let filter = Filter { namespace: requested.to_owned(), ..Filter::default() };
     let reader = ReadAccess::new(api, input);
     let is_listed =
@@ -335,11 +354,8 @@ pub async fn list_in_namespace(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Removes configs by row id. Removes none unless all are user configs that the caller may write.
 pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = required_param(input, "ids", input.get("ids"))?;
-    let ids = parse_ids(text)?;
-    let is_selected = move |entry: &Entry| {
-        entry.formal.as_ref().is_some_and(|formal| ids.binary_search(&formal.id).is_ok())
-    };
-    let all = scan_configs(api, is_selected).await?;
+    let namespace = input.namespace(&["namespaceId", "tenant"]);
+    let all = find_by_ids(api, namespace, parse_ids(text)?).await?;
     if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
         let denied = identity::denial_reply(Denial::Forbidden, input.path);
         return Err(HandlerError::Response(Box::new(denied)));

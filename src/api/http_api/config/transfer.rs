@@ -6,7 +6,7 @@ use super::archive::{
 };
 use super::history::query_state;
 use super::permits::Permit;
-use super::search::{export_filter, namespace_param, scan_configs};
+use super::search::{export_filter, find_by_ids, namespace_param, scan_configs};
 use super::write::reserve_republish_memory;
 use super::{
     HandlerError, HandlerResult, NameParams, bulk_write_source, check_committed, render,
@@ -195,7 +195,8 @@ fn to_archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
 
 pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = ConflictPolicy::from_input(input)?;
-    let target = target_namespace(input, "namespace").to_owned();
+    let target =
+        input.get("namespace").map_or_else(|| namespace_param(input), str::trim).to_owned();
     if !namespace_exists(api, &target).await? {
         return Ok(failure_reply(input, TransferError::NoNamespace, &target));
     }
@@ -317,13 +318,8 @@ impl CloneItem {
 
 pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = ConflictPolicy::from_input(input)?;
-    let named =
-        ["targetNamespaceId", "namespaceId", "tenant"].iter().any(|name| input.get(name).is_some());
-    if !named {
-        let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
-        required_param(input, name, None)?;
-    }
-    let target = target_namespace(input, "targetNamespaceId").to_owned();
+    let target_param = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
+    let target = required_param(input, target_param, input.clone_target())?.to_owned();
     let selected: Vec<CloneItem> = serde_json::from_slice(input.body).map_err(|reason| {
         CallError::invalid(format!("the body is not a list of configs to clone: {reason}"))
     })?;
@@ -336,11 +332,8 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Ok(failure_reply(input, TransferError::NoNamespace, &target));
     }
     let ids: Vec<u64> = selected.iter().filter_map(CloneItem::id).collect();
-    let is_selected = move |entry: &Entry| {
-        entry.formal.as_ref().is_some_and(|formal| ids.contains(&formal.id))
-            && entry.class().is_user()
-    };
-    let sources = scan_configs(api, is_selected).await?;
+    let mut sources = find_by_ids(api, clone_source(input), ids).await?;
+    sources.retain(|entry| entry.class().is_user());
     let mut items = Vec::new();
     for selected in &selected {
         let has_id =
@@ -376,6 +369,15 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     ))
 }
 
+/// The namespace that a clone reads from, if the request names it. The console's route has it in
+/// `namespaceId`, which is the target on the other routes.
+fn clone_source<'a>(input: &'a Input<'_>) -> Option<&'a str> {
+    match input.path.contains("/v3/console/") {
+        true => input.namespace(&["sourceNamespaceId", "namespaceId"]),
+        false => input.namespace(&["sourceNamespaceId"]),
+    }
+}
+
 /// Fails the whole clone if a source config no longer has the MD5 that the caller expects.
 fn check_source_md5(
     item: &CloneItem,
@@ -393,10 +395,6 @@ fn check_source_md5(
 
 fn non_blank(text: &Option<String>) -> Option<&str> {
     text.as_deref().filter(|text| !text.trim().is_empty())
-}
-
-fn target_namespace<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
-    input.get(name).map_or_else(|| namespace_param(input), str::trim)
 }
 
 async fn namespace_exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
