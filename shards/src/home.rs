@@ -26,6 +26,7 @@ mod query_cache;
 pub mod queues;
 pub mod requests;
 pub mod turn;
+mod unnumbered_acks;
 
 use crate::budget::usage::Ledger;
 use crate::containers::intern::Interner;
@@ -147,11 +148,7 @@ impl HomeState {
             Message::PublisherIdentity { conn, user } => {
                 self.cx.conns.set_user_if_absent(conn, user)
             }
-            Message::Activity { conn } => {
-                if let Some(connection) = self.cx.conns.get_mut(conn) {
-                    connection.record_activity(turn.run_time_ms);
-                }
-            }
+            Message::Activity { conn } => self.record_activity(conn, turn),
             Message::SetupNotRequired { conn } => self.cx.conns.allow_without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.cx.conns.on_server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
@@ -159,15 +156,14 @@ impl HomeState {
             Message::Ack { conn, request_id, accepted } => {
                 self.on_ack(conn, request_id, accepted, turn);
             }
+            Message::AckWithoutId { conn, kind, accepted } => {
+                self.on_ack_without_id(conn, kind, accepted, turn);
+            }
             Message::Metrics { conn, request_id, json } => {
                 self.on_ack(conn, request_id, true, turn);
                 self.client_queries.on_client_metrics(&mut self.cx, conn, request_id, json, turn);
             }
-            Message::Congested { conn, congested } => {
-                if self.cx.conns.set_congested(&mut self.cx.env, conn, congested, turn) {
-                    self.resume_congested_pushes(conn.slot, turn.run_time_ms);
-                }
-            }
+            Message::Congested { conn, congested } => self.on_congestion(conn, congested, turn),
             Message::CoreReply { from, core_reply } => self.on_core_reply(from, core_reply, turn),
             Message::ApiCall { ticket, call } => self.on_api_call(ticket, call, turn),
             Message::CoreRequest { .. }
@@ -528,8 +524,18 @@ impl HomeState {
             }
         };
         self.close_on_error(result, turn);
+        self.record_activity(conn, turn);
+    }
+
+    fn record_activity(&mut self, conn: ConnKey, turn: &Turn<'_>) {
         if let Some(connection) = self.cx.conns.get_mut(conn) {
             connection.record_activity(turn.run_time_ms);
+        }
+    }
+
+    fn on_congestion(&mut self, conn: ConnKey, congested: bool, turn: &mut Turn<'_>) {
+        if self.cx.conns.set_congested(&mut self.cx.env, conn, congested, turn) {
+            self.resume_congested_pushes(conn.slot, turn.run_time_ms);
         }
     }
 

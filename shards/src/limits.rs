@@ -100,6 +100,10 @@ pub const RECONNECT_GAP_MS: u64 = 30_000;
 /// gateway that subscribes to every service of a large company has about ten thousand.
 pub const SUBSCRIPTIONS_PER_CONNECTION_MAX: u32 = 50_000;
 
+/// Subscriptions, or listeners, of a connection that are searched for each ack without a request
+/// ID. With more, such acks confirm nothing, and pushes are repeated.
+pub const UNNUMBERED_ACK_SEARCH_MAX: u32 = 4_096;
+
 /// Maximum services published per connection; high, for sync tools. Further ones get error 503.
 pub const PUBLISHED_PER_CONNECTION_MAX: usize = 50_000;
 

@@ -124,6 +124,12 @@ pub enum Message<'a> {
         request_id: u64,
         accepted: bool,
     },
+    /// A response that lacks the push's id. It confirms the oldest open push of its kind.
+    AckWithoutId {
+        conn: ConnKey,
+        kind: PushKind,
+        accepted: bool,
+    },
     /// A client's full JSON response to the metrics query of a [`CoreRequest::QueryClients`].
     Metrics {
         conn: ConnKey,
@@ -419,4 +425,16 @@ impl CoreReply {
                 | CoreReply::LockNotice { .. }
         )
     }
+}
+
+/// The kind of push that a response belongs to, according to the response's type.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PushKind {
+    Service,
+    Config,
+    ServiceWatch,
+    ConfigWatch,
+    Detection,
+    /// A push that is never repeated, such as a redirect.
+    Other,
 }

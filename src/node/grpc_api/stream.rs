@@ -5,7 +5,7 @@ use nacre_proto::link::{ConnectionSetupRequest, PushAck};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::Kind;
 use nacre_shards::key::ConnKey;
-use nacre_shards::message::Message;
+use nacre_shards::message::{Message, PushKind};
 
 /// The `resultCode` of a successful response.
 const OK: i64 = 200;
@@ -34,13 +34,27 @@ fn translate_ack<'a>(conn: ConnKey, view: &PayloadView<'a>) -> Result<Message<'a
         Ok(Some(ack)) => ack,
         Ok(None) | Err(_) => return Err("malformed response"),
     };
-    let id = ack.request_id.as_ref().and_then(|id| id.as_str().parse().ok());
-    match id {
-        Some(request_id) if view.kind == "ClientConfigMetricResponse" && ack.result_code == OK => {
-            Ok(Message::Metrics { conn, request_id, json: view.body })
-        }
-        Some(request_id) => Ok(Message::Ack { conn, request_id, accepted: ack.result_code == OK }),
-        None => Err("response without a numeric requestId"),
+    let accepted = ack.result_code == OK;
+    let id = ack.request_id.as_ref().map(|id| id.as_str()).filter(|id| !id.is_empty());
+    let Some(id) = id else {
+        return Ok(Message::AckWithoutId { conn, kind: push_kind(view.kind), accepted });
+    };
+
+    let request_id = id.parse().map_err(|_| "response with a requestId that is not a number")?;
+    match view.kind == "ClientConfigMetricResponse" && accepted {
+        true => Ok(Message::Metrics { conn, request_id, json: view.body }),
+        false => Ok(Message::Ack { conn, request_id, accepted }),
+    }
+}
+
+fn push_kind(response_type: &str) -> PushKind {
+    match response_type {
+        "NotifySubscriberResponse" => PushKind::Service,
+        "ConfigChangeNotifyResponse" => PushKind::Config,
+        "ClientDetectionResponse" => PushKind::Detection,
+        name if name.starts_with("NamingFuzzyWatch") => PushKind::ServiceWatch,
+        name if name.starts_with("ConfigFuzzyWatch") => PushKind::ConfigWatch,
+        _ => PushKind::Other,
     }
 }
 
@@ -78,8 +92,22 @@ mod tests {
     }
 
     #[test]
+    fn ack_without_request_id_names_its_kind_of_push() {
+        for (name, body, expected) in [
+            ("NotifySubscriberResponse", "{}", PushKind::Service),
+            ("ConfigChangeNotifyResponse", r#"{"requestId":""}"#, PushKind::Config),
+            ("ConfigFuzzyWatchSyncResponse", r#"{"requestId":null}"#, PushKind::ConfigWatch),
+            ("ConnectResetResponse", "{}", PushKind::Other),
+        ] {
+            match translate(CONN, &encode_payload(name, body)) {
+                Ok(Message::AckWithoutId { kind, .. }) => assert_eq!(kind, expected),
+                other => panic!("{name}: {other:?}"),
+            }
+        }
+    }
+
+    #[test]
     fn invalid_stream_payloads_are_dropped() {
-        assert_eq!(parse_ack("NotifySubscriberResponse", "{}"), None);
         assert_eq!(parse_ack("NotifySubscriberResponse", r#"{"requestId":"x"}"#), None);
         assert_eq!(parse_ack("NotifySubscriberResponse", "not JSON"), None);
         assert_eq!(parse_ack("InstanceRequest", "{}"), None);

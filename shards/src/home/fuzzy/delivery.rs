@@ -268,6 +268,11 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         }
     }
 
+    /// The request number of the oldest message that awaits its ack.
+    pub(crate) fn oldest_in_flight(&self) -> Option<u64> {
+        self.deliveries.iter().filter_map(|delivery| delivery.number).min().map(NonZeroU64::get)
+    }
+
     pub(super) fn next_due_ms(&self) -> Option<u64> {
         self.deliveries.iter().map(|delivery| delivery.due_ms).min()
     }

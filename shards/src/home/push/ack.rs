@@ -2,6 +2,7 @@
 //! `resultCode == 200` matter (`grpc-protocol.md` 15).
 
 use crate::home::conns::MustClose;
+use crate::home::conns::connection::Connection;
 use crate::home::context::Context;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
@@ -9,6 +10,7 @@ use crate::home::push::subscription::{FanOutState, Stage, WRITTEN};
 use crate::home::push::trace::{EventData, TraceEvent};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
+use crate::limits::UNNUMBERED_ACK_SEARCH_MAX;
 use crate::message::effect::CloseReason;
 use crate::problems::Kind;
 use crate::settings::PlantedBug;
@@ -63,6 +65,23 @@ impl<M: PushModule> Subscriptions<M> {
             self.try_push(cx, index, turn);
         }
         Ok(())
+    }
+
+    /// The request number and the subscription's index of the oldest push that awaits its ack.
+    pub(crate) fn oldest_in_flight(&self, connection: &Connection) -> Option<(u64, u32)> {
+        let list = M::subscription_list(connection);
+        if list.count > UNNUMBERED_ACK_SEARCH_MAX {
+            return None;
+        }
+
+        let record = |index: u32| Some((index, self.records.get(index)?));
+        let first = record(list.first);
+        let all = std::iter::successors(first, |(_, subscription)| record(subscription.next));
+        let open = all.filter(|(_, subscription)| subscription.stage == Stage::InFlight);
+
+        let latest = connection.requests_sent as u32;
+        let (index, oldest) = open.max_by_key(|(_, it)| latest.wrapping_sub(it.number))?;
+        Some((oldest.number.into(), index))
     }
 
     /// Restarts the ack timeout once a congested connection's output has been written. Only once

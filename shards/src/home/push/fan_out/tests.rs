@@ -1,7 +1,7 @@
 use crate::home::fixture::{Fixture, pushes, service};
 use crate::key::ConnKey;
 use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_PERIOD_MS};
-use crate::message::Message;
+use crate::message::{Message, PushKind};
 use crate::settings::Settings;
 
 fn pushed_revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
@@ -21,6 +21,19 @@ fn first_change_is_pushed_immediately_and_ids_increase() {
     bench.notify_service_changed(&service(0), 3);
     let second = pushes(&bench.drain());
     assert!(second[0].0 > first[0].0);
+}
+
+#[test]
+fn ack_without_id_confirms_a_service_push() {
+    let mut bench = Fixture::new(Settings::default());
+    let conn = bench.connect_subscriber(1, &service(0));
+    for revision in [2, 3] {
+        bench.notify_service_changed(&service(0), revision);
+        bench.drain();
+    }
+
+    let ack = Message::AckWithoutId { conn, kind: PushKind::Service, accepted: true };
+    assert_eq!(pushed_revisions(&bench.handle(ack)), [3]);
 }
 
 #[test]

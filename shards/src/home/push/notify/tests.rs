@@ -1,7 +1,7 @@
 use crate::home::config::fixture::{ConfigFixture, pushes, request_id};
 use crate::key::ConnKey;
-use crate::message::Message;
 use crate::message::effect::{CloseReason, Effect};
+use crate::message::{Message, PushKind};
 use crate::settings::Settings;
 use nacre_proto::request::Kind;
 use serde_json::json;
@@ -246,4 +246,44 @@ fn fan_out_split_over_several_steps_reaches_every_listener() {
         }
     }
     assert!(left.into_iter().all(|(_, conn)| notified.contains(&conn.slot)));
+}
+
+#[test]
+fn ack_without_id_confirms_the_oldest_push_of_its_kind() {
+    let mut centre = fixture();
+    let conn = add_listener(&mut centre, 1);
+    centre.listen(conn, "b", r#""public""#, "");
+    for (data_id, content) in [("b", "1"), ("a", "1"), ("a", "2"), ("b", "2")] {
+        centre.publish(data_id, content);
+    }
+
+    // Each ack releases the second notification of the config that it confirms.
+    let mut released_by = |kind| -> Vec<_> {
+        let effects = centre.core.handle(Message::AckWithoutId { conn, kind, accepted: true });
+        pushes(&effects).iter().map(|push| push.2["dataId"].clone()).collect()
+    };
+    assert!(released_by(PushKind::Service).is_empty());
+    assert_eq!(released_by(PushKind::Config), ["b"]);
+    assert_eq!(released_by(PushKind::Config), ["a"]);
+    for _ in 0..3 {
+        assert!(released_by(PushKind::Config).is_empty());
+    }
+
+    query_config(&mut centre, conn);
+    centre.request(conn, Kind::ConfigQuery, r#"{"dataId":"b","group":"g"}"#);
+    assert_eq!(ids(&centre.core.advance(20_000)), NO_IDS, "nothing is repeated");
+}
+
+#[test]
+fn ack_without_id_confirms_nothing_beyond_the_search_limit() {
+    let mut centre = fixture();
+    let conn = add_listener(&mut centre, 1);
+    for number in 0..crate::limits::UNNUMBERED_ACK_SEARCH_MAX {
+        centre.listen(conn, &number.to_string(), r#""public""#, "");
+    }
+    assert_eq!(ids(&centre.publish("a", "1")).len(), 1);
+    centre.publish("a", "2");
+
+    let ack = Message::AckWithoutId { conn, kind: PushKind::Config, accepted: true };
+    assert_eq!(ids(&centre.core.handle(ack)), NO_IDS);
 }
