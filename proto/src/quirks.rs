@@ -10,10 +10,15 @@ pub struct Quirks {
     /// After a reconnect, the client ignores the subscribe response, and caches the first push
     /// whatever its revision.
     pub ignores_resubscribe_responses: bool,
+    /// The client cannot parse an agent card whose `securityRequirements` have the A2A 1.0 form.
+    pub requires_flat_security: bool,
 }
 
 /// The first version of the Rust SDK that accepts `allIps`.
 const RUST_ALL_IPS_SINCE: [u32; 3] = [0, 5, 2];
+
+/// The first version of the Java SDK that accepts security requirements in the A2A 1.0 form.
+const JAVA_WRAPPED_SECURITY_SINCE: [u32; 3] = [3, 3, 1];
 
 impl Quirks {
     /// Derives the workarounds from the `clientVersion` of a connection setup or from an HTTP user
@@ -23,7 +28,12 @@ impl Quirks {
         let is_old_rust = sdk == "Nacos-Rust-Client"
             && parse_version(version).is_some_and(|version| version < RUST_ALL_IPS_SINCE);
         let is_java_or_port = matches!(sdk, "Nacos-Java-Client" | "Nacos-CSharp-Client");
+        let is_old_java = sdk == "Nacos-Java-Client"
+            && parse_version(version).is_none_or(|version| version < JAVA_WRAPPED_SECURITY_SINCE);
+        // The Java maintainer SDK sends only the user agent of the JDK.
+        let is_maintainer = sdk.starts_with("Java/");
         Self {
+            requires_flat_security: is_old_java || is_maintainer,
             requires_legacy_all_ips: sdk == "Nacos-Hyperf-Client" || is_old_rust,
             caches_stale_responses: is_java_or_port,
             ignores_resubscribe_responses: is_java_or_port,
@@ -76,9 +86,13 @@ mod tests {
                 requires_legacy_all_ips,
                 caches_stale_responses,
                 ignores_resubscribe_responses: caches_stale_responses,
+                requires_flat_security: client == "Nacos-Java-Client:v2.5.1",
             };
             assert_eq!(Quirks::new(client), expected, "{client}");
         }
+        assert!(Quirks::new("Nacos-Java-Client:v3.3.0").requires_flat_security);
+        assert!(Quirks::new("Java/17.0.15").requires_flat_security);
+        assert!(!Quirks::new("Nacos-Java-Client:v3.3.1").requires_flat_security);
     }
 
     #[test]

@@ -290,6 +290,11 @@ impl Shard {
         self.home.cx.conns.get(conn).map(|connection| connection.peer_ip())
     }
 
+    /// The workarounds that the connection's client needs; none if the connection has closed.
+    pub fn quirks(&self, conn: ConnKey) -> nacre_proto::quirks::Quirks {
+        self.home.cx.conns.get(conn).map(|connection| connection.quirks).unwrap_or_default()
+    }
+
     /// Returns true if the connection has completed its ConnectionSetup.
     /// Describes the client of a connection; `None` if it is closed.
     pub fn client(&self, conn: ConnKey) -> Option<Client<&str>> {

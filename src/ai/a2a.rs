@@ -131,15 +131,20 @@ async fn query_card(
         let version = requested.unwrap_or("latest");
         Error::not_found(format!("version `{version}` of agent `{name}` not found"))
     })?;
-    let encode = |content: CardContent| {
+    let is_flat = cx.quirks().requires_flat_security;
+    let encode = move |content: CardContent| {
         // Fill in missing fields again: a card stored by an older release may lack 0.x or 1.0
         // fields.
         let mut card = CardContent::new(content.card, content.registration)?.into_json();
+        if is_flat {
+            security::flatten_requirements(&mut card);
+        }
         let names = endpoints::ADDRESS_FIELDS.into_iter().chain(["registrationType"]);
         let variable = names.map(|name| (name, document::take_field(&mut card, name))).collect();
         Ok(Entry::new(work::encode_json_between(b"", &card, b"")?, variable))
     };
-    let entry = resources.derive_cached((&record, version), "card", encode).await?;
+    let purpose = if is_flat { "flat card" } else { "card" };
+    let entry = resources.derive_cached((&record, version), purpose, encode).await?;
     let mut card = entry.copy_tree()?;
     let stored = || RegistrationType::parse(card["registrationType"].as_str().unwrap_or_default());
     if registration.map_or_else(stored, Ok)? == RegistrationType::Service {
@@ -270,7 +275,12 @@ async fn list_agents(cx: &Context) -> Result<Response> {
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
         if let Some(latest) = record.latest() {
-            items.push(layout::summary(&record, &resources.read_content(&record, latest).await?));
+            let content = resources.read_content(&record, latest).await?;
+            let mut summary = layout::summary(&record, &content);
+            if cx.quirks().requires_flat_security {
+                security::flatten_requirements(&mut summary);
+            }
+            items.push(summary);
         }
     }
     Ok(Response::page(total, page, items))

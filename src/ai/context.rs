@@ -122,6 +122,10 @@ impl Context {
         self.shared.action
     }
 
+    pub fn quirks(&self) -> nacre_proto::quirks::Quirks {
+        self.shared.parameters.quirks
+    }
+
     pub fn now_ms(&self) -> u64 {
         self.store().now().unix_ms
     }

@@ -11,6 +11,7 @@ use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::payload_calls::{ConnectionHandle, PayloadCall, PayloadCalls};
+use nacre_proto::quirks::Quirks;
 use nacre_runtime::executor;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
@@ -61,12 +62,13 @@ struct AiRequest {
     body: Vec<u8>,
     credentials: OwnedCredentials,
     peer: IpAddr,
+    quirks: Quirks,
     client_ip: String,
     connection: ConnectionHandle,
 }
 
 fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: PayloadCall<'_>) {
-    let PayloadCall { payload, response_kind, peer, connection, stream } = call;
+    let PayloadCall { payload, response_kind, peer, quirks, connection, stream } = call;
     let Some(rpc) = RPCS.iter().find(|rpc| rpc.request == payload.kind) else {
         let error = Error::unsupported(crate::general::RAD_UNSUPPORTED);
         return connection.respond(stream, error_body(response_kind, &error));
@@ -82,6 +84,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
         body: payload.body.to_vec(),
         credentials: credentials.to_owned_credentials(),
         peer: peer.to_canonical(),
+        quirks,
         client_ip: payload.client_ip.to_owned(),
         connection: connection.clone(),
     };
@@ -100,7 +103,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
 
 /// Authenticates a request before reading its body, and authorizes it before parsing any value.
 async fn handle_request(backend: Backend, request: AiRequest) -> Result<Json> {
-    let AiRequest { rpc, body, credentials, peer, client_ip, connection } = request;
+    let AiRequest { rpc, body, credentials, peer, quirks, client_ip, connection } = request;
     let (authenticator, credentials) =
         (backend.authenticator.clone(), credentials.as_credentials());
     let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
@@ -116,6 +119,7 @@ async fn handle_request(backend: Backend, request: AiRequest) -> Result<Json> {
         let split = pin!(work::offload(is_large, move || Parameters::from_json(&body)));
         parameters = Tenant::new(user, "").scope(split).await??;
     }
+    parameters.quirks = quirks;
     let [namespace, name] =
         ["namespaceId", rpc.name_field].map(|it| parameters.get(it).cloned().unwrap_or_default());
     let namespace = context::namespace_or_default(&namespace);

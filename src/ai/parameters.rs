@@ -17,6 +17,8 @@ pub struct Parameters {
     pub structured: Vec<(String, Arc<str>)>,
     pub files: Vec<MultipartPart>,
     pub headers: HeaderMap,
+    /// The workarounds that the client needs.
+    pub quirks: nacre_proto::quirks::Quirks,
 }
 
 impl Parameters {

@@ -177,6 +177,7 @@ impl Route {
                 structured: Vec::new(),
                 files: input.files.clone(),
                 headers: input.headers.clone(),
+                quirks: nacre_proto::quirks::Quirks::new(input.agent),
             },
         })
     }

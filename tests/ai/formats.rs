@@ -19,6 +19,33 @@ fn publish_and_get_card(card: &Value) -> Value {
 }
 
 #[test]
+fn form_of_security_requirements_depends_on_the_client() {
+    let node = shared_node();
+    let flat = json!([{"token": ["read"]}]);
+    let wrapped = json!([{"schemes": {"token": {"list": ["read"]}}}]);
+    for (name, published) in [("by-client-flat", &flat), ("by-client-wrapped", &wrapped)] {
+        publish_and_get_card(&json!({
+            "name": name, "version": "1", "url": "http://127.0.0.1:1/",
+            "securityRequirements": published,
+            "skills": [{"id": "a", "securityRequirements": published}],
+        }));
+
+        for (agent, expected) in [
+            ("Nacos-Java-Client:v3.2.1", &flat),
+            ("python-httpx/0.28", &wrapped),
+            ("Java/17.0.15", &flat),
+            ("Nacos-Java-Client:v3.3.1", &wrapped),
+        ] {
+            let client = node.admin(0).with_header("user-agent", agent);
+            let card = client.get(A2A, &[("agentName", name)]).data();
+            for owner in [&card, &card["skills"][0]] {
+                assert_eq!(owner["securityRequirements"], *expected, "{name} for {agent}");
+            }
+        }
+    }
+}
+
+#[test]
 fn agent_cards_have_security_fields_in_old_and_new_a2a_format() {
     let old = publish_and_get_card(&json!({
         "name": "form-old", "version": "1", "url": "http://127.0.0.1:1/",

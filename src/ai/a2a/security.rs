@@ -1,7 +1,8 @@
 //! Adds the fields of both A2A 0.3 and 1.0 to security schemes and requirements.
 //!
 //! A 0.3 scheme is a flat object with a `type`; a 1.0 scheme has a single field named after the
-//! type. Clients ignore the fields of the other version.
+//! type. Clients ignore the fields of the other version, except for older Java SDKs, which expect
+//! the 0.3 form in the 1.0 field `securityRequirements`.
 
 use crate::document::{self, items, items_mut, set_if_empty};
 use serde_json::{Map, Value, json};
@@ -62,17 +63,41 @@ fn required_scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Valu
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
 }
 
+/// A security requirement in the form of A2A 0.3: `{"token": ["read"]}`.
+fn to_flat(requirement: &Value) -> Value {
+    required_scopes(requirement).collect()
+}
+
+/// A security requirement in the form of A2A 1.0: `{"schemes": {"token": {"list": ["read"]}}}`.
+fn to_wrapped(requirement: &Value) -> Value {
+    let schemes = required_scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
+    json!({"schemes": schemes.collect::<Value>()})
+}
+
 fn add_requirements_of_both_versions(owner: &mut Value) {
-    let to_old = |requirement: &Value| -> Value { required_scopes(requirement).collect() };
-    let to_new = |requirement: &Value| {
-        let schemes =
-            required_scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
-        json!({"schemes": schemes.collect::<Value>()})
-    };
     // A2A 1.0 drafts put the 1.0 format in `security`, which clients cannot parse. Convert it.
     let declared = owner["security"].as_array().or(owner["securityRequirements"].as_array());
     let Some(declared) = declared else { return };
-    let (old, new) = (declared.iter().map(to_old).collect(), declared.iter().map(to_new).collect());
-    owner["security"] = old;
-    set_if_empty(owner, "securityRequirements", new);
+    let flat = declared.iter().map(to_flat).collect();
+    let wrapped = declared.iter().map(to_wrapped).collect();
+    owner["security"] = flat;
+    set_if_empty(owner, "securityRequirements", wrapped);
+
+    // The Java SDK publishes the 0.3 form in this field, which A2A 1.0 libraries cannot parse.
+    for requirement in items_mut(owner, "securityRequirements") {
+        if !requirement["schemes"].is_object() {
+            *requirement = to_wrapped(requirement);
+        }
+    }
+}
+
+/// Converts the `securityRequirements` of a card or summary, and of its skills, to the 0.3 form.
+pub fn flatten_requirements(card: &mut Value) {
+    let flatten = |owner: &mut Value| {
+        for requirement in items_mut(owner, "securityRequirements") {
+            *requirement = to_flat(requirement);
+        }
+    };
+    flatten(card);
+    items_mut(card, "skills").iter_mut().for_each(flatten);
 }

@@ -247,7 +247,8 @@ impl IncomingHandler<'_> {
             return connection.respond(stream, body);
         };
         let peer = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
-        handler(PayloadCall { payload: &payload, response_kind, peer, connection, stream });
+        let quirks = self.shard.quirks(conn);
+        handler(PayloadCall { payload: &payload, response_kind, peer, quirks, connection, stream });
     }
 
     fn log_received(&self, message: &[u8]) {

@@ -34,6 +34,7 @@ pub struct PayloadCall<'a> {
     pub payload: &'a PayloadView<'a>,
     pub response_kind: &'static str,
     pub peer: IpAddr,
+    pub quirks: nacre_proto::quirks::Quirks,
     pub connection: ConnectionHandle,
     pub stream: u32,
 }

@@ -29,6 +29,8 @@ pub fn card(name: &str, version: &str) -> Value {
         "name": name, "version": version, "description": "Plans trips", "url": CARD_URL,
         "protocolVersion": "0.3.0", "preferredTransport": "JSONRPC",
         "capabilities": {"streaming": true},
+        "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+        "security": [{"token": ["read"]}],
         "defaultInputModes": ["text"], "defaultOutputModes": ["text"],
         "skills": [{"id": "plan", "name": "Plan", "description": "Plans", "tags": ["travel"]}],
     })
@@ -121,6 +123,7 @@ impl<'a> SdkClients<'a> {
         let latest = consumer.call_ai("subscribeAgentCard", json!([name, ""]));
         assert_eq!((&latest["version"], &latest["url"]), (&json!("1.0.0"), &json!(CARD_URL)));
         assert_eq!(latest["skills"][0]["tags"], json!(["travel"]));
+        assert_eq!(latest["security"], json!([{"token": ["read"]}]));
 
         provider.call_ai("registerAgentEndpoint", json!([name, "2.0.0", ADDRESS, 8002]));
         let second = format!("http://{ADDRESS}:8002");
