@@ -39,13 +39,14 @@ use nacre_api::typed_api::{RpcError, StreamAccess};
 use nacre_auth::Authenticator;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::reactor::task_calls::{CallOutput, ClientHandle, Inbox, TaskCall, TaskCallHandler};
-use nacre_node::telemetry::counter::Gauge;
+use nacre_node::telemetry::counter::{Counter, Gauge};
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::executor::sleep;
 use nacre_shards::config::table::Tables;
+use nacre_shards::key::ServiceKey;
 use nacre_transport::grpc::{CallKind, Method, Status};
 use names::ResourceNames;
 use rule_cache::RuleCache;
@@ -232,6 +233,17 @@ impl XdsServer {
     /// Wakes the xDS streams, so that they recheck whether this node may still serve instances.
     pub fn wake_streams(&self) {
         self.services.wake_all_streams();
+    }
+
+    fn report_omitted_entry(&self, service: &ServiceKey) {
+        self.metrics.inc(Counter::XdsServicesOmitted);
+        tracing::warn!(
+            target: "nacre::xds",
+            service = service.text(),
+            host = self.names.host_name(service),
+            "service gets no ServiceEntry: its host must be a DNS name of at most 253 bytes, with \
+             1 to 63 in each part"
+        );
     }
 
     fn update_gauges(&self) {

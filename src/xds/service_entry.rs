@@ -45,6 +45,19 @@ pub fn to_dns_host(name: &str) -> Option<String> {
     is_host.then(|| labels.join("."))
 }
 
+/// The host of a service's entry. `None` if istiod would reject the entry: its host must be a DNS
+/// name that does not end in a number, and a slash separates its namespace from its name.
+pub fn entry_host(names: &ResourceNames, key: &ServiceKey, is_displaced: bool) -> Option<String> {
+    let mut host = to_dns_host(&names.host_name(key))?;
+    if is_displaced {
+        host = to_dns_host(&unique_host(&host, key))?;
+    }
+
+    let top_level = host.rsplit('.').next()?;
+    let is_numeric = top_level.bytes().all(|byte| byte.is_ascii_digit());
+    (!is_numeric && !key.namespace().contains('/')).then_some(host)
+}
+
 /// Returns the services that need a [`unique_host`] because their host names collide, ignoring
 /// case, so that Istio would merge their endpoints. In each collision, the service whose name is
 /// closest to the host name keeps that host name; all nodes choose the same one.
@@ -116,21 +129,22 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     EncodedEntry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
 
+/// Joins the locality's parts with slashes, up to the first that is empty or contains one.
 fn locality(instance: &Instance) -> String {
     let it = endpoints::locality(instance);
     let parts = [it.region, it.zone, it.sub_zone];
-    let present = parts.iter().take_while(|part| !part.is_empty()).cloned();
+    let present = parts.iter().take_while(|part| !part.is_empty() && !part.contains('/')).cloned();
     present.collect::<Vec<_>>().join("/")
 }
 
-/// Returns an instance's cluster and valid metadata entries (keys lowercased) as Kubernetes labels.
+/// Returns an instance's cluster and metadata (keys lowercased) as Kubernetes labels. Omits invalid
+/// ones, because istiod would reject the whole service.
 fn instance_labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
-    let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
     let mut labels: BTreeMap<_, _> =
-        pairs.filter(|(key, value)| is_label_key(key) && is_label_value(value)).collect();
-    let cluster = instance.cluster_name.clone().unwrap_or_default();
-    labels.insert("cluster".to_owned(), cluster);
+        pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone())).collect();
+    labels.insert("cluster".to_owned(), instance.cluster_name.clone().unwrap_or_default());
+    labels.retain(|key, value| is_label_key(key) && is_label_value(value));
     labels
 }
 
@@ -166,6 +180,28 @@ mod tests {
         assert_eq!(to_host("a:b:.g.public.nacos"), "a-b.g.public.nacos");
         assert_eq!(to_host(&format!("{}.g.public.nacos", "x".repeat(64))), "");
         assert_eq!(to_host("..nacos"), "");
+    }
+
+    #[test]
+    fn entries_that_istiod_would_reject_have_no_host() {
+        let host = |suffix, namespace, service: &str| {
+            let key = ServiceKey::new(namespace, "g", service).unwrap();
+            entry_host(&ResourceNames::new(suffix), &key, false)
+        };
+        assert_eq!(host("nacos", "dev", "s").as_deref(), Some("s.g.dev.nacos"));
+        assert_eq!(host("nacos", "dev", &"s".repeat(64)), None);
+        assert_eq!(host("nacos", "a/b", "s"), None);
+        assert_eq!(host("example.1", "dev", "s"), None);
+    }
+
+    #[test]
+    fn cluster_that_is_no_label_value_is_omitted() {
+        for cluster in ["zone-".to_owned(), "-zone".to_owned(), "z".repeat(64)] {
+            let metadata = Some([("cluster".to_owned(), "other".to_owned())].into());
+            let instance =
+                Instance { cluster_name: Some(cluster), metadata, ..Instance::default() };
+            assert_eq!(instance_labels(&instance), BTreeMap::new());
+        }
     }
 
     #[test]

@@ -131,11 +131,8 @@ impl ServiceState {
         is_displaced: bool,
     ) -> Option<&service_entry::EncodedEntry> {
         let make = || {
-            let host = service_entry::to_dns_host(&names.host_name(&self.key))
+            let host = service_entry::entry_host(names, &self.key, is_displaced)
                 .filter(|_| self.port > 0)?;
-            let host =
-                if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
-            let host = service_entry::to_dns_host(&host)?;
             let instances = enabled_instances(&self.view);
             let params = service_entry::EntryParams {
                 host,

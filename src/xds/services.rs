@@ -32,6 +32,8 @@ pub struct WatchedService {
     is_invalid: Cell<bool>,
     /// The first revision received for the service; a revision is also a time in Unix ms.
     first_seen_ms: Cell<u64>,
+    /// Whether the service was reported for getting no `ServiceEntry`.
+    pub is_omission_reported: Cell<bool>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// The watch task, which is cancelled on drop.
     task: RefCell<Option<Task<()>>>,
@@ -81,6 +83,7 @@ impl ServiceCache {
             state: RefCell::default(),
             is_invalid: Cell::new(false),
             first_seen_ms: Cell::new(0),
+            is_omission_reported: Cell::new(false),
             streams: RefCell::default(),
             task: RefCell::default(),
             cache: Rc::downgrade(self),

@@ -358,6 +358,10 @@ impl Session {
                     service.first_seen_ms(),
                     is_displaced,
                 );
+                if entry.is_none() && state.port > 0 && !service.is_omission_reported.replace(true)
+                {
+                    self.xds.report_omitted_entry(&service.key);
+                }
                 entry.map(|entry| match self.protocol {
                     Protocol::Delta => Rc::clone(&entry.bare),
                     _ => Rc::clone(&entry.wrapped),

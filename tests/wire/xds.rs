@@ -361,6 +361,20 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     assert_user_api_entry(response.resources.iter().find(is_user_api).expect("the first service"));
 }
 
+#[test]
+fn service_without_a_valid_host_is_counted_and_logged() {
+    let (server, name) = (start_server(), "x".repeat(64));
+    register(&server, &name, 80, "");
+    register(&server, "valid", 80, "");
+
+    let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
+    stream.send(&request(ENTRIES, &[]));
+    assert_eq!(stream.recv().resources.len(), 1);
+    let omitted = nacre_testkit::http::metric(&server, "nacre_xds_services_omitted_total");
+    assert_eq!(omitted, Some(1.0));
+    nacre_testkit::wait::until("the service is logged", || server.log().contains(&name));
+}
+
 fn assert_user_api_entry(content: &[u8]) {
     let resource = istio::Resource::decode(content).expect("a resource");
     let metadata = resource.metadata.expect("metadata");

@@ -376,6 +376,9 @@ entries! {
     }
     "nacre_xds_responses", "xDS responses sent to proxies and istiod" { XdsResponses [] }
     "nacre_xds_refused", "xDS responses rejected by proxies and istiod" { XdsRefused [] }
+    "nacre_xds_services_omitted", "Services that got no ServiceEntry, for lack of a valid host" {
+        XdsServicesOmitted []
+    }
     "nacre_event_readers_behind", "Times an event consumer was notified of lost events" {
         EventReadersBehind [] = owner.readers_behind
     }
