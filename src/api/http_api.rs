@@ -100,6 +100,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Precedes the recorded client address of a publish that has the header `nacre-replay: true`, with
+/// which an import marks the earlier versions of a config.
+pub const REPLAY_ADDRESS_PREFIX: &str = "import:";
+
 /// Size limit of a request body. It is Nacos' own limit, and ample for names and metadata.
 const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 

@@ -9,6 +9,7 @@
 
 use super::Authenticator;
 use super::limits::{BASELINES_MAX, BASELINES_RETRY};
+use super::password::IMPORT_PLACEHOLDER_PREFIX;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use bytes::Bytes;
@@ -97,8 +98,9 @@ impl Baselines {
     }
 
     fn merge_identities(&mut self, all: &Identities) {
-        let entries =
-            all.users().map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
+        // An imported user's first password is no change: its tokens from Nacos must stay valid.
+        let users = all.users().filter(|(_, it)| !it.hash.starts_with(IMPORT_PLACEHOLDER_PREFIX));
+        let entries = users.map(|(name, user)| (Fingerprint::new(name), user.hash.fingerprint()));
         self.merge(
             entries
                 .map(|(name, credential)| (short_fingerprint(name), short_fingerprint(credential))),

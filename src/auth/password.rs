@@ -1,6 +1,6 @@
 //! Passwords, hashed as in Nacos (`auth.md` 8). They are never logged or stored.
 //!
-//! bcrypt is slow on purpose, so only the password thread calls these functions.
+//! bcrypt is slow on purpose, so only the password thread hashes and verifies.
 
 use super::limits::{BCRYPT_COST, BCRYPT_COST_MAX};
 use nacre_shards::durable::identity::change::PASSWORD_BYTES_MAX;
@@ -20,6 +20,9 @@ impl fmt::Debug for Password {
 /// A hash that no password matches, because bcrypt cannot produce its last bits. Logins of unknown
 /// users are checked against it, so that they take as long as other logins.
 const DUMMY_HASH: &str = "$2a$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dby";
+
+/// The start of the stored hash of a user that an import has created without a password.
+pub const IMPORT_PLACEHOLDER_PREFIX: &str = "!import:";
 
 /// Character classes of a generated password, which has at least one of each, as in Nacos.
 const CHAR_CLASSES: [&[u8]; 4] =
@@ -64,6 +67,15 @@ pub fn matches(password: &str, hash: Option<&str>) -> bool {
     let is_allowed = validate(password).is_ok();
     let is_match = bcrypt::verify(password, usable_hash.unwrap_or(DUMMY_HASH)).unwrap_or(false);
     is_match && is_allowed && usable_hash.is_some()
+}
+
+/// Whether `hash` is a well-formed bcrypt hash whose cost this server accepts for a login.
+pub fn is_usable_hash(hash: &str) -> bool {
+    const HASH_BYTES: usize = 60;
+    const COST_MIN: u32 = 4;
+    let has_cost = bcrypt_cost(hash).is_some_and(|it| (COST_MIN..=BCRYPT_COST_MAX).contains(&it));
+    let is_encoded = hash.bytes().all(|it| it.is_ascii_alphanumeric() || b"$./".contains(&it));
+    has_cost && is_encoded && hash.len() == HASH_BYTES && hash.parse::<bcrypt::HashParts>().is_ok()
 }
 
 /// The work factor of a hash that begins with `$2a$`, `$2b$` or `$2y$`.
@@ -131,6 +143,7 @@ mod tests {
             DUMMY_HASH,
         ] {
             assert!(!matches("nacos", Some(row)), "{row}");
+            assert!(row == DUMMY_HASH || !is_usable_hash(row), "{row}");
         }
         assert!(!matches("nacos", None));
     }

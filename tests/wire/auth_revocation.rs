@@ -59,3 +59,18 @@ fn setting_accepts_or_rejects_all_tokens_without_a_credential_claim() {
         assert!(is_token_revoked(&node, "bob", &bound));
     }
 }
+
+#[test]
+fn first_password_of_an_imported_user_keeps_its_tokens_from_nacos() {
+    let node = AuthNode::start(&[]);
+    let hash = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
+    node.admin_ok("POST", "/v3/auth/user/import?username=bob&passwordHash=");
+    node.admin_ok("POST", "/v3/auth/role?username=bob&role=reader");
+    node.admin_ok("POST", "/v3/auth/permission?role=reader&resource=dev:*:*&action=r");
+
+    node.admin_ok("POST", &format!("/v3/auth/user/import?username=bob&passwordHash={hash}"));
+    assert!(is_token_accepted(&node, &legacy_token("bob")));
+
+    node.admin_ok("PUT", "/v3/auth/user?username=bob&newPassword=second-secret");
+    assert!(is_token_revoked(&node, "bob", &legacy_token("bob")));
+}

@@ -21,7 +21,8 @@ const VALID_PARAMS: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9
                      &group=DEFAULT_GROUP&content=changed&namespaceId=kept&namespaceName=changed\
                      &namespace=kept&namespaceShowName=changed&customNamespaceId=new\
                      &username=kept&newPassword=changed&password=changed&role=new&resource=x:*:*\
-                     &action=r&entry=pushEnabled&value=false&ids=1&pageNo=1&pageSize=9&quota=7";
+                     &action=r&entry=pushEnabled&value=false&ids=1&pageNo=1&pageSize=9&quota=7\
+                     &passwordHash=";
 
 pub struct RawRequest;
 

@@ -55,7 +55,8 @@ const NUMBER_PARAMS: [&str; 15] = [
     "loaderFactor",
 ];
 
-const FLAG_PARAMS: [&str; 13] = [
+const FLAG_PARAMS: [&str; 14] = [
+    "overwrite",
     "healthy",
     "valid",
     "enabled",
@@ -71,8 +72,16 @@ const FLAG_PARAMS: [&str; 13] = [
     "aggregation",
 ];
 
-const STRUCTURED_PARAMS: [&str; 7] =
-    ["metadata", "selector", "healthChecker", "instances", "beat", "Listening-Configs", "ips"];
+const STRUCTURED_PARAMS: [&str; 8] = [
+    "passwordHash",
+    "metadata",
+    "selector",
+    "healthChecker",
+    "instances",
+    "beat",
+    "Listening-Configs",
+    "ips",
+];
 
 const NAMING_PARAMS: &str =
     "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";

@@ -1,5 +1,7 @@
 //! Login, the first administrator, users, roles and permissions (`auth.md` 5 to 7).
 
+pub(super) mod import;
+
 use super::input::Input;
 use super::route::Version;
 use super::{Api, CallError, Outcome};

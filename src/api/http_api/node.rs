@@ -67,9 +67,10 @@ pub(super) fn server_state_json(api: &Api) -> String {
         "auth_admin_request": needs_first_admin.to_string(),
         "login_page_enabled": policy.console.to_string(),
         "console_ui_enabled": node.console_enabled.to_string(),
-        // These three fields are nacre extensions. `cluster_id` is null during startup.
+        // The remaining fields are nacre extensions. `cluster_id` is null during startup.
         "cluster_id": node.cluster_id.get(),
         "conditional_mirrors": "true",
+        "import_api": "true",
         "external_database": node.database.is_some().to_string(),
     });
     if let Some(oidc) = &policy.oidc {

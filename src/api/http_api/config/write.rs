@@ -4,7 +4,7 @@ use super::{
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, encoding, memory, response};
+use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, encoding, memory, response};
 use nacre_proto::code::Code;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
@@ -46,8 +46,11 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     if !is_verbatim {
         api.info.plugins.prepare(&api.tables, &mut request).await?;
     }
-    let call =
-        message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
+    let mut source = write_source(input);
+    if input.header("nacre-replay")? == Some("true") {
+        source.client_ip = format!("{REPLAY_ADDRESS_PREFIX}{}", source.client_ip).into();
+    }
+    let call = message::config::Call::Publish { request: Box::new(request), source };
     let shard_reply = api.call_shard(Call::Config(call)).await?;
     match check_committed(shard_reply) {
         Ok(()) => Ok(success_response(input.version)),

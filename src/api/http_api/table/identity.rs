@@ -48,6 +48,11 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Any, "/v1/auth", Console, WRITE)
         .legacy_route(Any, "/v1/auth/users", Console, WRITE)
         .route(Any, "/v3/auth/user", WRITE),
+    handler!(identity::import::import_user)
+        .on("console/users")
+        .requires(UserManagement)
+        .takes(&["username! &passwordHash overwrite:b dryRun:b"])
+        .route(Post, "/v3/auth/user/import", WRITE),
     handler!(|api, input| identity::list_users(api, input))
         .on("console/users")
         .requires(UserManagement)
