@@ -34,6 +34,7 @@ mod configs;
 mod encryption;
 mod failures;
 mod health;
+mod leaving;
 mod names;
 mod older;
 mod postgres;
@@ -51,6 +52,7 @@ use batch::*;
 use configs::*;
 use encryption::*;
 use failures::*;
+use leaving::*;
 use names::*;
 use older::*;
 use rows::*;
@@ -96,6 +98,7 @@ for_each_engine! {
     logins_work_after_a_slow_database_start
     names_are_compared_exactly_under_any_collation
     history_lists_changes_regardless_of_author_name
+    second_cluster_takes_over_configs_and_accounts
 }
 
 /// Only MySQL is tested, because PostgreSQL's client library tries every address by itself.

@@ -1,20 +1,22 @@
-//! The command lines of `nacre import`, `nacre bridge` and `nacre bridge-resolve`.
+//! The command lines of `nacre import`, `nacre bridge`, `nacre bridge-resolve` and `nacre migrate`.
 
+mod access;
 mod bridge;
+mod check;
 
-use crate::cli::prompt;
+use access::ServerAccess;
 use bridge::{BridgeCommand, ResolveCommand};
 use clap::{Args, Subcommand, ValueEnum};
 use nacre_api::local_admin::wire::CommandError;
 use nacre_migrate::configs::Name;
 use nacre_migrate::copy_configs::ConflictPolicy;
-use nacre_migrate::http::{Auth, ClientLimits, HttpClient, HttpError};
+use nacre_migrate::http::{ClientLimits, HttpError};
 use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
-use nacre_migrate::side::{PUBLIC, Server};
+use nacre_migrate::passwords::PasswordHashes;
+use nacre_migrate::side::PUBLIC;
 use nacre_migrate::source::{ExportArchive, Source};
-use nacre_migrate::state::{StateDirectory, StateError};
-use nacre_migrate::users::TargetNode;
+use nacre_migrate::state::StateError;
 use nacre_proto::list;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals::Signals;
@@ -23,9 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
-
-/// Maximum size of an exported file, which is read into memory.
+/// Maximum size of an input file, which is read into memory.
 const FILE_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Request timeout for imports. Fetching a late page of a large database table is slow.
@@ -46,6 +46,9 @@ pub enum MigrationCommand {
     Bridge(BridgeCommand),
     /// List the conflicts of a bridge, or resolve them; exit code 1: conflicts remain
     BridgeResolve(ResolveCommand),
+    /// Check a migration from Nacos
+    #[command(subcommand)]
+    Migrate(check::MigrateCommand),
 }
 
 fn jobs_parser() -> clap::builder::RangedI64ValueParser<u16> {
@@ -86,43 +89,16 @@ pub struct ImportCommand {
     /// A config that has only a beta release, which no API lists; may be repeated
     #[arg(long, value_name = "NAMESPACE/GROUP/DATA_ID", value_parser = parse_config_name)]
     pub beta: Vec<Name>,
+    /// File with the password hashes that the old server does not reveal: a user name, a tab and a
+    /// bcrypt hash on each line
+    #[arg(long, value_name = "FILE")]
+    pub password_hashes: Option<PathBuf>,
     /// Write nothing if `--conflict overwrite` would delete more items than this
     #[arg(long, value_name = "COUNT", default_value_t = DELETIONS_MAX)]
     pub max_deletions: usize,
     /// Concurrent requests
     #[arg(long, default_value_t = 32, value_parser = jobs_parser())]
     pub jobs: u16,
-}
-
-/// The new server's address, and credentials for both servers. Passwords are never flags, because
-/// every local user can read a command line.
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ServerAccess {
-    /// Address of the new server
-    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_TARGET)]
-    pub to: String,
-    /// User of the old server, an administrator; the password is in NACRE_FROM_PASSWORD, or in the
-    /// file of --password-file, or prompted for
-    #[arg(long, value_name = "NAME")]
-    pub user: Option<String>,
-    #[arg(long, value_name = "FILE", requires = "user", help = "File with the password")]
-    pub password_file: Option<PathBuf>,
-    /// File with a token of the old server, instead of user and password
-    #[arg(long, value_name = "FILE", conflicts_with = "user")]
-    pub token_file: Option<PathBuf>,
-    /// User of the new server; the password is in NACRE_TO_PASSWORD, or in the file of
-    /// --to-password-file, or prompted for
-    #[arg(long, value_name = "NAME")]
-    pub to_user: Option<String>,
-    #[arg(long, value_name = "FILE", requires = "to_user", help = "File with the password")]
-    pub to_password_file: Option<PathBuf>,
-    /// File with a token of the new server, instead of user and password
-    #[arg(long, value_name = "FILE", conflicts_with = "to_user")]
-    pub to_token_file: Option<PathBuf>,
-    /// Directory for the baseline, the list of imported items and the write log [default: one for
-    /// each pair of addresses in ~/.local/state/nacre/migration]
-    #[arg(long, value_name = "DIRECTORY")]
-    pub state: Option<PathBuf>,
 }
 
 /// The action for an item that exists on the new server with different content.
@@ -196,6 +172,7 @@ pub fn run(
         MigrationCommand::Import(command) => import(command, data, environment),
         MigrationCommand::Bridge(command) => bridge::run_bridge(command, data, environment),
         MigrationCommand::BridgeResolve(command) => bridge::resolve_conflicts(command),
+        MigrationCommand::Migrate(command) => check::run(command, data, environment),
     }
 }
 
@@ -217,16 +194,16 @@ fn import(
         beta_only: command.beta.clone(),
         deletions_max: command.max_deletions,
     };
+    let hashes =
+        &command.password_hashes.as_deref().map(read_hashes).transpose()?.unwrap_or_default();
     let source = match Path::new(&command.source).is_file() {
         true => Source::File(read_archive(Path::new(&command.source), &options.namespaces)?),
         false => {
-            let login = command.servers.source_login(environment)?;
-            Source::Server(Server::connect(HttpClient::new(&command.source, login, limits, clock))?)
+            let old = command.servers.source.remote(&command.source, environment)?;
+            Source::Server(Box::new(old.connect(limits, clock)?))
         }
     };
-    let login = command.servers.target_login(environment)?;
-    let target = Server::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
-    let node = TargetNode::find_by_data_directory(data, target.http.base_url());
+    let target = command.servers.target.remote(environment)?.connect(limits, clock)?;
     let from = source.as_server().map_or("file", |side| side.http.base_url());
     let bases = [from, target.http.base_url()];
     let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
@@ -235,7 +212,7 @@ fn import(
         state => Some(state?),
     };
     let (source, target, options, state) = (&source, &target, &options, state.as_ref());
-    let import = Import { source, target, options, node, state, is_stopped: &|| false, clock };
+    let import = Import { source, target, options, hashes, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
     print!("{}", nacre_runtime::escape::multiline(&import.render_plan(&plan)));
     if plan.has_conflicts() && options.policy == ConflictPolicy::Abort {
@@ -273,75 +250,19 @@ fn read_archive(path: &Path, namespaces: &[String]) -> Result<ExportArchive, Err
         [one] => one,
         _ => return Err(failed("a file can be imported into only one namespace".to_owned())),
     };
+    ExportArchive::read(&read_file(path)?, namespace).map_err(|error| failed(error.to_string()))
+}
+
+fn read_hashes(path: &Path) -> Result<PasswordHashes, Error> {
+    let hashes = PasswordHashes::parse(&String::from_utf8_lossy(&read_file(path)?));
+    hashes.map_err(|reason| Error::cannot_run(format!("{}: {reason}", path.display())))
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
+    let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let bytes = fs::metadata(path).map_err(|error| failed(error.to_string()))?.len();
     if bytes > FILE_BYTES_MAX {
         return Err(failed(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
     }
-    let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
-    ExportArchive::read(&bytes, namespace).map_err(|error| failed(error.to_string()))
-}
-
-impl ServerAccess {
-    /// The state directory for two base URLs: that of `--state`, or the first default that exists
-    /// or can be created. A dry run creates none.
-    fn state_directory(
-        &self,
-        [old, new]: [&str; 2],
-        data: &Path,
-        environment: &EnvVars,
-        dry_run: bool,
-    ) -> Result<StateDirectory, StateError> {
-        let create = |it: StateDirectory| if dry_run { Ok(it) } else { it.create().map(|()| it) };
-        if let Some(path) = &self.state {
-            return create(StateDirectory(path.clone()));
-        }
-        let roots = [("XDG_STATE_HOME", "nacre"), ("HOME", ".local/state/nacre")];
-        let root = |(variable, below): &(&str, &str)| {
-            let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
-            Some(Path::new(value).join(below)).filter(|path| path.is_absolute())
-        };
-        let below = |root: &Path| StateDirectory::new(&root.join("migration"), old, new);
-        let defaults: Vec<_> = roots.iter().filter_map(root).map(|root| below(&root)).collect();
-        let existing = defaults.iter().cloned().chain([below(data)]).find(|it| it.0.is_dir());
-        let created = || defaults.into_iter().find_map(|it| create(it).ok());
-        existing.or_else(created).map_or_else(|| create(below(data)), Ok)
-    }
-
-    fn source_login(&self, environment: &EnvVars) -> Result<Auth, Error> {
-        let files = (self.password_file.as_deref(), self.token_file.as_deref());
-        login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)
-    }
-
-    fn target_login(&self, environment: &EnvVars) -> Result<Auth, Error> {
-        let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
-        login(self.to_user.as_deref(), files, "NACRE_TO_PASSWORD", "the new server", environment)
-    }
-}
-
-fn login(
-    user: Option<&str>,
-    (password, token): (Option<&Path>, Option<&Path>),
-    variable: &str,
-    server: &str,
-    environment: &EnvVars,
-) -> Result<Auth, Error> {
-    if let Some(token) = token {
-        return Ok(Auth::Token(read_secret(token)?));
-    }
-    let Some(user) = user else { return Ok(Auth::None) };
-    let from_env = environment.iter().find(|(name, _)| name == variable);
-    let password = match (password, from_env) {
-        (Some(file), _) => read_secret(file)?,
-        (None, Some((_, password))) => password.clone(),
-        (None, None) => {
-            prompt::prompt_existing_password(&format!("{user} on {server}")).map_err(|error| {
-                Error::cannot_run(format!("failed to read the password of {user}: {error}"))
-            })?
-        }
-    };
-    Ok(Auth::Password { user: user.to_owned(), password })
-}
-
-fn read_secret(path: &Path) -> Result<String, Error> {
-    prompt::read_secret_file(path).map_err(Error::cannot_run)
+    fs::read(path).map_err(|error| failed(error.to_string()))
 }

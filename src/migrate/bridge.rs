@@ -26,8 +26,10 @@ mod writer;
 use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
+use conflicts::Conflict;
 use holds::HoldTracker;
 use instances::{EphemeralReconciler, RoundReport};
+pub(crate) use mirrors::is_mirror;
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use overrides::OverrideTracker;
@@ -110,7 +112,8 @@ impl Bridge<'_> {
         let status = self.status(&round, &report, &resolve_command);
         self.write_status_files(&status)?;
         let mut text = String::new();
-        for line in problem_lines(&status).into_iter().chain([status.summary_line()]) {
+        let describe = |conflict: &Conflict| conflict.with_diff().trim_end().to_owned();
+        for line in problem_lines(&status, describe).into_iter().chain([status.summary_line()]) {
             let _ = writeln!(text, "{line}");
         }
         let is_complete =
@@ -201,7 +204,7 @@ impl Bridge<'_> {
                     return 2;
                 }
                 // Log each problem once, when it appears. A closed pipe must not stop the bridge.
-                let current = problem_lines(&status);
+                let current = problem_lines(&status, Conflict::to_string);
                 for line in current.iter().filter(|line| !logged.contains(*line)) {
                     let _ = writeln!(io::stderr(), "{line}");
                 }
@@ -246,15 +249,16 @@ impl Bridge<'_> {
 }
 
 /// Returns a line for each skipped change, instance held offline, failure and conflict.
-fn problem_lines(status: &BridgeStatus<'_>) -> Vec<String> {
+fn problem_lines(status: &BridgeStatus<'_>, describe: fn(&Conflict) -> String) -> Vec<String> {
     let PersistentDataReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
     lines.extend(status.round.held.iter().map(|it| format!("held offline: {it}")));
     lines.extend(status.differences().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));
-    lines.extend(conflicts.iter().map(ToString::to_string));
+    lines.extend(conflicts.iter().map(describe));
     if !conflicts.is_empty() {
         lines.push(format!("resolve conflicts with: {}", status.resolve_command));
+        lines.push("without --keep, that command shows the diffs, authors and times".to_owned());
     }
     lines
 }

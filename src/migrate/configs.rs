@@ -3,6 +3,7 @@
 use super::ai_storage::is_inaccessible;
 use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
 use super::side::{ApiVersion, PUBLIC, Paths, Server, array, string};
+use nacre_api::http_api::REPLAY_ADDRESS_PREFIX;
 use nacre_node::hooks::encryption;
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
@@ -20,9 +21,9 @@ const BETA: Paths<'_> = Paths { v1: "/v1/cs/configs", v3: "/v3/admin/cs/config/b
 const HISTORY: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history/list" };
 const HISTORY_DETAIL: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history" };
 
-/// The user name under which an import replays a config's history. If the current version has this
-/// user, the replay is unfinished: the next import resumes it, and the bridge skips it.
-pub const REPLAY_USER: &str = "nacre-import-history";
+/// The author of a replayed version whose real author is unknown, or whose target cannot mark the
+/// version in another way. It also means [`Config::is_replay`].
+const REPLAY_USER: &str = "nacre-import-history";
 
 const ALL_NAMESPACES: &str = "*";
 
@@ -85,6 +86,13 @@ pub struct Config {
     /// `None` for a config from a file.
     #[serde(skip)]
     pub server_md5: Option<Md5>,
+    /// When the config was last published, in Unix milliseconds, if the server reports that.
+    #[serde(skip)]
+    pub modified_ms: Option<u64>,
+    /// Whether this is an earlier version that an import replays. If it is the current version, the
+    /// replay is unfinished: the next import resumes it, and the bridge skips it.
+    #[serde(skip)]
+    pub is_replay: bool,
 }
 
 impl Config {
@@ -102,6 +110,8 @@ impl Config {
                 )
             })?;
         }
+        let user = string(value, &["createUser", "srcUser"]);
+        let is_marked = string(value, &["createIp"]).starts_with(REPLAY_ADDRESS_PREFIX);
         Ok(Self {
             content,
             kind: normalize_type(&string(value, &["type"])).to_owned(),
@@ -112,7 +122,9 @@ impl Config {
             effect: string(value, &["effect"]),
             schema: string(value, &["schema"]),
             encrypted_data_key: key,
-            user: string(value, &["createUser", "srcUser"]),
+            is_replay: is_marked || user == REPLAY_USER,
+            user,
+            modified_ms: value["modifyTime"].as_u64().filter(|ms| *ms > 0),
             server_md5: Some(stored),
         })
     }
@@ -409,7 +421,10 @@ impl Server {
             ApiVersion::V1 => ("config_tags", "src_user"),
             ApiVersion::V3 => ("configTags", "srcUser"),
         };
+        let is_unmarked = config.is_replay && (!self.has_import_api || config.user.is_empty());
+        let author = if is_unmarked { REPLAY_USER } else { config.user.as_str() };
         let mut pairs = self.name_params(name).to_vec();
+        pairs.extend((!author.is_empty()).then_some((user, author)));
         pairs.push(("content", &config.content));
         // Send these even if empty, because servers keep the current value of an omitted parameter.
         pairs.extend([("appName", config.app_name.as_str()), (tags, config.tags.as_str())]);
@@ -420,7 +435,6 @@ impl Server {
             ("effect", &config.effect),
             ("schema", &config.schema),
             ("encryptedDataKey", &config.encrypted_data_key),
-            (user, &config.user),
         ] {
             if !value.is_empty() {
                 pairs.push((key, value));
@@ -429,6 +443,7 @@ impl Server {
         let condition = replaces.map_or_else(|| NO_CONTENT_MD5.to_owned(), Md5::to_hex);
         let mut headers = vec![("casMd5", condition.as_str())];
         headers.extend(beta.map(|addresses| ("betaIps", addresses)));
+        headers.extend(config.is_replay.then_some(("nacre-replay", "true")));
         if config.server_md5.is_some() {
             headers.push(("nacre-verbatim", "true"));
         }
@@ -482,14 +497,17 @@ impl Server {
         none_if_absent(self.get(HISTORY_DETAIL, &pairs))
     }
 
-    /// Up to `limit` previous versions of a config, oldest first.
+    /// Up to `limit` previous versions of a config, oldest first, each with its author.
     pub fn previous_versions(&self, name: &Name, limit: usize) -> Result<Vec<Config>, HttpError> {
         let page = self.history(name, limit)?;
-        let mut versions = Vec::new();
-        for row in array(&page, &["pageItems"]).iter().rev() {
+        let formal = array(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
+        let (mut versions, mut last_writer) = (Vec::new(), String::new());
+        for row in formal.rev() {
+            // A row names the user who replaced its content. The row before it names the author.
+            let author = std::mem::replace(&mut last_writer, string(row, &["srcUser"]));
             // A history row for an insert holds the new content; one for an update holds the old.
             let operation = string(row, &["opType"]);
-            if operation.trim() == "I" || string(row, &["publishType"]) == "gray" {
+            if operation.trim() == "I" {
                 continue;
             }
             let Some(value) = self.get_history_row(name, &row_id(row))? else { continue };
@@ -498,7 +516,8 @@ impl Server {
             // A version whose stored form cannot be restored is left out of the copied history.
             let Ok(mut config) = Config::from_response(name, &value) else { continue };
             config.kind = normalize_type(&string(&extended, &["type"])).to_owned();
-            REPLAY_USER.clone_into(&mut config.user);
+            config.user = if author.is_empty() { string(&extended, &["src_user"]) } else { author };
+            config.is_replay = true;
             if !config.content.trim().is_empty() {
                 versions.push(config);
             }

@@ -1,6 +1,6 @@
 //! Compares the configs of a namespace, and copies those that are missing or differ.
 
-use super::configs::{Config, ConfigRow, Name, REPLAY_USER};
+use super::configs::{Config, ConfigRow, Name};
 use super::copy_ai::AiResources;
 use super::http::HttpError;
 use super::index::{ConfigIndex, DiffState};
@@ -40,6 +40,8 @@ pub struct ConfigDiff {
     pub target_only: u64,
     /// The names of the first few configs that differ between source and target.
     pub examples: Vec<String>,
+    /// The first few configs that differ, without beta releases.
+    pub differing_names: Vec<Name>,
     /// Number of beta releases whose content or client addresses differ on the target.
     pub differing_betas: u64,
     /// The configs and beta releases of the source.
@@ -60,6 +62,8 @@ impl ConfigDiff {
         self.items.extend(other.items);
         self.absent.extend(other.absent);
         self.failures.extend(other.failures);
+        self.differing_names.extend(other.differing_names);
+        self.differing_names.truncate(LISTED_MAX);
         self.examples.extend(other.examples);
         self.examples.truncate(LISTED_MAX);
     }
@@ -71,6 +75,8 @@ impl ConfigDiff {
             Some(DiffState::Differs) => {
                 self.differing += 1;
                 self.examples.push(name.to_string());
+                self.differing_names.push(name.clone());
+                self.differing_names.truncate(LISTED_MAX);
             }
             None => {}
         }
@@ -212,10 +218,7 @@ impl ConfigCopier<'_> {
             return Ok(listed);
         }
         let Some(existing) = self.target.config(name)? else { return Ok(DiffState::Missing) };
-        if listed == DiffState::Differs
-            && existing.user == REPLAY_USER
-            && self.source.as_server().is_some()
-        {
+        if listed == DiffState::Differs && existing.is_replay && self.source.as_server().is_some() {
             return Ok(DiffState::Missing);
         }
         let config = self.source_config(name, Some(&existing))?;
@@ -342,7 +345,7 @@ impl ConfigCopier<'_> {
             (Some(existing), _) if self.configs_match(name, &config, &existing) => {
                 return Ok(false);
             }
-            (Some(existing), _) if existing.user != REPLAY_USER => {
+            (Some(existing), _) if !existing.is_replay => {
                 if self.policy != ConflictPolicy::Overwrite {
                     return Err(HttpError::permanent(
                         "it was published concurrently on the new server",

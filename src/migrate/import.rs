@@ -1,5 +1,8 @@
 //! `nacre import`: prints the plan, copies the data, and compares both servers.
 
+mod accounts;
+mod summary;
+
 use super::ai;
 use super::configs::Name;
 use super::copy_ai::AiResources;
@@ -7,13 +10,14 @@ use super::copy_configs::{self, ConfigCopier, ConflictPolicy, CopyStats, LISTED_
 use super::copy_services::{self, WriteOptions};
 use super::http::HttpError;
 use super::item::Item;
+use super::passwords::PasswordHashes;
 use super::progress::Progress;
 use super::removed;
 use super::side::{ApiVersion, Namespace, PUBLIC, Server};
 use super::source::Source;
 use super::state::{ImportedItems, StateDirectory};
 use super::uncopied;
-use super::users::{Accounts, TargetNode};
+use super::users::{AccountDiff, Accounts};
 use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -37,8 +41,8 @@ pub struct Import<'a> {
     pub source: &'a Source,
     pub target: &'a Server,
     pub options: &'a ImportOptions,
-    /// The new node's data directory, which is needed to import password hashes.
-    pub node: Option<TargetNode>,
+    /// The password hashes that the source does not reveal.
+    pub hashes: &'a PasswordHashes,
     /// Where import state is saved; `None` when importing a file, or if no directory is usable.
     pub state: Option<&'a StateDirectory>,
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
@@ -48,19 +52,26 @@ pub struct Import<'a> {
 /// The result of comparing source and target, before the import writes anything.
 #[derive(Default)]
 pub struct ImportPlan {
-    namespaces: Vec<Namespace>,
+    pub(crate) namespaces: Vec<Namespace>,
     new_namespaces: Vec<Namespace>,
     configs: copy_configs::ConfigDiff,
     services: copy_services::ServiceDiff,
-    accounts: Accounts,
+    /// `None` if a server does not list its accounts.
+    pub(crate) accounts: Option<AccountDiff>,
+    /// The diffs of the first few configs that differ, each below the config's name.
+    pub(crate) diffs: Vec<String>,
     /// The AI resources in each namespace to import, by namespace ID.
     ai: BTreeMap<String, AiResources>,
     /// Descriptions of the data that cannot be imported, with workarounds.
-    unsupported: Vec<String>,
+    pub(crate) unsupported: Vec<String>,
+    /// Kinds of data that the source may have, but that no API lists.
+    pub(crate) unlisted: Vec<String>,
+    /// Whether the target accepts the source's tokens; `None` if that was not tried.
+    pub(crate) accepts_tokens: Option<bool>,
     /// AI resources that the target lacks and no import can copy; they make the import incomplete.
-    ai_missing: Vec<String>,
+    pub(crate) ai_missing: Vec<String>,
     /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
-    failures: Vec<String>,
+    pub(crate) failures: Vec<String>,
     warnings: Vec<String>,
     /// Items that this or an earlier import saw on the source, and that the target may still have.
     imported: ImportedItems,
@@ -80,6 +91,7 @@ impl ImportPlan {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
             || !self.removed_on_source.is_empty()
             || !self.deleted_on_target.is_empty()
+            || self.accounts.as_ref().is_some_and(|it| !it.passwords.differing.is_empty())
     }
 
     /// The number of items that `--conflict overwrite` would delete.
@@ -129,7 +141,8 @@ impl Import<'_> {
         match self.source {
             Source::Server(source) => {
                 Self::plan_items_not_copied(source, &mut plan)?;
-                let accounts = self.plan_accounts(source, &mut plan);
+                self.plan_accounts(source, &mut plan)?;
+                let accounts = plan.accounts.as_ref().map(|diff| diff.items.clone());
                 self.plan_warnings(source, &mut plan);
                 self.plan_uncopied_ai_resources(source, &mut plan)?;
                 self.plan_source_deletions(source, accounts.as_ref(), &mut plan)?;
@@ -139,6 +152,7 @@ impl Import<'_> {
             }
             Source::File(file) => plan.unsupported.extend(file.unrecognized.iter().cloned()),
         }
+        self.plan_diffs(&mut plan)?;
         Ok(plan)
     }
 
@@ -256,7 +270,9 @@ impl Import<'_> {
             copied.retain(|item| !plan.deleted_on_target.contains(item));
         } else {
             plan.excluded.clone_from(&plan.deleted_on_target);
-            plan.accounts.remove(&plan.excluded);
+            if let Some(accounts) = &mut plan.accounts {
+                accounts.missing.remove(&plan.excluded);
+            }
             plan.new_namespaces
                 .retain(|it| !plan.excluded.contains(&Item::Namespace(it.id.clone())));
         }
@@ -277,8 +293,8 @@ impl Import<'_> {
         absent: &BTreeSet<Item>,
         has_rejections: bool,
     ) -> Result<(), HttpError> {
-        let accounts =
-            (!plan.accounts.is_empty()).then(|| Accounts::load(self.target)).transpose()?;
+        let has_created = plan.accounts.as_ref().is_some_and(|it| !it.missing.is_empty());
+        let accounts = has_created.then(|| Accounts::load(self.target)).transpose()?;
         let accounts = accounts.unwrap_or_default().removable_items();
         let is_copied = |item: &&Item| match item {
             Item::Config(_) | Item::Instance(..) => !absent.contains(item),
@@ -321,12 +337,12 @@ impl Import<'_> {
     fn plan_warnings(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
-        plan.unsupported.push(beta.to_owned());
-        plan.unsupported.push("tag releases of configs: no API lists them".to_owned());
+        plan.unlisted.push(beta.to_owned());
+        plan.unlisted.push("tag releases of configs: no API lists them".to_owned());
         if source.generation == ApiVersion::V3 {
             let text = "namespaces that were never created: Nacos 3.x may not list them; specify \
                         them with --namespace";
-            plan.unsupported.push(text.to_owned());
+            plan.unlisted.push(text.to_owned());
             let text = "held locks: the servers do not exclude each other's holders, so switch \
                         all clients of a lock together";
             plan.unsupported.push(text.to_owned());
@@ -357,49 +373,17 @@ impl Import<'_> {
         // Try a source token on the target. A missing user or permission gives a different error.
         let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
         let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
-        if response.and_then(Result::err).is_some_and(|error| error.is_invalid_token()) {
+        // nacre binds a token to its user's hash, and the administrators' hashes always differ.
+        let is_rejection =
+            |it: HttpError| it.is_invalid_token() || it.is_revoked_token() && !source.is_nacre();
+        plan.accepts_tokens = response.map(|it| !it.is_err_and(is_rejection));
+        if plan.accepts_tokens == Some(false) {
             let text = "the new server rejects the old server's tokens, so migrated clients get \
                         403 until they log in again; set \
-                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key";
+                        nacos.core.auth.plugin.nacos.token.secret.key to the old server's key, \
+                        or after a change of password nacre.auth.unbound-tokens=accept";
             plan.warnings.push(text.to_owned());
         }
-    }
-
-    /// Plans the import of users, roles and permissions, unless a server does not list them.
-    fn plan_accounts(&self, source: &Server, plan: &mut ImportPlan) -> Option<[BTreeSet<Item>; 2]> {
-        let both = Accounts::load(source).and_then(|from| Ok((from, Accounts::load(self.target)?)));
-        let (mut from, existing) = match both {
-            Ok(both) => both,
-            Err(error) => {
-                // These statuses mean that the server has no user API, and therefore no users.
-                let has_users = !matches!(error.status, 404 | 410 | 501);
-                let lines = if has_users { &mut plan.failures } else { &mut plan.unsupported };
-                lines.push(format!("users, roles and permissions: {error}"));
-                return None;
-            }
-        };
-        let orphans = from.take_orphans(&existing).into_iter();
-        let reason = "it grants nothing, because its user is deleted or its role has no members";
-        plan.unsupported.extend(orphans.map(|item| format!("{item}: {reason}")));
-        plan.accounts = from.missing_from(&existing);
-        let missing = plan.accounts.users_without_password(self.node.as_ref());
-        if !missing.is_empty() {
-            plan.unsupported.push(format!(
-                "passwords of {}: these users are imported, but cannot log in until `nacre user \
-                 password NAME` sets a password. To import the password hashes, if the old server \
-                 exposes them, run the import on the new node's host and pass its data directory \
-                 with --data",
-                missing.join(", ")
-            ));
-        }
-        let others: Vec<_> = from.extra_administrators().collect();
-        if !others.is_empty() {
-            plan.unsupported.push(format!(
-                "the administrator role of {}: the new server supports only one administrator",
-                others.join(", ")
-            ));
-        }
-        Some([from.removable_items(), existing.removable_items()])
     }
 
     fn select_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
@@ -473,9 +457,9 @@ impl Import<'_> {
         for namespace in &plan.new_namespaces {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
-        if self.source.as_server().is_some() {
+        if let Some(accounts) = &plan.accounts {
             // Create users first, because a user cannot own AI resources that were created earlier.
-            isolate("", Ok(plan.accounts.create_on(self.target, self.node.as_ref())?))?;
+            isolate("", Ok(self.copy_accounts(accounts)?))?;
         }
         let ImportPlan { configs, .. } = plan;
         let total = configs.equal + configs.missing + configs.differing;
@@ -545,13 +529,15 @@ impl Import<'_> {
             "services with persistent instances or settings: {} equal, {} differ, {} missing",
             services.equal, services.differing, services.missing
         );
-        let examples: Vec<_> = configs.examples.into_iter().chain(services.examples).collect();
+        let accounts = self.verify_accounts(plan, text)?;
+        let examples = configs.examples.into_iter().chain(services.examples);
+        let examples: Vec<_> = examples.chain(accounts.iter().cloned()).collect();
         append_section(text, "different:", &examples);
         append_section(text, "failed:", &failures);
         let mismatches =
             configs.differing + configs.missing + services.differing + services.missing;
         let absent = configs.absent.into_iter().chain(services.absent).collect();
-        Ok((mismatches == 0 && failures.is_empty(), absent))
+        Ok((mismatches == 0 && accounts.is_empty() && failures.is_empty(), absent))
     }
 
     pub fn render_plan(&self, plan: &ImportPlan) -> String {
@@ -577,27 +563,25 @@ impl Import<'_> {
              instances",
             services.missing, services.equal, services.differing, services.instances
         );
-        let _ = writeln!(
-            text,
-            "users: {} new, roles: {}, permissions: {}",
-            accounts.users.len(),
-            accounts.roles.len(),
-            accounts.permissions.len()
-        );
+        text.push_str(&accounts::plan_line(accounts.as_ref().unwrap_or(&AccountDiff::default())));
         let _ = writeln!(
             text,
             "ephemeral instances: {}; their clients re-register them, or `nacre bridge` mirrors \
              them",
             services.ephemeral
         );
-        let examples: Vec<_> = configs.examples.iter().chain(&services.examples).cloned().collect();
+        let examples = configs.examples.iter().chain(&services.examples).cloned();
+        let passwords = accounts.iter().flat_map(AccountDiff::differing_passwords);
+        let examples: Vec<_> = examples.chain(passwords).collect();
         append_section(&mut text, "different on the new server:", &examples);
+        append_section(&mut text, "diffs:", &plan.diffs);
         let removed: Vec<_> = plan.removed_on_source.iter().map(ToString::to_string).collect();
         append_section(&mut text, "removed on the old server since an earlier import:", &removed);
         let deleted: Vec<_> = plan.deleted_on_target.iter().map(ToString::to_string).collect();
         append_section(&mut text, "deleted on the new server since an earlier import:", &deleted);
         append_section(&mut text, "failed:", &plan.failures);
         append_section(&mut text, "cannot be imported:", &plan.unsupported);
+        append_section(&mut text, "unknown, and not imported if there are any:", &plan.unlisted);
         // Do not truncate this list, because the operator must publish each resource manually.
         if !plan.ai_missing.is_empty() {
             text.push_str(
@@ -639,7 +623,7 @@ fn append_section(text: &mut String, title: &str, lines: &[String]) {
     }
     let _ = writeln!(text, "{title}");
     for line in lines.iter().take(LISTED_MAX) {
-        let _ = writeln!(text, "  {line}");
+        text.push_str(&crate::diff::indent(line, 2));
     }
     if lines.len() > LISTED_MAX {
         let _ = writeln!(text, "  and {} more", lines.len() - LISTED_MAX);

@@ -1,5 +1,5 @@
 //! Migration from a running Nacos: `nacre import` copies stored data, `nacre bridge` keeps both
-//! servers in sync while clients move.
+//! servers in sync while clients move, and `nacre migrate check` says when each step is safe.
 //!
 //! [`import::Import`] and [`bridge::Bridge`] are blocking HTTP clients of two servers, and run
 //! outside any node. An import copies only the differences, so it can be repeated.
@@ -10,13 +10,16 @@ mod ai;
 mod ai_layout;
 mod ai_storage;
 pub mod bridge;
+pub mod check;
 pub mod configs;
 mod copy_ai;
 pub mod copy_configs;
 mod copy_services;
+mod diff;
 pub mod import;
 mod index;
 mod item;
+pub mod passwords;
 mod progress;
 mod provenance;
 mod removed;
@@ -25,7 +28,7 @@ pub mod side;
 pub mod source;
 pub mod state;
 mod uncopied;
-pub mod users;
+mod users;
 
 use nacre_remote::resolver;
 pub use nacre_remote::{http, parallel};

@@ -18,6 +18,9 @@ const READINESS: &str = "/v3/admin/core/state/readiness";
 const METRICS: Paths<'static> =
     Paths { v1: "/v1/ns/operator/metrics", v3: "/v3/admin/ns/ops/metrics" };
 
+const CLUSTER_LOAD: Paths<'static> =
+    Paths { v1: "/v2/core/loader/cluster", v3: "/v3/admin/core/loader/cluster" };
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApiVersion {
     /// 1.x and 2.x: `/v1`.
@@ -36,6 +39,8 @@ pub struct Server {
     pub requires_login: bool,
     /// Whether this is a nacre server that stores configs in an external database.
     pub has_database: bool,
+    /// Whether the server imports password hashes and marks replayed versions; nacre after 0.2.
+    pub has_import_api: bool,
     has_conditional_mirrors: AtomicBool,
 }
 
@@ -84,6 +89,7 @@ impl Server {
             version,
             requires_login,
             has_database,
+            has_import_api: state["import_api"] == "true",
             has_conditional_mirrors,
         })
     }
@@ -188,10 +194,16 @@ impl Server {
         }
     }
 
-    /// The number of gRPC clients; `None` before Nacos 2.x, which has only HTTP.
+    /// The SDKs' gRPC connections to all members, for naming and configs. `None` if a member does
+    /// not report them, if the user may not read them, and before Nacos 2.x, which has only HTTP.
     pub fn connection_count(&self) -> Option<u64> {
-        let state = self.get(METRICS, &[("onlyStatus", "false")]).ok()?;
-        state["connectionBasedClientCount"].as_u64()
+        let load = self.get(CLUSTER_LOAD, &[]).ok()?;
+        load["total"].as_u64().filter(|_| load["completed"] == true)
+    }
+
+    /// The server's description of itself: its version, mode, database and authentication.
+    pub fn state(&self) -> Result<Value, HttpError> {
+        self.get(STATE, &[])
     }
 
     pub fn list_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {

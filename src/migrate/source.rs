@@ -45,7 +45,7 @@ impl ExportArchive {
 }
 
 pub enum Source {
-    Server(Server),
+    Server(Box<Server>),
     File(ExportArchive),
 }
 

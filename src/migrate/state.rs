@@ -1,4 +1,4 @@
-//! The state directory of one pair of servers. Its files are listed in `docs/moving.md`.
+//! The state directory of one pair of servers. Its files are listed in `docs/bridge.md`.
 
 use super::item::Item;
 use nacre_reconcile::ClusterId;

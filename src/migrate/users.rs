@@ -1,17 +1,11 @@
 //! Reads users, roles and permissions, and copies them to the new server.
-//!
-//! The old server returns password hashes to its administrators. No HTTP endpoint accepts a hash,
-//! so they are sent to the new node through the socket in its data directory.
 
 use super::http::{HttpError, Method};
 use super::item::Item;
+use super::passwords::{self, PasswordDiff, PasswordHashes};
 use super::side::{Paths, Server, array, string};
-use nacre_api::local_admin::client;
-use nacre_api::local_admin::wire::{Hash, Request, UserChange};
-use nacre_auth::password;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
 
 const PAGE_ROWS: usize = 500;
 
@@ -25,12 +19,50 @@ const ADMINISTRATOR: &str = "ROLE_ADMIN";
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct User {
     pub name: String,
-    hash: String,
+    /// The password's bcrypt hash, if the server reveals one. Never print it.
+    pub hash: Option<String>,
 }
 
-impl User {
-    fn has_hash(&self) -> bool {
-        self.hash.starts_with("$2")
+/// How the accounts of the new server differ from those of the old one.
+#[derive(Default)]
+pub struct AccountDiff {
+    /// The users, roles and permissions that the new server lacks.
+    pub missing: Accounts,
+    pub passwords: PasswordDiff,
+    /// See [`Accounts::take_orphans`].
+    pub orphans: BTreeSet<Item>,
+    /// All administrators except `nacos`. They become ordinary users on the new server.
+    pub extra_administrators: Vec<String>,
+    /// Those of `extra_administrators` that have no role on the new server.
+    pub without_role: Vec<String>,
+    /// The [`Accounts::removable_items`] of the old and the new server.
+    pub items: [BTreeSet<Item>; 2],
+}
+
+impl AccountDiff {
+    /// Compares both servers. `hashes` supplies those that the old server does not reveal.
+    pub fn new(
+        [source, target]: [&Server; 2],
+        hashes: &PasswordHashes,
+        jobs: usize,
+    ) -> Result<Self, HttpError> {
+        let mut from = Accounts::load(source)?;
+        let existing = Accounts::load(target)?;
+        from.users = from.users.into_iter().map(|user| hashes.complete(user)).collect();
+
+        let orphans = from.take_orphans(&existing);
+        let is_extra =
+            |user: &&User| user.name != FIRST_ADMINISTRATOR && from.is_administrator(user);
+        let extra = from.users.iter().filter(is_extra).map(|user| user.name.clone());
+        let has_role = |name: &String| existing.roles.iter().any(|(_, user)| user == name);
+        Ok(Self {
+            missing: from.missing_from(&existing),
+            passwords: PasswordDiff::new(&from, &existing, target, jobs)?,
+            orphans,
+            without_role: extra.clone().filter(|name| !has_role(name)).collect(),
+            extra_administrators: extra.collect(),
+            items: [from.removable_items(), existing.removable_items()],
+        })
     }
 }
 
@@ -47,7 +79,8 @@ impl Accounts {
     pub fn load(side: &Server) -> Result<Self, HttpError> {
         let mut accounts = Self::default();
         for_each_row(side, USERS, |row| {
-            let (name, hash) = (string(row, &["username"]), string(row, &["password"]));
+            let name = string(row, &["username"]);
+            let hash = passwords::importable_hash(&name, &string(row, &["password"]));
             accounts.users.insert(User { name, hash });
         })?;
         for_each_row(side, ROLES, |row| {
@@ -119,25 +152,16 @@ impl Accounts {
         self.users.is_empty() && self.roles.is_empty() && self.permissions.is_empty()
     }
 
-    /// The users that need a new password, because their hash is unknown or cannot be transferred.
-    pub fn users_without_password(&self, node: Option<&TargetNode>) -> Vec<&str> {
-        let lacks = |user: &&User| node.is_none() || !user.has_hash();
-        self.users.iter().filter(lacks).map(|user| &*user.name).collect()
+    pub fn is_administrator(&self, user: &User) -> bool {
+        self.roles.contains(&(ADMINISTRATOR.to_owned(), user.name.clone()))
     }
 
-    /// All administrators except `nacos`. They become ordinary users on the new server.
-    pub fn extra_administrators(&self) -> impl Iterator<Item = &str> {
-        let is_other =
-            |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
-        self.roles.iter().filter(is_other).map(|(_, user)| &**user)
+    pub fn count(&self) -> usize {
+        self.users.len() + self.roles.len() + self.permissions.len()
     }
 
     /// Creates the users, roles and permissions on a server. Returns a message for each rejection.
-    pub fn create_on(
-        &self,
-        side: &Server,
-        node: Option<&TargetNode>,
-    ) -> Result<Vec<String>, HttpError> {
+    pub fn create_on(&self, side: &Server) -> Result<Vec<String>, HttpError> {
         let mut rejected = Vec::new();
         let mut record = |label: String, result: Result<(), HttpError>| match result {
             Err(error) if error.is_retryable() => Err(error),
@@ -148,7 +172,7 @@ impl Accounts {
             Ok(()) => Ok(()),
         };
         for user in &self.users {
-            record(format!("user {}", user.name), user.create_on(side, node))?;
+            record(format!("user {}", user.name), passwords::import_user(side, user, false))?;
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
@@ -161,23 +185,6 @@ impl Accounts {
             record(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
         Ok(rejected)
-    }
-}
-
-impl User {
-    fn create_on(&self, side: &Server, node: Option<&TargetNode>) -> Result<(), HttpError> {
-        let name = self.name.clone();
-        if let (Some(node), true) = (node, self.has_hash()) {
-            let hash = Hash(self.hash.clone());
-            return node.change_user(match name.as_str() {
-                FIRST_ADMINISTRATOR => UserChange::Admin { hash },
-                _ => UserChange::Add { name, hash },
-            });
-        }
-        // The hash cannot be imported, so a random password blocks logins until a new one is set.
-        let password = password::generate();
-        let pairs = [("username", name.as_str()), ("password", &password.0)];
-        side.http.call_raw(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
     }
 }
 
@@ -199,32 +206,4 @@ fn for_each_row(
         }
     }
     Ok(())
-}
-
-/// The data directory of the migration's target node, which runs on this machine.
-pub struct TargetNode(PathBuf);
-
-impl TargetNode {
-    /// Returns the node that runs on the data directory `data`, if it listens at `address`.
-    pub fn find_by_data_directory(data: &Path, address: &str) -> Option<Self> {
-        let stream = client::connect(data).ok()??;
-        let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;
-        let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
-        let host = address.split("://").nth(1)?.split('/').next()?;
-        let is_loopback =
-            ["127.0.0.1:", "localhost:", "[::1]:"].iter().any(|at| host.starts_with(at));
-        let listens = status["http"].as_array()?.iter().filter_map(|one| one.as_str());
-        let is_match =
-            listens.into_iter().any(|one| one == host || is_loopback && port(one) == port(host));
-        is_match.then(|| Self(data.to_owned()))
-    }
-
-    fn change_user(&self, change: UserChange) -> Result<(), HttpError> {
-        let lost =
-            || HttpError::no_response(format!("the node on {} has stopped", self.0.display()));
-        let stream = client::connect(&self.0).ok().flatten().ok_or_else(lost)?;
-        client::call(stream, &Request::User(change), &mut Vec::new())
-            .map(drop)
-            .map_err(|rejection| HttpError::new(400, rejection.text))
-    }
 }

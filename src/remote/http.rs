@@ -47,6 +47,20 @@ impl Auth {
     pub(crate) fn is_api_token(&self) -> bool {
         matches!(self, Self::Token(token) if token.starts_with(api_token::TEXT_PREFIX))
     }
+
+    fn token(&self) -> Option<Arc<String>> {
+        match self {
+            Self::Token(token) => Some(Arc::new(token.clone())),
+            _ => None,
+        }
+    }
+
+    fn password_of(&self, name: &str) -> Option<&str> {
+        match self {
+            Self::Password { user, password } if user == name => Some(password),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,6 +112,11 @@ impl HttpError {
         self.denial == Some(DenialReason::TokenInvalid)
     }
 
+    /// Whether the token's user was deleted or has a new password.
+    pub fn is_revoked_token(&self) -> bool {
+        self.denial == Some(DenialReason::TokenRevoked)
+    }
+
     pub fn is_timeout(&self) -> bool {
         self.exceeded == Some(RequestLimit::Timeout)
     }
@@ -140,6 +159,8 @@ pub struct HttpClient {
     resolver: PinnedResolver,
     /// The URL path for logins, which the first login determines.
     login_path: OnceLock<&'static str>,
+    /// Appended to the error for a request that needs credentials.
+    login_hint: &'static str,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,10 +198,7 @@ impl HttpClient {
             .max_idle_connections(connections)
             .max_idle_connections_per_host(connections)
             .user_agent(user_agent);
-        let token = match &login {
-            Auth::Token(token) => Some(Arc::new(token.clone())),
-            _ => None,
-        };
+        let token = login.token();
         let resolver = PinnedResolver::new(&base);
         Self {
             agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver.clone()),
@@ -192,7 +210,38 @@ impl HttpClient {
             clock,
             logged_in_ms: AtomicU64::new(0),
             login_path: OnceLock::new(),
+            login_hint: "",
         }
+    }
+
+    /// Sets the text that follows "authentication is required", such as the flag to pass.
+    pub fn with_login_hint(self, login_hint: &'static str) -> Self {
+        Self { login_hint, ..self }
+    }
+
+    /// A client with the same settings for another base URL, such as that of another member of the
+    /// cluster. `login` replaces this client's credentials.
+    pub fn for_base(&self, base: String, login: Auth) -> Self {
+        let resolver = PinnedResolver::new(&base);
+        let config = self.agent.config().clone();
+        Self {
+            agent: Agent::with_parts(config, DefaultConnector::default(), resolver.clone()),
+            resolver,
+            renew_at_ms: AtomicU64::new(u64::MAX),
+            base,
+            token: ArcSwapOption::new(login.token()),
+            login,
+            clock: self.clock,
+            logged_in_ms: AtomicU64::new(0),
+            login_path: OnceLock::new(),
+            login_hint: self.login_hint,
+        }
+    }
+
+    /// Whether this client has the same password for `name` as `other`. `None` unless both log in
+    /// as that user.
+    pub fn has_same_password(&self, other: &Self, name: &str) -> Option<bool> {
+        Some(self.login.password_of(name)? == other.login.password_of(name)?)
     }
 
     pub fn base_url(&self) -> &str {
@@ -409,7 +458,10 @@ impl HttpClient {
         let parsed = parse_error(status, &body, &self.login);
         Err(match parsed.denial == Some(DenialReason::LoginRequired) {
             // Name the server in the message, because imports and bridges talk to two servers.
-            true => HttpError { text: format!("{}: {}", self.base, parsed.text), ..parsed },
+            true => {
+                let text = format!("{}: {}{}", self.base, parsed.text, self.login_hint);
+                HttpError { text, ..parsed }
+            }
             false => parsed,
         })
     }

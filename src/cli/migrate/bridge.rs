@@ -1,12 +1,13 @@
 //! The command lines of `nacre bridge` and `nacre bridge-resolve`.
 
 use super::Error;
+use super::access::Remote;
 use super::{DELETIONS_MAX, EnvVars, ServerAccess, jobs_parser};
 use clap::{Args, ValueEnum};
-use nacre_migrate::bridge::conflicts::{self, ConflictList};
+use nacre_migrate::bridge::conflicts::{self, Conflict, ConflictList};
 use nacre_migrate::bridge::options::{BridgeOptions, SyncMode, share_a_database};
 use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
-use nacre_migrate::http::{self, Auth, ClientLimits, HttpClient, HttpError};
+use nacre_migrate::http::{self, ClientLimits, HttpError};
 use nacre_migrate::side::Server;
 use nacre_migrate::state::StateDirectory;
 use nacre_proto::list;
@@ -120,7 +121,9 @@ pub fn run_bridge(
     data: &Path,
     environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
-    let bases = [&command.source, &command.servers.to].map(|address| http::base_url(address));
+    let source = command.servers.source.remote(&command.source, environment)?;
+    let target = command.servers.target.remote(environment)?;
+    let bases = [&source, &target].map(|remote| http::base_url(&remote.address));
     if bases[0] == bases[1] {
         return Err(Error::cannot_run(format!("{} is the new server itself", bases[0])));
     }
@@ -132,7 +135,7 @@ pub fn run_bridge(
     )?;
     let _lock = (!command.dry_run).then(|| state.lock()).transpose()?;
     let clock = Epoch::now();
-    let [old, new] = connect_servers(command, &state, environment, clock)?;
+    let [old, new] = connect_servers(command, [&source, &target], &state, clock)?;
     let mode = match command.mode {
         Some(ModeFlag::TwoWay) => SyncMode::TwoWay,
         Some(ModeFlag::ToNew) => SyncMode::ToNew,
@@ -180,22 +183,22 @@ pub fn run_bridge(
 /// server, the old one is reached at its saved IP addresses.
 fn connect_servers(
     command: &BridgeCommand,
+    [source, target]: [&Remote; 2],
     state: &StateDirectory,
-    environment: &EnvVars,
     clock: Epoch,
 ) -> Result<[Server; 2], Error> {
     let limits =
         ClientLimits { connections: 2 * usize::from(command.jobs), timeout: REQUEST_TIMEOUT };
-    let find = |address: &str, login: &Auth, pinned: Vec<SocketAddr>| {
-        let http = HttpClient::new(address, login.clone(), limits, clock);
+    let find = |remote: &Remote, pinned: Vec<SocketAddr>| {
+        let http = remote.client(limits, clock);
         http.resolver().pin(pinned);
-        let side = Server::connect(http)?;
+        let side = remote.connect_with(http)?;
         Ok::<_, HttpError>((side.cluster_id()?, side))
     };
-    let wait_for = |address: &str, login: &Auth| {
+    let wait_for = |remote: &Remote| {
         let mut is_logged = false;
         loop {
-            match find(address, login, Vec::new()) {
+            match find(remote, Vec::new()) {
                 Err(error) if error.is_retryable() && !command.dry_run && !command.once => {
                     if !std::mem::replace(&mut is_logged, true) {
                         eprintln!("waiting: {error}");
@@ -206,13 +209,12 @@ fn connect_servers(
             }
         }
     };
-    let login = command.servers.source_login(environment)?;
-    let (new_id, new) = wait_for(&command.servers.to, &command.servers.target_login(environment)?)?;
+    let (new_id, new) = wait_for(target)?;
     let is_new = |id| new_id.is_some() && id == new_id;
     // Probe without credentials: the old server's host name may now resolve to the new server,
     // which may reject the old server's user.
-    if !is_new(wait_for(&command.source, &Auth::None)?.0) {
-        let (_, old) = wait_for(&command.source, &login)?;
+    if !is_new(wait_for(&source.without_login())?.0) {
+        let (_, old) = wait_for(source)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
             state.save(OLD_ADDRESSES_FILE, &*addresses)?;
         }
@@ -222,7 +224,7 @@ fn connect_servers(
         || Error::cannot_run(format!("{} is the new server itself", command.source));
     let addresses: Vec<SocketAddr> =
         state.load(OLD_ADDRESSES_FILE)?.ok_or_else(same_server_error)?;
-    match find(&command.source, &login, addresses.clone()) {
+    match find(source, addresses.clone()) {
         Ok((id, old)) if !is_new(id) => {
             println!("{} leads to the new server now; using {addresses:?}", command.source);
             Ok([old, new])
@@ -230,7 +232,7 @@ fn connect_servers(
         Err(error) if !error.is_retryable() => Err(error.into()),
         _ if command.dry_run || command.once => Err(same_server_error()),
         // The old server is gone. Its mirrored instances are kept until their clients re-register.
-        _ => Ok([wait_for(&command.source, &login)?.1, new]),
+        _ => Ok([wait_for(source)?.1, new]),
     }
 }
 
@@ -242,7 +244,7 @@ pub fn resolve_conflicts(command: &ResolveCommand) -> Result<(String, u8), Error
     let ConflictList { mode, conflicts } = load()?;
     let keep = match command.keep {
         None => {
-            let lines: String = conflicts.iter().map(|it| format!("{it}\n")).collect();
+            let lines: String = conflicts.iter().map(Conflict::with_diff).collect();
             return Ok((
                 format!("{lines}{} conflicts\n", conflicts.len()),
                 u8::from(!lines.is_empty()),

@@ -39,6 +39,20 @@ pub struct Conflict {
     /// The digest of the content on each server; `None` if the item is absent there.
     pub old: Option<Digest>,
     pub new: Option<Digest>,
+    /// How the two versions differ. It can contain secrets, so logs and the status file omit it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub diff: String,
+}
+
+impl Conflict {
+    /// The conflict's line followed by its diff, for a terminal. Ends with a line break.
+    pub fn with_diff(&self) -> String {
+        format!("{self}\n{}", crate::diff::indent(&self.diff, 2))
+    }
+
+    pub(super) fn without_diff(&self) -> Self {
+        Self { diff: String::new(), ..self.clone() }
+    }
 }
 
 impl fmt::Display for Conflict {

@@ -96,7 +96,7 @@ pub struct RoundReport {
     pub is_same_server: bool,
     /// Whether the bridge is done: both addresses reach the new server, and no mirrors remain.
     pub is_finished: bool,
-    /// The number of gRPC connections of the old and the new server.
+    /// The gRPC connections to all members of the old and of the new cluster; `None` if unknown.
     pub connections: [Option<u64>; 2],
     pub failures: Vec<String>,
     /// Report lines for mirrors that an operator edited, and for MCP services left unmirrored.

@@ -433,5 +433,12 @@ fn build_conflict(title: &str, reason: &str, parts: &[ConfigDigests; 2]) -> Conf
     let digest = |parts: &ConfigDigests| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));
     let id = Md5::digest(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();
-    Conflict { id, item: title.to_owned(), reason: reason.to_owned(), old, new }
+    Conflict {
+        id,
+        item: title.to_owned(),
+        reason: reason.to_owned(),
+        old,
+        new,
+        diff: String::new(),
+    }
 }

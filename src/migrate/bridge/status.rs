@@ -1,5 +1,6 @@
 //! The state of a bridge as a log line, as JSON and as Prometheus metrics.
 
+use super::conflicts::Conflict;
 use super::instances::RoundReport;
 use super::options::{SIDE_NAMES, SyncMode};
 use super::stored::PersistentDataReport;
@@ -82,6 +83,7 @@ impl BridgeStatus<'_> {
                 "configs_removed_here": stored.removed[at],
             })
         };
+        let conflicts = stored.conflicts.iter().take(LISTED_MAX).map(Conflict::without_diff);
         json!({
             "old": side(0),
             "new": side(1),
@@ -96,7 +98,7 @@ impl BridgeStatus<'_> {
             "without_baseline": stored.without_baseline,
             "paused_deletions": stored.paused_deletions,
             "conflict_count": stored.conflicts.len(),
-            "conflicts": stored.conflicts.iter().take(LISTED_MAX).collect::<Vec<_>>(),
+            "conflicts": conflicts.collect::<Vec<_>>(),
             "resolve_command": self.resolve_command,
             "failure_count": self.failures().count(),
             "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),

@@ -8,6 +8,7 @@ use crate::bridge::conflicts::{self, Conflict};
 use crate::bridge::journal::{self, Digest};
 use crate::bridge::lineage;
 use crate::bridge::options::{SIDE_NAMES, index};
+use crate::diff;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Server;
@@ -104,6 +105,18 @@ impl ObservedItem {
             reason,
             old,
             new,
+            diff: self.diff(),
         })
+    }
+
+    fn diff(&self) -> String {
+        let states = self.states.each_ref();
+        match &self.item {
+            Item::Config(name) => diff::describe_configs(name, states.map(ItemState::config)),
+            _ => diff::describe_instances(states.map(|state| match &state.content {
+                Some(access::Content::Instance(instance)) => Some(instance),
+                _ => None,
+            })),
+        }
     }
 }

@@ -4,7 +4,6 @@ use crate::bridge::access::ItemState;
 use crate::bridge::conflicts;
 use crate::bridge::journal::{Digest, Entry};
 use crate::bridge::options::{BridgeOptions, SIDE_NAMES, index};
-use crate::configs::REPLAY_USER;
 use crate::item::Item;
 use nacre_reconcile::instance::{self, WriteAmbiguity};
 use nacre_reconcile::{ClusterId, Conflict, Decision, Observation, Replica, decide};
@@ -62,7 +61,7 @@ pub fn plan_item(
     if let Some(keep) = evidence.request {
         return ItemPlan::Write { target: keep.other(), write_reason: WriteReason::Request };
     }
-    let is_replayed = |side| states[index(side)].config().is_some_and(|it| it.user == REPLAY_USER);
+    let is_replayed = |side| states[index(side)].config().is_some_and(|it| it.is_replay);
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),

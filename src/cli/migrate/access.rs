@@ -1,0 +1,198 @@
+//! The flags with which the import, the bridge and the check reach both servers. Passwords are
+//! never flags, because every local user can read a command line.
+
+use super::{EnvVars, Error};
+use crate::cli::prompt;
+use clap::Args;
+use nacre_migrate::http::{Auth, ClientLimits, HttpClient, HttpError};
+use nacre_migrate::side::Server;
+use nacre_migrate::state::{StateDirectory, StateError};
+use nacre_runtime::clock::Epoch;
+use std::path::{Path, PathBuf};
+
+const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
+
+/// How one server's credentials are passed, for prompts and errors.
+struct LoginNames {
+    server: &'static str,
+    variable: &'static str,
+    password_flag: &'static str,
+    /// Follows "authentication is required".
+    hint: &'static str,
+}
+
+const SOURCE_NAMES: LoginNames = LoginNames {
+    server: "the old server",
+    variable: "NACRE_FROM_PASSWORD",
+    password_flag: "--password-file",
+    hint: "; name an administrator of the old server with --user, or pass --token-file",
+};
+
+const TARGET_NAMES: LoginNames = LoginNames {
+    server: "the new server",
+    variable: "NACRE_TO_PASSWORD",
+    password_flag: "--to-password-file",
+    hint: "; name an administrator of the new server with --to-user, or pass --to-token-file",
+};
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ServerAccess {
+    #[command(flatten)]
+    pub source: SourceAccess,
+    #[command(flatten)]
+    pub target: TargetAccess,
+    /// Directory for the baseline, the list of imported items and the write log [default: one for
+    /// each pair of addresses in ~/.local/state/nacre/migration]
+    #[arg(long, value_name = "DIRECTORY")]
+    pub state: Option<PathBuf>,
+}
+
+/// The credentials for the old server.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct SourceAccess {
+    /// User of the old server, an administrator; the password is in NACRE_FROM_PASSWORD, or in the
+    /// file of --password-file, or prompted for
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    #[arg(long, value_name = "FILE", requires = "user", help = "File with the password")]
+    password_file: Option<PathBuf>,
+    /// File with a token of the old server, instead of user and password
+    #[arg(long, value_name = "FILE", conflicts_with = "user")]
+    token_file: Option<PathBuf>,
+}
+
+/// The address and the credentials of the new server.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct TargetAccess {
+    /// Address of the new server
+    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_TARGET)]
+    to: String,
+    /// User of the new server; the password is in NACRE_TO_PASSWORD, or in the file of
+    /// --to-password-file, or prompted for
+    #[arg(long, value_name = "NAME")]
+    to_user: Option<String>,
+    #[arg(long, value_name = "FILE", requires = "to_user", help = "File with the password")]
+    to_password_file: Option<PathBuf>,
+    /// File with a token of the new server, instead of user and password
+    #[arg(long, value_name = "FILE", conflicts_with = "to_user")]
+    to_token_file: Option<PathBuf>,
+}
+
+/// One server's address and credentials, as the flags and the environment give them.
+#[derive(Clone)]
+pub struct Remote {
+    pub address: String,
+    pub login: Auth,
+    login_hint: &'static str,
+    /// Follows the error for a server that does not respond.
+    address_hint: &'static str,
+}
+
+impl Remote {
+    pub fn client(&self, limits: ClientLimits, clock: Epoch) -> HttpClient {
+        let client = HttpClient::new(&self.address, self.login.clone(), limits, clock);
+        client.with_login_hint(self.login_hint)
+    }
+
+    pub fn connect(&self, limits: ClientLimits, clock: Epoch) -> Result<Server, HttpError> {
+        self.connect_with(self.client(limits, clock))
+    }
+
+    pub fn connect_with(&self, client: HttpClient) -> Result<Server, HttpError> {
+        Server::connect(client).map_err(|mut error| {
+            if error.status == 0 {
+                error.text.push_str(self.address_hint);
+            }
+            error
+        })
+    }
+
+    pub fn without_login(&self) -> Self {
+        Self { login: Auth::None, ..self.clone() }
+    }
+}
+
+impl SourceAccess {
+    /// Prompts for the password if it is needed and was not given.
+    pub fn remote(&self, address: &str, environment: &EnvVars) -> Result<Remote, Error> {
+        let files = (self.password_file.as_deref(), self.token_file.as_deref());
+        Ok(Remote {
+            address: address.to_owned(),
+            login: login(self.user.as_deref(), files, &SOURCE_NAMES, environment)?,
+            login_hint: SOURCE_NAMES.hint,
+            address_hint: "",
+        })
+    }
+}
+
+impl TargetAccess {
+    /// Prompts for the password if it is needed and was not given.
+    pub fn remote(&self, environment: &EnvVars) -> Result<Remote, Error> {
+        let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
+        Ok(Remote {
+            address: self.to.clone(),
+            login: login(self.to_user.as_deref(), files, &TARGET_NAMES, environment)?,
+            login_hint: TARGET_NAMES.hint,
+            address_hint: "; the new server's address is set with --to",
+        })
+    }
+}
+
+impl ServerAccess {
+    /// The state directory for two base URLs: that of `--state`, or the first default that exists
+    /// or can be created. A dry run creates none.
+    pub fn state_directory(
+        &self,
+        [old, new]: [&str; 2],
+        data: &Path,
+        environment: &EnvVars,
+        dry_run: bool,
+    ) -> Result<StateDirectory, StateError> {
+        let create = |it: StateDirectory| if dry_run { Ok(it) } else { it.create().map(|()| it) };
+        if let Some(path) = &self.state {
+            return create(StateDirectory(path.clone()));
+        }
+        let roots = [("XDG_STATE_HOME", "nacre"), ("HOME", ".local/state/nacre")];
+        let root = |(variable, below): &(&str, &str)| {
+            let (_, value) = environment.iter().find(|(name, _)| name == variable)?;
+            Some(Path::new(value).join(below)).filter(|path| path.is_absolute())
+        };
+        let below = |root: &Path| StateDirectory::new(&root.join("migration"), old, new);
+        let defaults: Vec<_> = roots.iter().filter_map(root).map(|root| below(&root)).collect();
+        let existing = defaults.iter().cloned().chain([below(data)]).find(|it| it.0.is_dir());
+        let created = || defaults.into_iter().find_map(|it| create(it).ok());
+        existing.or_else(created).map_or_else(|| create(below(data)), Ok)
+    }
+}
+
+fn login(
+    user: Option<&str>,
+    (password, token): (Option<&Path>, Option<&Path>),
+    names: &LoginNames,
+    environment: &EnvVars,
+) -> Result<Auth, Error> {
+    if let Some(token) = token {
+        return Ok(Auth::Token(read_secret(token)?));
+    }
+    let Some(user) = user else { return Ok(Auth::None) };
+
+    let LoginNames { server, variable, password_flag, .. } = names;
+    let from_env = environment.iter().find(|(name, _)| name == variable);
+    let password = match (password, from_env) {
+        (Some(file), _) => read_secret(file)?,
+        (None, Some((_, password))) => password.clone(),
+        (None, None) => {
+            prompt::prompt_existing_password(&format!("{user} on {server}")).map_err(|error| {
+                Error::cannot_run(format!(
+                    "failed to read the password of {user}: {error}; pass {password_flag}, or set \
+                     {variable}"
+                ))
+            })?
+        }
+    };
+    Ok(Auth::Password { user: user.to_owned(), password })
+}
+
+fn read_secret(path: &Path) -> Result<String, Error> {
+    prompt::read_secret_file(path).map_err(Error::cannot_run)
+}
