@@ -144,7 +144,7 @@ fn find_format_problems(config_type: &str, content: &str) -> Vec<String> {
     problems.iter().map(ToString::to_string).collect()
 }
 
-fn resolve_login(
+pub fn resolve_login(
     connection: &ConnectionArgs,
     needs_password: bool,
     environment: &Environment,

@@ -78,17 +78,7 @@ impl Client {
         login: &Auth,
         hold: Duration,
     ) -> Result<Self, Error> {
-        let get = |name| variable::get_variable(environment, name);
-        let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
-        let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
-        let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
-        let parse_address = |address| parse_endpoint(address, context_path, ca_file.is_some());
-        let endpoints =
-            list::words_or_whole_input(addresses).map(parse_address).collect::<Result<Vec<_>, _>>();
-        let endpoints = endpoints
-            .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
-        let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";
-        let trust = endpoints.iter().any(is_tls).then(|| load_trust_roots(ca_file)).transpose()?;
+        let (endpoints, trust) = parse_servers(options, environment)?;
         let has_credentials = !matches!(login, Auth::None);
         if has_credentials && endpoints.iter().any(|it| !is_tls(it) && !it.is_loopback()) {
             note("warning: credentials are sent without TLS");
@@ -288,6 +278,29 @@ pub fn check_addresses(addresses: &str, has_ca: bool) -> Result<(), Error> {
     list::words_or_whole_input(addresses)
         .try_for_each(|address| parse_endpoint(address, None, has_ca).map(drop))
         .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))
+}
+
+fn is_tls(endpoint: &Endpoint) -> bool {
+    endpoint.scheme == "https"
+}
+
+/// Returns the servers that the options and the environment name, at least one, and their CAs.
+pub fn parse_servers(
+    options: &ConnectionArgs,
+    environment: &Environment,
+) -> Result<(Vec<Endpoint>, Option<TrustRoots>), Error> {
+    let get = |name| variable::get_variable(environment, name);
+    let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
+    let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
+    let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
+    let parse_address = |address| parse_endpoint(address, context_path, ca_file.is_some());
+    let endpoints =
+        list::words_or_whole_input(addresses).map(parse_address).collect::<Result<Vec<_>, _>>();
+    let endpoints =
+        endpoints.map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
+
+    let trust = endpoints.iter().any(is_tls).then(|| load_trust_roots(ca_file)).transpose()?;
+    Ok((endpoints, trust))
 }
 
 /// Parses an address and fills in the default scheme, port and context path. The result's `target`

@@ -24,6 +24,9 @@ pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A user agent to which Nacos does not send UDP pushes.
+pub const MIGRATION_USER_AGENT: &str = "nacre-moving";
+
 /// Minimum milliseconds between logins, so that a missing permission does not cause a login flood.
 const LOGIN_INTERVAL_MS: u64 = 2_000;
 
@@ -177,8 +180,7 @@ impl HttpClient {
         let base = base_url(address);
         // If the system trust store fails to load, each HTTPS request reports an unknown issuer.
         let trust = base.starts_with("https:").then(TrustRoots::system).and_then(Result::ok);
-        // Use a user agent to which Nacos does not send UDP pushes.
-        Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
+        Self::with_base(base, trust.as_ref(), MIGRATION_USER_AGENT, login, limits, clock)
     }
 
     /// Like [`HttpClient::new`], but `base` must have its context path and no trailing slash.

@@ -167,3 +167,21 @@ fn context_supplies_a_login_only_to_its_own_servers() {
     fs::set_permissions(cli.path("contexts.json"), fs::Permissions::from_mode(0o644)).unwrap();
     cli.fails(2, "config list", "chmod 600");
 }
+
+#[test]
+fn import_takes_the_new_server_from_a_context() {
+    let ((old, old_cli), new) = (start(), AuthServer::start());
+    old_cli.put_config("app.yaml", "a: 1");
+    let cli = Cli::new("").env("NACRE_CONTEXTS_FILE", "contexts.json");
+    cli.write("password", "first-secret\n");
+    let address = new.server.address();
+    cli.ok(&format!("context set prod -s {address} -u nacos --password-file password"));
+
+    let import = format!("import {} --state state", old.address());
+    cli.fails(0, &format!("{import} --context prod"), "using context prod");
+    assert_eq!(cli.get_config("app.yaml --context prod"), "a: 1");
+
+    cli.ok("context use prod");
+    cli.fails(0, &import, "using context prod");
+    cli.fails(2, &format!("{import} --to {address}"), "--to-user");
+}

@@ -2,12 +2,16 @@
 //! never flags, because every local user can read a command line.
 
 use super::{EnvVars, Error};
-use crate::cli::prompt;
+use crate::cli::{context, prompt, remote};
 use clap::Args;
 use nacre_migrate::http::{Auth, ClientLimits, HttpClient, HttpError};
 use nacre_migrate::side::Server;
 use nacre_migrate::state::{StateDirectory, StateError};
+use nacre_remote::args::ConnectionArgs;
+use nacre_remote::client::parse_servers;
+use nacre_remote::http::MIGRATION_USER_AGENT;
 use nacre_runtime::clock::Epoch;
+use nacre_transport::outbound::TrustRoots;
 use std::path::{Path, PathBuf};
 
 const DEFAULT_TARGET: &str = "http://127.0.0.1:8848";
@@ -64,9 +68,12 @@ pub struct SourceAccess {
 /// The address and the credentials of the new server.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct TargetAccess {
-    /// Address of the new server
-    #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_TARGET)]
-    to: String,
+    /// Address of the new server [default: the selected context's first, or http://127.0.0.1:8848]
+    #[arg(long, value_name = "ADDRESS")]
+    to: Option<String>,
+    /// Context with the address, the CA and the login of the new server (NACRE_CONTEXT)
+    #[arg(long, visible_alias = "to-context", value_name = "NAME", conflicts_with = "to")]
+    context: Option<String>,
     /// User of the new server; the password is in NACRE_TO_PASSWORD, or in the file of
     /// --to-password-file, or prompted for
     #[arg(long, value_name = "NAME")]
@@ -83,6 +90,8 @@ pub struct TargetAccess {
 pub struct Remote {
     pub address: String,
     pub login: Auth,
+    /// The CAs of a context. With them, `address` is a complete base URL.
+    trust: Option<TrustRoots>,
     login_hint: &'static str,
     /// Follows the error for a server that does not respond.
     address_hint: &'static str,
@@ -90,7 +99,13 @@ pub struct Remote {
 
 impl Remote {
     pub fn client(&self, limits: ClientLimits, clock: Epoch) -> HttpClient {
-        let client = HttpClient::new(&self.address, self.login.clone(), limits, clock);
+        let (address, login) = (self.address.clone(), self.login.clone());
+        let client = match self.trust.as_ref() {
+            None => HttpClient::new(&address, login, limits, clock),
+            trust => {
+                HttpClient::with_base(address, trust, MIGRATION_USER_AGENT, login, limits, clock)
+            }
+        };
         client.with_login_hint(self.login_hint)
     }
 
@@ -119,6 +134,7 @@ impl SourceAccess {
         Ok(Remote {
             address: address.to_owned(),
             login: login(self.user.as_deref(), files, &SOURCE_NAMES, environment)?,
+            trust: None,
             login_hint: SOURCE_NAMES.hint,
             address_hint: "",
         })
@@ -129,12 +145,40 @@ impl TargetAccess {
     /// Prompts for the password if it is needed and was not given.
     pub fn remote(&self, environment: &EnvVars) -> Result<Remote, Error> {
         let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
-        Ok(Remote {
-            address: self.to.clone(),
+        let mut target = Remote {
+            address: self.to.clone().unwrap_or_else(|| DEFAULT_TARGET.to_owned()),
             login: login(self.to_user.as_deref(), files, &TARGET_NAMES, environment)?,
+            trust: None,
             login_hint: TARGET_NAMES.hint,
-            address_hint: "; the new server's address is set with --to",
-        })
+            address_hint: "; the new server's address is set with --to or --context",
+        };
+        if self.to.is_none() {
+            let applied = self.apply_context(&mut target, environment);
+            applied.map_err(|error| Error::cannot_run(error.to_string()))?;
+        }
+        Ok(target)
+    }
+
+    /// Takes the first server of the context, if one applies, and its login unless flags give one.
+    fn apply_context(
+        &self,
+        target: &mut Remote,
+        environment: &EnvVars,
+    ) -> Result<(), nacre_remote::Error> {
+        let options = ConnectionArgs { context: self.context.clone(), ..ConnectionArgs::default() };
+        let resolved = context::resolve(&options, environment)?;
+        if resolved.name.is_none() {
+            return Ok(());
+        }
+        resolved.announce();
+
+        let (servers, trust) = parse_servers(&options, &resolved.environment)?;
+        (target.address, target.trust) = (servers[0].url(), trust);
+
+        if matches!(target.login, Auth::None) {
+            target.login = remote::resolve_login(&options, false, &resolved.environment)?;
+        }
+        Ok(())
     }
 }
 
