@@ -281,6 +281,7 @@ impl ClientGroup {
         };
         if let Some(client) = deployments.restart_due_client(drive, is_quiescent) {
             self.reset_client(client);
+            self.oracle.forget_revisions(client as usize);
         }
         self.deployments.due_ns()
     }

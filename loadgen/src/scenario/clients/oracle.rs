@@ -293,6 +293,14 @@ impl ListOracle {
         }
     }
 
+    /// Forgets the revisions of a restarted client. Each node assigns its own, and a new process
+    /// may connect to another node.
+    pub(super) fn forget_revisions(&mut self, client: usize) {
+        for at in 0..self.topology.subscriptions_per_client() {
+            self.seen[self.topology.instance_index(client, at)].last_ref_time = 0;
+        }
+    }
+
     /// Checks a client's list. Returns a delivery when a list first shows the pending change.
     pub(in crate::scenario) fn check(
         &mut self,
@@ -443,6 +451,20 @@ mod tests {
         assert_eq!((oracle.count_stale(|_| true), oracle.errors()), (0, ListErrors::default()));
         oracle.check(1, &list(0, &[(0, 0)], 4), ListSource::Push);
         assert_eq!((oracle.count_stale(|_| true), oracle.errors().out_of_order), (1, 1));
+    }
+
+    #[test]
+    fn lower_revision_is_an_error_unless_the_client_has_restarted() {
+        let (mut oracle, full) = (oracle_with_two_clients(), [(0, 0), (1, 0)]);
+        for client in 0..2 {
+            oracle.check(client, &list(0, &full, 5), ListSource::Push);
+        }
+        oracle.forget_revisions(0);
+
+        oracle.check(0, &list(0, &full, 4), ListSource::Response);
+        assert_eq!(oracle.errors().out_of_order, 0);
+        oracle.check(1, &list(0, &full, 4), ListSource::Response);
+        assert_eq!(oracle.errors().out_of_order, 1);
     }
 
     #[test]
