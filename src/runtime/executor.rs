@@ -33,7 +33,7 @@ pub use fallback::{FALLBACK_DELAY, connect_any};
 pub use slices::{for_each, yield_if_slice_ended};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};
-pub use timers::{Sleep, sleep};
+pub use timers::{Sleep, sleep, tick};
 pub use wakers::WakerSet;
 
 use descriptors::Poller;

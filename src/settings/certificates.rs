@@ -2,7 +2,7 @@
 
 use crate::settings::text;
 use crate::settings::text::read_bounded;
-use nacre_runtime::executor::{run_blocking, sleep};
+use nacre_runtime::executor::{run_blocking, tick};
 use nacre_transport::tls::{self, CertificateExpiry, ClientAuth, Identity, ServerOptions, TlsPort};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
@@ -134,21 +134,22 @@ impl CertificateSettings {
 
     pub async fn reload_on_change(self, port: Arc<TlsPort>) {
         let name = port.handshakes.port;
-        let mut used = self.read_files().ok();
+        let mut used = self.read_files().ok().map(Arc::new);
         let mut last_error: Option<(String, u32)> = None;
         loop {
-            sleep(RELOAD_INTERVAL).await;
-            let certificates = self.clone();
+            tick(RELOAD_INTERVAL).await;
+            let (certificates, unchanged) = (self.clone(), used.clone());
             let read = run_blocking(move || {
                 let files = certificates.read_files()?;
-                let config = certificates.build_config(&files);
+                let is_changed = unchanged.as_deref() != Some(&files);
+                let config = is_changed.then(|| certificates.build_config(&files));
                 Ok((files, config))
             });
             let reason = match read.await {
-                Ok((files, _)) if used.as_ref() == Some(&files) => continue,
-                Ok((files, Ok(config))) => {
+                Ok((_, None)) => continue,
+                Ok((files, Some(Ok(config)))) => {
                     port.set_config(config);
-                    used = Some(files);
+                    used = Some(Arc::new(files));
                     last_error = None;
                     tracing::info!(
                         target: "nacre::start",
@@ -157,7 +158,7 @@ impl CertificateSettings {
                     );
                     continue;
                 }
-                Ok((_, Err(reason))) | Err(reason) => reason,
+                Ok((_, Some(Err(reason)))) | Err(reason) => reason,
             };
             let failures = match &last_error {
                 Some((last, failures)) if *last == reason => failures + 1,

@@ -4,7 +4,7 @@ use crate::settings::Settings;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, tick};
 use nacre_runtime::process::memory_limit::{MemoryLimit, bytes_counted_against};
 use nacre_runtime::{heap, panic};
 use nacre_shards::budget::{Budget, BudgetRejection};
@@ -53,7 +53,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
     let (mut rejections, mut exhausted_at) = (0, None);
     let (detected, mut overheads) = (MemoryLimit::detect(), [0; OVERHEAD_SAMPLES]);
     loop {
-        sleep(UPDATE_INTERVAL).await;
+        tick(UPDATE_INTERVAL).await;
         overheads.rotate_right(1);
         overheads[0] = bytes_counted_against(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());

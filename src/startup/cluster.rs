@@ -19,7 +19,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::Metrics;
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, tick};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::QUERY_SLOT;
@@ -146,7 +146,7 @@ impl Node {
         spawn(async move {
             loop {
                 secret_file.reload().await;
-                sleep(SECRET_RELOAD_INTERVAL).await;
+                tick(SECRET_RELOAD_INTERVAL).await;
             }
         });
         Ok(Rc::new(Self {

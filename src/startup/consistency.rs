@@ -6,7 +6,7 @@ use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics;
-use nacre_runtime::executor::{self, sleep};
+use nacre_runtime::executor::{self, tick};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_storage::raft;
@@ -24,7 +24,7 @@ impl HaltSignal {
     /// Stops the node if the Raft group receives a command or snapshot that needs a newer binary.
     pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {
-            sleep(HALT_POLL_INTERVAL).await;
+            tick(HALT_POLL_INTERVAL).await;
             if let Some(error) =
                 replica.raft_group().and_then(|group| group.unsupported_data_error())
             {

@@ -246,7 +246,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
 /// On the leader, deletes the oldest config history while its index exceeds its memory budget.
 pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::CoreMetricsHandle) {
     while durable.database().is_none() {
-        executor::sleep(INDEX_CHECK_INTERVAL).await;
+        executor::tick(INDEX_CHECK_INTERVAL).await;
         let Some(group) = durable.raft_group() else { continue };
         let limit = durable.tables.budget().history_limit();
         let excess = |replica: &mut Replica| replica.state().history().sweep_cutoff_ms(limit);

@@ -7,7 +7,7 @@ use nacre_node::jobs;
 use nacre_node::rate_limit::{RateLimits, RuleFiles};
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::executor::{run_blocking, sleep, spawn};
+use nacre_runtime::executor::{run_blocking, tick, spawn};
 use nacre_storage::at_rest::SmallFileCipher;
 use std::io;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>) {
     files.reload();
     let reload_loop = async move {
         loop {
-            sleep(RELOAD_INTERVAL).await;
+            tick(RELOAD_INTERVAL).await;
             files = run_blocking(move || {
                 files.reload();
                 files

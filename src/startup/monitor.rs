@@ -11,7 +11,7 @@ use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::CONNECTION_GAUGES;
 use nacre_node::telemetry::health::{Impairment, ReadinessState};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, tick};
 use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
@@ -76,7 +76,7 @@ impl ClusterMonitor {
         spawn(redirect::run_redirect_loop(self.node.clone(), self.group.clone()));
         loop {
             self.update();
-            sleep(UPDATE_INTERVAL).await;
+            tick(UPDATE_INTERVAL).await;
         }
     }
 

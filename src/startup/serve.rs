@@ -467,13 +467,13 @@ async fn offer_bootstrap_token(token: &BootstrapToken, policy: &AuthPolicy, tabl
 
 async fn wait_for_forced_stop(stop: &Stop) {
     while stop.phase() != StopPhase::Now {
-        executor::sleep(GAUGE_INTERVAL).await;
+        executor::tick(GAUGE_INTERVAL).await;
     }
 }
 
 async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) {
     loop {
-        executor::sleep(GAUGE_INTERVAL).await;
+        executor::tick(GAUGE_INTERVAL).await;
         let counters = server.counters();
         for (counter, cell) in [
             (Counter::HttpAccepted, &counters.accepted),

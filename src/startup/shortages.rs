@@ -3,7 +3,7 @@
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::CoreMetricsHandle;
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, tick};
 use nacre_runtime::process::open_files;
 use nacre_transport::upload;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const MESSAGE: &str = "the limit of open files is reached and new client connect
 pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
     let (mut rejections, mut reached_at) = (0, None);
     loop {
-        sleep(UPDATE_INTERVAL).await;
+        tick(UPDATE_INTERVAL).await;
         let current = open_files::rejection_count();
         if std::mem::replace(&mut rejections, current) != current {
             reached_at = Some(now());

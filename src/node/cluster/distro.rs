@@ -10,7 +10,7 @@ use super::links::{Links, Service};
 use super::stream::DetachedStream;
 use crate::reactor::shard_client::ShardClient;
 use bytes::Bytes;
-use nacre_runtime::executor::{now, sleep, with_timeout};
+use nacre_runtime::executor::{now, tick, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::RunId;
@@ -84,7 +84,7 @@ impl Distro {
                 distro.enable_links_if_supported();
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.run_actions();
-                sleep(MEMBER_CHECK_INTERVAL).await;
+                tick(MEMBER_CHECK_INTERVAL).await;
             }
         });
     }

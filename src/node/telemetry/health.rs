@@ -1,7 +1,7 @@
 //! Liveness and readiness of this node, in the formats of Nacos' APIs.
 
 use arc_swap::ArcSwapOption;
-use nacre_runtime::executor::sleep;
+use nacre_runtime::executor::tick;
 use nacre_shards::message::reset::ServerAddr;
 use nacre_shards::message::result::CallError;
 use nacre_transport::http1::StatusCode;
@@ -122,7 +122,7 @@ impl Readiness {
     /// Calls `shed` periodically while [`Self::check_can_serve`] fails. Never returns.
     pub async fn shed_streams_while_incomplete(self, shed: impl Fn(CallError)) {
         loop {
-            sleep(SHED_INTERVAL).await;
+            tick(SHED_INTERVAL).await;
             if let Err(error) = self.check_can_serve() {
                 shed(error);
             }

@@ -1,7 +1,7 @@
 //! The timers of one thread, ordered by time.
 
 use super::{current, now};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
@@ -13,6 +13,8 @@ use std::time::{Duration, Instant};
 pub(super) struct Timers {
     waiting: RefCell<BTreeMap<(Instant, u64), Waker>>,
     next_id: Cell<u64>,
+    /// The time from which [`tick`] counts its intervals.
+    origin: OnceCell<Instant>,
 }
 
 impl Timers {
@@ -54,6 +56,20 @@ pub fn sleep(duration: Duration) -> Sleep {
     Sleep { at: now().checked_add(duration), entry: None }
 }
 
+/// Sleeps until the next multiple of `interval` on this thread, so for at most `interval`.
+///
+/// Periodic tasks use it in place of [`sleep`], so that they share the wake-ups of an idle thread.
+pub fn tick(interval: Duration) -> Sleep {
+    let now = now();
+    let elapsed = now - *current().timers.origin.get_or_init(|| now);
+    Sleep { at: now.checked_add(until_next_multiple(elapsed, interval)), entry: None }
+}
+
+fn until_next_multiple(elapsed: Duration, interval: Duration) -> Duration {
+    let past_ns = elapsed.as_nanos().checked_rem(interval.as_nanos()).unwrap_or(0);
+    interval - Duration::from_nanos(past_ns as u64)
+}
+
 #[derive(Debug)]
 pub struct Sleep {
     /// The deadline; `None` if it is later than the clock can represent.
@@ -90,5 +106,18 @@ impl Drop for Sleep {
             local.as_ref().and_then(|it| it.timers.waiting.borrow_mut().remove(&(at, number)))
         });
         drop(waker);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tick_ends_at_the_next_multiple_of_its_interval() {
+        let ms = Duration::from_millis;
+        for (elapsed, interval, left) in [(0, 100, 100), (930, 100, 70), (930, 500, 70), (5, 0, 0)] {
+            assert_eq!(until_next_multiple(ms(elapsed), ms(interval)), ms(left));
+        }
     }
 }
