@@ -7,7 +7,7 @@ use nacre_node::jobs;
 use nacre_node::rate_limit::{RateLimits, RuleFiles};
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::executor::{run_blocking, tick, spawn};
+use nacre_runtime::executor::{run_blocking, spawn, tick};
 use nacre_storage::at_rest::SmallFileCipher;
 use std::io;
 use std::sync::Arc;

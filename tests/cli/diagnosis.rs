@@ -55,6 +55,11 @@ fn failed_logins_name_known_users_only() {
     until("a log line", || auth.server.log().contains("user=\"orders-app\""));
     assert!(!text.contains("mistyped") && !auth.server.log().contains("mistyped"));
 
+    // Only a client whose requests lack credentials is linked to the logins of its address.
+    let explain = |name| administrator(&auth).exits(1, &format!("explain config {name}")).stdout;
+    assert_contains(&explain("app.yaml --client 127.0.0.1"), "wrong-password");
+    assert!(!explain("other.yaml --client 127.0.0.1").contains("remedy"));
+
     let series = "nacre_client_problems_total{kind=\"wrong-password\"}";
     assert_eq!(metric(&auth.server, series), Some(1.0));
     assert_contains(&auth.server.run_command(&["status"]).text, "3 client problems");
@@ -186,7 +191,8 @@ fn unacknowledged_changes_and_limits_are_problems() {
     client.set_ack_mode(AckMode::Auto);
     wait_for_problem(&cli, "acknowledged but not fetched");
 
-    send_ok(&server, "PUT", "/nacos/v3/console/nacre/limits?pointName=ConfigQuery&maxCount=0");
+    let rule = "pointName=ConfigQuery&maxCount=0&monitorType=intercept";
+    send_ok(&server, "PUT", &format!("/nacos/v3/console/nacre/limits?{rule}"));
     let query = json!({"dataId": "app.yaml", "group": "DEFAULT_GROUP"});
     call_json(&client, "ConfigQueryRequest", &query, &[]);
     wait_for_problem(&cli, "rejected by a limit: Tps Flow restricted");

@@ -116,7 +116,8 @@ mod tests {
     #[test]
     fn tick_ends_at_the_next_multiple_of_its_interval() {
         let ms = Duration::from_millis;
-        for (elapsed, interval, left) in [(0, 100, 100), (930, 100, 70), (930, 500, 70), (5, 0, 0)] {
+        for (elapsed, interval, left) in [(0, 100, 100), (930, 100, 70), (930, 500, 70), (5, 0, 0)]
+        {
             assert_eq!(until_next_multiple(ms(elapsed), ms(interval)), ms(left));
         }
     }

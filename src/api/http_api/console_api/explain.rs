@@ -103,13 +103,14 @@ impl Subject<'_> {
             let meant =
                 problem.matches.iter().map(|it| [&it.namespace_id, &it.group_name, &it.name]);
             let is_about_namespace = problem.kind == Kind::UnknownNamespace.name();
+            // A client that means this namespace may want any of its names.
+            let meant = meant.filter(|_| !is_about_namespace || client.is_some());
             own.chain(meant).any(|other| {
                 other[0] == namespace && (is_about_namespace || other[1..] == [group, name])
             })
         };
-        let is_wanted = |problem: &ClientProblem| match client {
-            Some(client) => concerns_client(problem, client),
-            None => concerns_name(problem),
+        let is_wanted = |problem: &ClientProblem| {
+            concerns_name(problem) && client.is_none_or(|client| concerns_client(problem, client))
         };
         let problems = problems::collect(self.api, self.input, is_wanted).await?;
 

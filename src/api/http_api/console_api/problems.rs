@@ -19,10 +19,14 @@ pub use scan::ScanCache;
 use serde::Deserialize;
 use serde_json::Value;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 /// Maximum problems in a response. `total` still counts all of them.
 const ROWS_MAX: usize = 200;
+
+/// Maximum time between a failed login and the requests that it may explain. The Java SDK repeats a
+/// failed login every 5 s.
+const LOGIN_GAP_MS_MAX: u64 = 30_000;
 
 /// Maximum near matches of one problem.
 const MATCHES_MAX: usize = 3;
@@ -42,7 +46,8 @@ pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     Ok(to_json(&collect(api, input, is_wanted).await?))
 }
 
-/// Collects the problems of all nodes that the caller may see, and that `is_wanted` selects.
+/// Collects the problems of all nodes that the caller may see and that `is_wanted` selects, and the
+/// failed logins that may be their cause.
 pub(super) async fn collect(
     api: &Api,
     input: &Input<'_>,
@@ -50,33 +55,48 @@ pub(super) async fn collect(
 ) -> Result<ClientProblems, CallError> {
     let responses = query_nodes(api, &NodeQuery::Problems).await?;
     let mut merged = BTreeMap::new();
-    let mut failed_logins = BTreeSet::new();
+    let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
 
     for (node, reply) in responses.replies {
         let Value::Array(rows) = reply else { continue };
         for_each(rows, |row| {
-            let Ok(problem) = ClientProblem::deserialize(row) else { return };
+            let Ok(mut problem) = ClientProblem::deserialize(row) else { return };
+            problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
             let kind = Kind::from_name(&problem.kind);
             if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
             {
-                failed_logins.insert(problem.address.clone());
-            }
-            if let Some(mut problem) = restrict(api, input, problem).filter(&is_wanted) {
-                problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
+                failed_logins.entry(problem.address.clone()).or_default().push(problem);
+            } else if let Some(problem) = restrict(api, input, problem).filter(&is_wanted) {
                 merge(&mut merged, problem);
             }
         })
         .await;
     }
 
+    let mut explained = HashMap::<String, Vec<ClientProblem>>::new();
+    for problem in merged.values_mut().filter(|it| it.kind == Kind::NoCredentials.name()) {
+        let mut logins = failed_logins.get(&problem.address).into_iter().flatten();
+        problem.after_failed_login = logins.any(|login| are_concurrent(login, problem));
+        explained.entry(problem.address.clone()).or_default().push(problem.clone());
+    }
+    for login in failed_logins.into_values().flatten().filter_map(|it| restrict(api, input, it)) {
+        let mut effects = explained.get(&login.address).into_iter().flatten();
+        if is_wanted(&login) || effects.any(|effect| are_concurrent(&login, effect)) {
+            merge(&mut merged, login);
+        }
+    }
+
     let total = merged.len();
     let mut rows = interleave_kinds(merged.into_values().collect());
     for row in &mut rows {
-        row.after_failed_login =
-            row.kind == Kind::NoCredentials.name() && failed_logins.contains(&row.address);
         (row.message, row.remedy) = text::describe(row);
     }
     Ok(ClientProblems { total, rows, silent: responses.unreachable })
+}
+
+fn are_concurrent(login: &ClientProblem, requests: &ClientProblem) -> bool {
+    login.first_time <= requests.last_time + LOGIN_GAP_MS_MAX
+        && requests.first_time <= login.last_time + LOGIN_GAP_MS_MAX
 }
 
 fn concerns_namespace(problem: &ClientProblem, namespace: &str) -> bool {
@@ -84,12 +104,10 @@ fn concerns_namespace(problem: &ClientProblem, namespace: &str) -> bool {
         || problem.matches.iter().any(|found| found.namespace_id == namespace)
 }
 
-/// Whether `client` is the problem's connection, address or application. A connection also matches
-/// the HTTP requests from its address, such as its logins.
+/// Whether `client` is the problem's connection, address or application.
 pub(super) fn concerns_client(problem: &ClientProblem, client: &str) -> bool {
     let texts = [&problem.address, &problem.reported_address, &problem.app_name];
     texts.into_iter().chain(&problem.client_ids).any(|text| text == client)
-        || problem.client_ids.is_empty() && client.split('_').nth(1) == Some(&problem.address)
 }
 
 fn resource_kind(resource: &ProblemResource) -> ResourceKind {
@@ -209,6 +227,20 @@ fn interleave_kinds(mut all: Vec<ClientProblem>) -> Vec<ClientProblem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_login_explains_only_the_requests_of_its_time() {
+        let during = |first_time, last_time| ClientProblem {
+            first_time,
+            last_time,
+            ..ClientProblem::default()
+        };
+        let login = during(100_000, 110_000);
+
+        assert!(are_concurrent(&login, &during(115_000, 300_000)));
+        assert!(!are_concurrent(&login, &during(200_000, 300_000)));
+        assert!(!are_concurrent(&login, &during(1_000, 2_000)));
+    }
 
     #[test]
     fn flood_does_not_displace_other_kinds_or_addresses_from_a_response() {

@@ -134,7 +134,12 @@ fn check_http_routes(node: &AuthNode, reader: &str, revoked: &str) {
                     path.replace("{serviceName}", if name.is_empty() { "own" } else { name })
                 );
                 let response = send(method, &target, reader);
-                assert_no_leak(method, &target, &response.text_lossy());
+                let mut text = response.text_lossy().to_string();
+                if path.contains("/nacre/problems") || path.contains("/nacre/explain/") {
+                    // The reader's own denied writes of this readable name are listed.
+                    text = text.replace("zgroup@@zname", "");
+                }
+                assert_no_leak(method, &target, &text);
                 allowed += usize::from(response.status == 200);
             }
             let [anonymous, revoked] = ["", revoked].map(|token| send(method, &path, token).status);

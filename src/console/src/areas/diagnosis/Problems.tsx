@@ -76,9 +76,10 @@ function Description({ problem }: { problem: ClientProblem }) {
 
 function Client({ address, reportedAddress, appName, user, clientIds }: ClientProblem) {
   const shown = <span class="mono">{reportedAddress || address}</span>;
-  const details = [appName, user && t.asUser(user), reportedAddress && t.via(address)];
+  const details = [user && t.asUser(user), reportedAddress && t.via(address)];
   return (
     <>
+      {appName && <div class="name">{appName}</div>}
       {clientIds[0] ? <a href={clientUrl(clientIds[0])}>{shown}</a> : shown}
       <div class="muted small name">{details.filter(Boolean).join(" · ")}</div>
     </>

@@ -69,7 +69,7 @@ const KINDS_EN: Kinds = {
         ? "Its requests have no credentials, and a login from the same address failed."
         : "Its requests have no credentials.",
       afterFailedLogin
-        ? `If that login is this application's, fix it first. Otherwise: ${SET_LOGIN.en}`
+        ? "If that login is this application's, fix it first. If not, set a user name and password."
         : SET_LOGIN.en,
     ],
   },
@@ -179,7 +179,7 @@ const KINDS_ZH: Kinds = {
     describe: ({ afterFailedLogin }) => [
       afterFailedLogin ? "请求没有携带凭据，且同一地址有登录失败。" : "请求没有携带凭据。",
       afterFailedLogin
-        ? `如果失败的登录来自该应用，请先解决登录问题。否则：${SET_LOGIN.zh}`
+        ? "如果失败的登录来自该应用，请先解决登录问题。否则请在应用中设置用户名和密码。"
         : SET_LOGIN.zh,
     ],
   },
