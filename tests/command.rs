@@ -87,7 +87,8 @@ fn help_and_version_are_printed() {
     assert_eq!(help.status.code(), Some(0));
     let text = String::from_utf8_lossy(&help.stdout);
     assert!(text.contains("Exit codes:") && text.lines().count() < 150, "{text}");
-    let settings = String::from_utf8(sandbox.run(&["settings"]).stdout).expect("text");
+    let settings = Command::new(env!("CARGO_BIN_EXE_nacre")).arg("settings").output();
+    let settings = String::from_utf8(settings.expect("it runs").stdout).expect("text");
     assert!(settings.contains("nacos.server.main.port = 8848"), "{settings}");
     let name = format!("nacre {}\n", env!("CARGO_PKG_VERSION"));
     assert_eq!(sandbox.run(&["-V"]).stdout, name.as_bytes());

@@ -55,10 +55,13 @@ fn failed_logins_name_known_users_only() {
     until("a log line", || auth.server.log().contains("user=\"orders-app\""));
     assert!(!text.contains("mistyped") && !auth.server.log().contains("mistyped"));
 
-    // Only a client whose requests lack credentials is linked to the logins of its address.
-    let explain = |name| administrator(&auth).exits(1, &format!("explain config {name}")).stdout;
-    assert_contains(&explain("app.yaml --client 127.0.0.1"), "wrong-password");
-    assert!(!explain("other.yaml --client 127.0.0.1").contains("remedy"));
+    // A client at the same address that has logged in is not blamed.
+    let (cli, admitted) = (administrator(&auth), grpc::config_client(&auth.server));
+    listen(&admitted, "", &["other.yaml"], &auth.admin_token);
+    let explain = |name| cli.exits(1, &format!("explain config {name} --client 127.0.0.1")).stdout;
+    assert_contains(&explain("app.yaml"), "wrong-password");
+    assert!(!explain("other.yaml").contains("remedy"));
+    cli.ok(&format!("problems --client {}", admitted.connection_id().unwrap()));
 
     let series = "nacre_client_problems_total{kind=\"wrong-password\"}";
     assert_eq!(metric(&auth.server, series), Some(1.0));

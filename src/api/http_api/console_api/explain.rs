@@ -82,6 +82,11 @@ impl Subject<'_> {
             }
         }
 
+        if !all.is_empty() {
+            // These clients are admitted, so a failed login at their address is someone else's.
+            context.problems.retain(|problem| problem.resource.is_some());
+        }
+
         context.has_more_clients = all.len() > CLIENTS_MAX;
         all.truncate(CLIENTS_MAX);
         Ok(all)
@@ -109,8 +114,12 @@ impl Subject<'_> {
                 other[0] == namespace && (is_about_namespace || other[1..] == [group, name])
             })
         };
-        let is_wanted = |problem: &ClientProblem| {
-            concerns_name(problem) && client.is_none_or(|client| concerns_client(problem, client))
+        let is_wanted = |problem: &ClientProblem| match client {
+            Some(client) => {
+                concerns_client(problem, client)
+                    && (problem.resource.is_none() || concerns_name(problem))
+            }
+            None => concerns_name(problem),
         };
         let problems = problems::collect(self.api, self.input, is_wanted).await?;
 

@@ -108,6 +108,21 @@ fn assert_no_leak(what: &str, request: &str, response: &str) {
     assert_eq!(leaked, None, "{what} {request}: {response}");
 }
 
+/// Removes the client problems that repeat the reader's earlier requests for its own group.
+fn without_own_denials(response: &str) -> String {
+    let Ok(mut json) = serde_json::from_str::<serde_json::Value>(response) else {
+        return response.to_owned();
+    };
+    for list in ["/data/rows", "/data/problems"] {
+        if let Some(rows) = json.pointer_mut(list).and_then(|rows| rows.as_array_mut()) {
+            rows.retain(|it| {
+                it["kind"] != "permission-denied" || it["resource"]["groupName"] != "g"
+            });
+        }
+    }
+    json.to_string()
+}
+
 fn check_http_routes(node: &AuthNode, reader: &str, revoked: &str) {
     let mut http = RawConnection::connect(&node.server);
     let mut send = |method: &str, target: &str, token: &str| {
@@ -134,12 +149,7 @@ fn check_http_routes(node: &AuthNode, reader: &str, revoked: &str) {
                     path.replace("{serviceName}", if name.is_empty() { "own" } else { name })
                 );
                 let response = send(method, &target, reader);
-                let mut text = response.text_lossy().to_string();
-                if path.contains("/nacre/problems") || path.contains("/nacre/explain/") {
-                    // The reader's own denied writes of this readable name are listed.
-                    text = text.replace("zgroup@@zname", "");
-                }
-                assert_no_leak(method, &target, &text);
+                assert_no_leak(method, &target, &without_own_denials(&response.text_lossy()));
                 allowed += usize::from(response.status == 200);
             }
             let [anonymous, revoked] = ["", revoked].map(|token| send(method, &path, token).status);
