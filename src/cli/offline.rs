@@ -120,8 +120,13 @@ fn dispatch_node_command(
 
 fn print_result(result: ToolResult) -> Result<ExitCode, FatalError> {
     let (text, exit) = result.map_err(|failure| FatalError::new(failure.exit, failure.text))?;
-    print!("{}", nacre_runtime::escape::multiline(&text));
-    Ok(ExitCode::from(exit))
+    match io::stdout().write_all(nacre_runtime::escape::multiline(&text).as_bytes()) {
+        // A closed pipe means that its reader, such as `head`, has seen enough.
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(FatalError::new(2, format!("failed to write the output: {error}")))
+        }
+        _ => Ok(ExitCode::from(exit)),
+    }
 }
 
 fn split_list_flags(values: &[String]) -> Vec<String> {

@@ -5,6 +5,7 @@
 mod access;
 pub mod conflicts;
 mod discovery;
+pub(crate) mod health;
 mod holds;
 mod instances;
 mod journal;
@@ -27,6 +28,7 @@ use super::side::Server;
 use super::state::{StateDirectory, StateError};
 use arc_swap::ArcSwapOption;
 use conflicts::Conflict;
+use health::BridgeHealth;
 use holds::HoldTracker;
 use instances::{EphemeralReconciler, RoundReport};
 pub(crate) use mirrors::is_mirror;
@@ -193,13 +195,18 @@ impl Bridge<'_> {
     fn report_status_until_done(&self, latest: &LatestResults) -> u8 {
         let resolve_command = conflicts::resolve_command_hint(self.state);
         let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
+        let mut reported_round = Arc::default();
         loop {
             let start_ms = self.clock.elapsed_ms();
             if let (Some(round), Some(stored)) =
                 (latest.round.load_full(), latest.stored.load_full())
             {
                 let status = self.status(&round, &stored, &resolve_command);
-                if let Err(error) = self.write_status_files(&status) {
+                let mut written = self.write_status_files(&status);
+                if !Arc::ptr_eq(&round, &std::mem::replace(&mut reported_round, round.clone())) {
+                    written = written.and_then(|()| BridgeHealth::save(&status, self.state));
+                }
+                if let Err(error) = written {
                     eprintln!("nacre: {error}");
                     return 2;
                 }

@@ -44,7 +44,8 @@ struct Evidence<'a> {
 /// not exist. `jobs` limits concurrent requests.
 ///
 /// # Errors
-/// Fails if a server is unreachable or rejects the user, or if both are the same cluster.
+/// Fails if a server is unreachable or rejects the user, if both are the same cluster, or if
+/// neither is nacre.
 pub fn run(
     old: Server,
     new: &Server,
@@ -52,6 +53,12 @@ pub fn run(
     questions: &[Question],
     jobs: usize,
 ) -> Result<Report, HttpError> {
+    if !old.is_nacre() && !new.is_nacre() {
+        let address = new.http.base_url();
+        let text = format!("{address} is not nacre; the new server's address is set with --to");
+        return Err(HttpError::permanent(text));
+    }
+
     let source = Source::Server(Box::new(old));
     let old = source.as_server().expect("the source is a server");
     let plan = compare(&source, new, directory, jobs)?;

@@ -68,6 +68,8 @@ pub struct ImportPlan {
     pub(crate) unlisted: Vec<String>,
     /// Whether the target accepts the source's tokens; `None` if that was not tried.
     pub(crate) accepts_tokens: Option<bool>,
+    /// Whether the keys agree, but the target rejects the token of the source's administrator.
+    pub(crate) rejects_administrator_tokens: bool,
     /// AI resources that the target lacks and no import can copy; they make the import incomplete.
     pub(crate) ai_missing: Vec<String>,
     /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
@@ -376,6 +378,8 @@ impl Import<'_> {
         // nacre binds a token to its user's hash, and the administrators' hashes always differ.
         let is_rejection =
             |it: HttpError| it.is_invalid_token() || it.is_revoked_token() && !source.is_nacre();
+        plan.rejects_administrator_tokens =
+            matches!(&response, Some(Err(error)) if error.is_revoked_token());
         plan.accepts_tokens = response.map(|it| !it.is_err_and(is_rejection));
         if plan.accepts_tokens == Some(false) {
             let text = "the new server rejects the old server's tokens, so migrated clients get \

@@ -69,6 +69,44 @@ fn switch_is_safe_only_after_the_import_and_while_the_bridge_runs() {
 }
 
 #[test]
+fn bridge_that_cannot_reach_its_node_blocks_the_switch() {
+    let (old, new, mut lost) = (Server::start(), Server::start(), Server::start());
+    let bridge = Bridge::start(&old.address(), &lost);
+    let state = bridge.state_dir().display().to_string();
+    let switch = || check(&old.address(), &new, &["--for", "switch", "--state", &state]);
+    until("switching is safe", || switch().1 == 0);
+
+    lost.kill();
+    until("the bridge is a blocker", || switch().0.contains("the new server is unreachable"));
+    assert_eq!(switch().1, 1);
+}
+
+#[test]
+fn account_that_was_not_imported_prevents_the_stop() {
+    let old = Server::start();
+    let new = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
+    let file = create_administrator(&new);
+    let login = ["--to-user", "nacos", "--to-password-file", &file];
+    let stop = || check(&old.address(), &new, &[&login[..], &["--for", "stop"]].concat());
+    assert_eq!(stop().1, 0);
+
+    post(&old, "/v3/auth/user", &[("username", "app"), ("password", "Only-for-this-test-1")]);
+    let (text, exit) = stop();
+    assert!(exit == 1 && text.contains("user app: missing"), "{text}");
+}
+
+#[test]
+fn nacos_is_not_accepted_as_the_new_server() {
+    let server = Server::start();
+    let nacos = Proxy::imitating_nacos_2_x(&server);
+    let mut command = Command::new(binary());
+    command.args(["migrate", "check", &nacos.address(), "--to", &nacos.address()]);
+
+    let (text, exit) = run_command(command.stdin(Stdio::null()));
+    assert!(exit == 2 && text.contains("is not nacre"), "{text}");
+}
+
+#[test]
 fn conflict_has_a_diff_with_authors_except_in_the_log_and_the_status_file() {
     let (old, new) = (Server::start(), Server::start());
     publish_as(&old, "alice", "key: old-secret");

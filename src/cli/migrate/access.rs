@@ -117,6 +117,8 @@ impl Remote {
         Server::connect(client).map_err(|mut error| {
             if error.status == 0 {
                 error.text.push_str(self.address_hint);
+            } else if !error.text.contains(&self.address) {
+                error.text = format!("{}: {}", self.address, error.text);
             }
             error
         })

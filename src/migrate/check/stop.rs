@@ -7,6 +7,7 @@ use crate::bridge::is_mirror;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::services::{Instance, Service};
+use crate::users::AccountDiff;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -20,7 +21,7 @@ pub fn assess(evidence: &Evidence<'_>) -> Result<Section, HttpError> {
     let lines = survey.clients.iter().map(|(client, members)| client_line(client, members));
 
     let mut findings = Vec::new();
-    let text = format!("{} remain on the old cluster", survey.clients.len());
+    let text = format!("still on the old cluster: {}", survey.clients.len());
     findings.extend(Finding::listing("clients", Status::Blocker, &text, lines.collect()));
     let text = "some could not be counted; every member must be reachable from this host";
     findings.extend(Finding::listing("clients", Status::Missing, text, survey.failures.clone()));
@@ -38,10 +39,26 @@ pub fn assess(evidence: &Evidence<'_>) -> Result<Section, HttpError> {
 
     findings.push(evidence.data(true));
     findings.extend(evidence.unreadable());
+    findings.extend(evidence.plan.accounts.iter().flat_map(|diff| accounts(evidence, diff)));
     let text = "the old server does not list HTTP callers that only poll, or that listen only to \
                 missing configs; see its access log";
     findings.push(Finding::new("pollers", Status::Hidden, text));
     Ok(Section { question: Question::Stop, findings, details: details(evidence, &survey) })
+}
+
+/// Reports the accounts that would be lost with the old server; the bridge copies none.
+fn accounts(evidence: &Evidence<'_>, diff: &AccountDiff) -> Vec<Finding> {
+    let mut outdated = diff.absences();
+    outdated.extend(evidence.plan.revoked_accounts());
+    let status = if evidence.sides[1].requires_login { Status::Blocker } else { Status::Warning };
+    let text = "these changes have not reached the new server; run `nacre import`";
+    let outdated = Finding::listing("accounts", status, text, outdated);
+
+    // After the switch, a password may have been changed on the new server on purpose.
+    let text = "only the new server's versions remain";
+    let differing =
+        Finding::listing("passwords", Status::Warning, text, diff.password_differences());
+    outdated.into_iter().chain(differing).collect()
 }
 
 fn instance_lines(services: &[Service], is_listed: impl Fn(&Instance) -> bool) -> Vec<String> {

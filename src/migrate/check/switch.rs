@@ -3,6 +3,7 @@
 use super::report::{Finding, Question, Section, Status};
 use super::{Evidence, ports};
 use crate::bridge::conflicts::{ConflictList, resolve_command_hint};
+use crate::bridge::health::BridgeHealth;
 use crate::bridge::is_mirror;
 use crate::bridge::options::{SIDE_NAMES, SyncMode, share_a_database};
 use crate::http::HttpError;
@@ -35,7 +36,8 @@ pub fn assess(evidence: &Evidence<'_>) -> Result<Section, HttpError> {
 
 fn accounts(evidence: &Evidence<'_>, diff: &AccountDiff) -> Vec<Finding> {
     let ([old, new], passwords) = (evidence.sides, &diff.passwords);
-    let mut problems = diff.differences();
+    let mut problems = diff.absences();
+    problems.extend(diff.password_differences());
     problems.extend(evidence.plan.revoked_accounts());
     problems.extend(passwords.unset.iter().map(|name| {
         format!("user {name}: has no password; pass --password-hashes to the import, or set one")
@@ -82,6 +84,16 @@ fn bridge(
              host, as its user and with its --state"
         );
         return Ok(Finding::new("bridge", Status::Blocker, text));
+    }
+
+    let health = BridgeHealth::load_current(evidence.directory);
+    let Some(health) = health.map_err(|error| HttpError::permanent(error.to_string()))? else {
+        let text = "running, but it has finished no comparison in the last 10 s; see its log";
+        return Ok(Finding::new("bridge", Status::Missing, text));
+    };
+    let text = "running, but it fails to copy; see its log";
+    if let Some(failing) = Finding::listing("bridge", Status::Blocker, text, health.problems) {
+        return Ok(failing);
     }
 
     let (status, text) = match mode {
@@ -161,12 +173,19 @@ fn authentication(evidence: &Evidence<'_>) -> Finding {
             (Status::Blocker, "the servers have different values of nacos.core.auth.system.type")
         }
         [true, true] => match evidence.plan.accepts_tokens {
+            Some(true) if evidence.plan.rejects_administrator_tokens => (
+                Status::Hidden,
+                "the new server rejects the old tokens of the administrator, and of each user \
+                 whose password hash was not imported. Restart applications that log in as one \
+                 of them when they switch",
+            ),
             Some(true) => (Status::Ok, "the new server accepts the old server's tokens"),
             Some(false) => (
                 Status::Blocker,
                 "the new server rejects the old server's tokens, so running clients would get \
-                 403; set nacos.core.auth.plugin.nacos.token.secret.key to the old server's key, \
-                 or after a change of password nacre.auth.unbound-tokens=accept",
+                 403; set nacos.core.auth.plugin.nacos.token.secret.key to the old server's key. \
+                 If it is equal, the password of --user has changed on the new server, which \
+                 revokes its tokens; see docs/migration-check.md",
             ),
             None => (Status::Missing, "the old server's tokens were not tried; pass --user"),
         },

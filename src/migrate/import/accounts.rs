@@ -15,16 +15,20 @@ impl AccountDiff {
         self.passwords.differing.iter().map(|it| format!("password of {}", user_item(it)))
     }
 
-    /// A line for each account or password that an import would create or replace.
-    pub(crate) fn differences(&self) -> Vec<String> {
+    /// Describes the accounts and passwords that the target lacks.
+    pub(crate) fn absences(&self) -> Vec<String> {
         let first = self.missing.users.iter().filter(|user| user.name == FIRST_ADMINISTRATOR);
         let missing = first.map(user_item).chain(self.missing.removable_items());
         let pending = self.passwords.pending.iter().map(user_item);
 
         let mut lines: Vec<_> = missing.map(|item| format!("{item}: missing")).collect();
         lines.extend(pending.map(|item| format!("{item}: has no password")));
-        lines.extend(self.differing_passwords().map(|line| format!("{line}: differs")));
         lines
+    }
+
+    /// Describes the passwords that differ between the servers.
+    pub(crate) fn password_differences(&self) -> Vec<String> {
+        self.differing_passwords().map(|line| format!("{line}: differs")).collect()
     }
 }
 
@@ -141,6 +145,6 @@ impl Import<'_> {
             passwords.pending.len() + passwords.unset.len(),
             passwords.unverified.len() + passwords.administrators.len(),
         ));
-        Ok(diff.differences())
+        Ok([diff.absences(), diff.password_differences()].concat())
     }
 }
