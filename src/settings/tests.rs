@@ -513,7 +513,7 @@ fn reads_http_api_settings() {
         (settings.naming.client_expired_ms, settings.naming.expire_instance),
         (60_000, false)
     );
-    let text = expect_error("nacre.http.trusted-proxies=10.0.0.0/8");
+    let text = expect_error("nacre.http.trusted-proxies=10.0.0.0/33");
     assert!(text.contains("IP addresses, separated by commas"), "{text}");
 }
 
