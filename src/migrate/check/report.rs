@@ -164,6 +164,8 @@ impl Report {
 
         for section in &self.sections {
             let (_, title) = section.question.key_and_title();
+            // For a rollback, the servers are swapped.
+            let title = title.replace("Nacos", &self.servers[0][1]);
             text += &format!("\n{title} {}\n", section.answer().name().to_uppercase());
             text.extend(section.findings.iter().map(Finding::to_text));
         }
