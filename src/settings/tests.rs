@@ -514,7 +514,7 @@ fn reads_http_api_settings() {
         (60_000, false)
     );
     let text = expect_error("nacre.http.trusted-proxies=10.0.0.0/33");
-    assert!(text.contains("IP addresses, separated by commas"), "{text}");
+    assert!(text.contains("IP addresses or CIDR ranges"), "{text}");
 }
 
 #[test]
