@@ -1,9 +1,12 @@
 //! Graceful stops behind a load balancer, and clusters of two nodes.
 
-use super::availability::{assert_listed, connect, register_provider, wait_listed};
+use super::availability::{assert_listed, register_provider, wait_listed};
+use nacre_client::messages::GrpcStream;
+use nacre_proto::standard::health::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use nacre_testkit::grpc::expect_push;
 use nacre_testkit::server::Server;
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_until};
+use nacre_testkit::wait::WAIT;
 use rustix::process::Signal;
 use std::time::Duration;
 
@@ -14,15 +17,18 @@ fn stopping_node_fails_its_health_checks_and_serves_until_a_second_signal() {
     let (mut bed, _) = Testbed::start_cluster(&[LONG_DELAY]);
     let provider = register_provider(&bed, 0, "orders");
     let grpc_health = || {
-        let empty_message = vec![0; 5];
-        let response = connect(&bed, 0).call_bytes("/grpc.health.v1.Health/Check", empty_message);
-        format!("{response:?}")
+        let (address, path) = (bed[0].endpoint().grpc(), "/grpc.health.v1.Health/Check");
+        let mut call = GrpcStream::open(address, path, &[], WAIT).unwrap();
+        call.send(&HealthCheckRequest::default()).unwrap();
+        call.half_close().unwrap();
+        let response: HealthCheckResponse = call.next(WAIT).unwrap();
+        response.status()
     };
-    let serving = grpc_health();
+    assert_eq!(grpc_health(), ServingStatus::Serving);
 
     bed[0].signal(Signal::TERM);
     wait_until("the readiness to fail", || !bed[0].endpoint().is_ready());
-    assert_ne!(grpc_health(), serving);
+    assert_eq!(grpc_health(), ServingStatus::NotServing);
 
     let _second = register_provider(&bed, 0, "payments");
     wait_listed(&bed, &[0, 1, 2], "payments", 1);
