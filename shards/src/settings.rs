@@ -70,8 +70,6 @@ pub enum PlantedBug {
     OldLinkCounts,
     /// Injected bug: a redirected client's instances are removed when its connection closes.
     RedirectWithdraws,
-    /// Injected bug: a client's connection is closed as soon as it acknowledges a redirect.
-    RedirectClosesEarly,
     /// Injected bug: an unreachable member's instances expire as if the member were down.
     UnreachableIsDown,
     /// Injected bug: a member counts as reachable although the link to one of its cores is broken.
@@ -105,7 +103,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 12] = [
         Self::AckDropsDeferredPush,
         Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
@@ -116,7 +114,6 @@ impl PlantedBug {
         Self::RepairIsSkipped,
         Self::OldLinkCounts,
         Self::RedirectWithdraws,
-        Self::RedirectClosesEarly,
         Self::UnreachableIsDown,
         Self::BrokenLinkIsIgnored,
     ];

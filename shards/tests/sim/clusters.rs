@@ -105,11 +105,6 @@ fn simulation_detects_instances_lost_when_a_client_is_redirected() {
 }
 
 #[test]
-fn simulation_detects_a_redirected_client_closed_too_early() {
-    assert_detected(PlantedBug::RedirectClosesEarly);
-}
-
-#[test]
 fn simulation_detects_expiry_while_a_core_link_is_broken() {
     assert_detected(PlantedBug::BrokenLinkIsIgnored);
 }

@@ -16,7 +16,7 @@ use crate::message::profile::Module;
 use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
 use crate::message::{CoreRequest, RetainReason};
 use crate::response;
-use crate::settings::{PlantedBug, Settings};
+use crate::settings::Settings;
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
 
@@ -188,9 +188,7 @@ impl Connections {
             // Keep the connection open: the Java SDK acks before it reconnects. A close in between
             // makes it reconnect twice and lose what it registered after the first reconnect.
             ExpectedResponse::Reset
-                if env.settings.has_peers
-                    && connection.loses_state_on_close()
-                    && !env.settings.has_bug(PlantedBug::RedirectClosesEarly) =>
+                if env.settings.has_peers && connection.loses_state_on_close() =>
             {
                 connection.expected_number = connection.next_request_number() as u32;
                 connection.expected_by =
