@@ -17,7 +17,7 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 6;
+pub const SUPPORTED: u16 = 7;
 
 /// The first cluster version in which a config publish can carry a comment.
 pub const COMMENTS: u16 = 3;
@@ -37,6 +37,9 @@ pub const SHARING: u16 = 5;
 /// The first cluster version with the extensions of changes, policies, API tokens and exports:
 /// rollouts that select clients, metric conditions, rejections, retries and minimum plans.
 pub const EXTENSIONS: u16 = 6;
+
+/// The first cluster version with consumer patterns in exports.
+pub const CONSUMER_PATTERNS: u16 = 7;
 
 const KEY: &[u8] = b"version";
 
