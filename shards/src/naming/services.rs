@@ -260,19 +260,16 @@ impl Service {
 
     fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> Arc<View> {
         let entry = self.replicated_entry();
-        let inherited =
-            || sources?.included_sources().iter().find_map(|it| it.copy.as_ref()?.metadata);
         let frame = ViewParams {
             service: &self.key,
             revision: self.revision,
             cache_ms: context.cache_ms,
-            metadata: self.view_metadata().or_else(inherited),
+            metadata: self.view_metadata(),
             hasher: context.hasher,
         };
         if let Some(selection) = sources {
             let own: Vec<_> = self.hosts().collect();
-            let hosts = selection.merge(&own).into_iter().map(|(_, host)| host);
-            return Arc::new(View::build(&frame, hosts));
+            return Arc::new(View::build_linked(&frame, &own, selection));
         }
         let view = match entry {
             None => View::build(&frame, self.publishers.hosts()),

@@ -9,17 +9,22 @@ use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
 use crate::naming::check::is_blank;
 use crate::naming::digits::Decimal;
 use crate::naming::host::{EscapedName, Host};
+use crate::naming::linked::{SOURCES_MAX, SourceSelection};
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::json;
+use std::borrow::Borrow;
 use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
 
 mod api;
 mod diff;
 mod lease;
+mod protection;
 
 pub use diff::ViewDiff;
 pub use lease::ViewLease;
+pub use protection::Protection;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
@@ -63,6 +68,8 @@ pub struct View {
     cache_ms: u64,
     service: ServiceKey,
     metadata: Option<ServiceMetadata>,
+    /// The settings of a linked service's sources; `None` if no source has any.
+    source_metadata: Option<Box<SourceMetadata>>,
     /// The JSON list of enabled instances (without protect threshold), then the disabled ones.
     text: Bytes,
     /// The prebuilt instance list JSON for [`Filter::all`].
@@ -71,20 +78,24 @@ pub struct View {
     clusters: Box<[Box<str>]>,
 }
 
+type SourceMetadata = [Option<ServiceMetadata>; SOURCES_MAX];
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct HostSpan {
     start: u32,
     bytes: u32,
     /// Byte offset of the JSON value of `healthy`, relative to `start`.
     healthy_at: u32,
-    /// Index into `View::clusters`, combined with `HEALTHY_BIT` and `ENABLED_BIT`.
+    /// Index into `View::clusters`, combined with the origin, `HEALTHY_BIT` and `ENABLED_BIT`.
     cluster: u32,
 }
 
 const HEALTHY_BIT: u32 = 1 << 31;
 const ENABLED_BIT: u32 = 1 << 30;
+const ORIGIN_SHIFT: u32 = 27;
 
 const _: () = assert!(size_of::<HostSpan>() == 16);
+const _: () = assert!(SOURCES_MAX < (ENABLED_BIT >> ORIGIN_SHIFT) as usize);
 // Offsets fit in 32 bits: the last instance starts below the limit, and came in one gRPC message.
 const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
 
@@ -98,8 +109,17 @@ impl HostSpan {
     }
 
     fn cluster_number(self) -> usize {
-        (self.cluster & !(HEALTHY_BIT | ENABLED_BIT)) as usize
+        (self.cluster & ((1 << ORIGIN_SHIFT) - 1)) as usize
     }
+
+    fn origin(self) -> usize {
+        ((self.cluster & !(HEALTHY_BIT | ENABLED_BIT)) >> ORIGIN_SHIFT) as usize
+    }
+}
+
+/// Numbers the origins of instances: 0 is the service itself, and its sources follow in order.
+fn origin_of(source: Option<usize>) -> usize {
+    source.map_or(0, |index| index + 1)
 }
 
 #[derive(Debug, Clone)]
@@ -119,15 +139,39 @@ impl View {
     /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
     pub fn build<'h>(frame: &ViewParams<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
         let hosts = distinct_hosts(hosts.collect(), frame.hasher);
-        let mut writer = ViewWriter::new(frame, &hosts);
-        for host in hosts.iter().filter(|host| host.enabled()) {
-            writer.push(host);
+        Self::encode(frame, hosts.iter().map(|host| (None, *host)), None)
+    }
+
+    /// Builds the view of a linked service from its `own` instances and those of its included
+    /// sources. The protect threshold of each applies only to its own instances.
+    pub fn build_linked(
+        frame: &ViewParams<'_>,
+        own: &[impl Borrow<Host>],
+        selection: &SourceSelection,
+    ) -> Self {
+        let hosts = distinct_hosts(selection.merge(own), frame.hasher);
+        let sources = selection.included_sources();
+        let metadata: SourceMetadata =
+            std::array::from_fn(|index| sources.get(index)?.copy.as_ref()?.metadata);
+        let metadata = metadata.iter().any(Option::is_some).then(|| Box::new(metadata));
+        Self::encode(frame, hosts.iter().copied(), metadata)
+    }
+
+    /// Encodes distinct instances, each with the index of its source.
+    fn encode<'h>(
+        frame: &ViewParams<'_>,
+        hosts: impl ExactSizeIterator<Item = (Option<usize>, &'h Host)> + Clone,
+        source_metadata: Option<Box<SourceMetadata>>,
+    ) -> Self {
+        let mut writer = ViewWriter::new(frame, hosts.clone().map(|(_, host)| host));
+        for (source, host) in hosts.clone().filter(|(_, host)| host.enabled()) {
+            writer.push(source, host);
         }
         writer.text.extend_from_slice(TAIL_START.as_bytes());
         write_tail(&mut writer.text, frame.revision, false);
         let body_bytes = writer.text.len();
-        for host in hosts.iter().filter(|host| !host.enabled()) {
-            writer.push(host);
+        for (source, host) in hosts.filter(|(_, host)| !host.enabled()) {
+            writer.push(source, host);
         }
         let text = Bytes::from(writer.text.into_boxed_slice());
         let mut view = Self {
@@ -135,12 +179,13 @@ impl View {
             cache_ms: frame.cache_ms,
             service: frame.service.clone(),
             metadata: frame.metadata,
+            source_metadata,
             body: text.slice(..body_bytes),
             text,
             hosts: writer.spans.into_boxed_slice(),
             clusters: writer.clusters.into_boxed_slice(),
         };
-        if view.metadata.is_some() {
+        if view.has_metadata() {
             view.body = view.build_body(&Filter::all(), true);
         }
         view
@@ -188,7 +233,7 @@ impl View {
     /// Builds the body for a filter (`naming.md` 5.2). Only admins pass `enabled_only = false`.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select_hosts(filter, enabled_only);
-        let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
+        let protection = self.protection_of(&selected);
         let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
         let frame = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
@@ -198,10 +243,10 @@ impl View {
             if at > 0 {
                 out.push(b',');
             }
-            self.write_host(&mut out, *span, protected);
+            self.write_host(&mut out, *span, protection);
         }
         out.extend_from_slice(TAIL_START.as_bytes());
-        write_tail(&mut out, self.revision, protected);
+        write_tail(&mut out, self.revision, protection.is_active());
         Bytes::from(out.into_boxed_slice())
     }
 
@@ -218,29 +263,9 @@ impl View {
         self.hosts.iter().filter(is_selected).copied().collect()
     }
 
-    /// Returns true if the protect threshold is reached, so that all instances are reported as
-    /// healthy. Applies only to services with metadata, and never to an empty list. With
-    /// `healthy_only`, all selected instances are healthy anyway.
-    pub fn protect_threshold(&self) -> f32 {
-        self.metadata.map_or(0.0, |metadata| metadata.protect_threshold.max(0.0))
-    }
-
-    /// Whether a client with this filter is told that the unhealthy instances are healthy.
-    pub fn is_protected(&self, filter: &Filter) -> bool {
-        self.reaches_protect_threshold(&self.select_hosts(filter, true), filter.healthy_only)
-    }
-
-    fn reaches_protect_threshold(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
-        let Some(metadata) = self.metadata else { return false };
-        let healthy = selected.iter().filter(|span| span.is_healthy()).count();
-        debug_assert!(!healthy_only || healthy == selected.len());
-        // Without selected instances the ratio is NaN, so the comparison is false.
-        healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
-    }
-
-    fn write_host(&self, out: &mut Vec<u8>, span: HostSpan, protected: bool) {
+    fn write_host(&self, out: &mut Vec<u8>, span: HostSpan, protection: Protection) {
         let text = &self.text[span.start as usize..][..span.bytes as usize];
-        if span.is_healthy() || !protected {
+        if span.is_healthy() || !protection.covers_host(span) {
             return out.extend_from_slice(text);
         }
         let (before, after) = text.split_at(span.healthy_at as usize);
@@ -260,10 +285,11 @@ struct ViewWriter<'a> {
 }
 
 impl<'a> ViewWriter<'a> {
-    fn new(frame: &ViewParams<'a>, hosts: &[&Host]) -> Self {
+    fn new<'h>(frame: &ViewParams<'a>, hosts: impl ExactSizeIterator<Item = &'h Host>) -> Self {
+        let count = hosts.len();
         let grouped = EscapedName::new(frame.service);
         // Reserve one comma per instance, although the last instance needs none.
-        let bytes = hosts.iter().map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
+        let bytes = hosts.map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
             + envelope_json_len(frame.service, Some(""), frame.cache_ms, frame.revision);
         let mut text = Vec::with_capacity(bytes);
@@ -271,14 +297,14 @@ impl<'a> ViewWriter<'a> {
         Self {
             grouped,
             text,
-            spans: Vec::with_capacity(hosts.len()),
+            spans: Vec::with_capacity(count),
             clusters: Vec::new(),
             index: HashMap::with_hasher(frame.hasher.clone()),
         }
     }
 
     /// Appends an instance, unless the view has reached its maximum size.
-    fn push<'h: 'a>(&mut self, host: &'h Host) {
+    fn push<'h: 'a>(&mut self, source: Option<usize>, host: &'h Host) {
         if self.text.len() >= VIEW_BYTES_MAX {
             return;
         }
@@ -290,11 +316,12 @@ impl<'a> ViewWriter<'a> {
         let cluster = self.cluster_index(host.cluster());
         let healthy = if host.healthy() { HEALTHY_BIT } else { 0 };
         let enabled = if host.enabled() { ENABLED_BIT } else { 0 };
+        let origin = (origin_of(source) as u32) << ORIGIN_SHIFT;
         self.spans.push(HostSpan {
             start: start as u32,
             bytes: (self.text.len() - start) as u32,
             healthy_at: healthy_at as u32,
-            cluster: cluster | healthy | enabled,
+            cluster: cluster | origin | healthy | enabled,
         });
     }
 
@@ -371,7 +398,7 @@ fn envelope_json_len(
 }
 
 /// Removes duplicate hosts, keeping the first occurrence of each.
-fn distinct_hosts<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
+fn distinct_hosts<T: Copy + Eq + Hash>(hosts: Vec<T>, hasher: &RandomState) -> Vec<T> {
     if hosts.len() <= LINEAR_SEARCH_MAX {
         let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
         if !repeated {

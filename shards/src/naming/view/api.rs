@@ -1,6 +1,6 @@
 //! Renders instance lists for the HTTP API: named `group@@service` (`naming.md` 4.4), or as arrays.
 
-use super::{Filter, HostSpan, View, tail_with_legacy_all_ips};
+use super::{Filter, HostSpan, Protection, View, tail_with_legacy_all_ips};
 use bytes::Bytes;
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
@@ -35,15 +35,17 @@ impl View {
     /// Returns only the `hosts` array of [`View::body`], optionally with disabled instances.
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select_hosts(filter, enabled_only);
-        let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
-        self.hosts_json_array(&selected, protected)
+        self.hosts_json_array(&selected, self.protection_of(&selected))
     }
 
     /// Returns the number of instances, including disabled ones, and one page as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
         let selected = self.select_hosts(filter, false);
         let end = start.saturating_add(items).min(selected.len());
-        (selected.len(), self.hosts_json_array(&selected[start.min(end)..end], false))
+        (
+            selected.len(),
+            self.hosts_json_array(&selected[start.min(end)..end], Protection::default()),
+        )
     }
 
     /// The JSON object of each enabled instance, with its actual health.
@@ -58,7 +60,7 @@ impl View {
         selected.peek().is_none() || selected.any(exists)
     }
 
-    pub(super) fn hosts_json_array(&self, spans: &[HostSpan], protected: bool) -> Bytes {
+    pub(super) fn hosts_json_array(&self, spans: &[HostSpan], protection: Protection) -> Bytes {
         let bytes = spans.iter().map(|spans| spans.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');
@@ -66,7 +68,7 @@ impl View {
             if at > 0 {
                 out.push(b',');
             }
-            self.write_host(&mut out, *spans, protected);
+            self.write_host(&mut out, *spans, protection);
         }
         out.push(b']');
         Bytes::from(out)

@@ -3,7 +3,7 @@
 //! Instances are compared by address (ip, port, cluster), because several clients may publish
 //! different instances at one address. Their JSON is compared without parsing it.
 
-use super::{Filter, HostSpan, View};
+use super::{Filter, HostSpan, Protection, View};
 use ahash::RandomState;
 use bytes::Bytes;
 use std::collections::{HashMap, HashSet};
@@ -33,10 +33,10 @@ impl View {
         hasher: &RandomState,
     ) -> Option<ViewDiff> {
         let (old, new) = (base.select_hosts(filter, true), self.select_hosts(filter, true));
-        let was_protected = base.reaches_protect_threshold(&old, filter.healthy_only);
-        let is_protected = self.reaches_protect_threshold(&new, filter.healthy_only);
-        let old_content = |host: &HostSpan| base.host_content(*host, was_protected);
-        let new_content = |host: &HostSpan| self.host_content(*host, is_protected);
+        let old_protection = base.protection_of(&old);
+        let new_protection = self.protection_of(&new);
+        let old_content = |host: &HostSpan| base.host_content(*host, old_protection);
+        let new_content = |host: &HostSpan| self.host_content(*host, new_protection);
 
         // Most changes keep the order, so that only a few instances need to be hashed.
         let is_same = |(old, new): &(&HostSpan, &HostSpan)| old_content(old) == new_content(new);
@@ -66,16 +66,16 @@ impl View {
         let removed: Vec<_> = old_rest.iter().copied().filter(is_removed).collect();
         let bytes: usize = updated.iter().chain(&removed).map(|host| host.bytes as usize).sum();
         (bytes <= bytes_max).then(|| ViewDiff {
-            updated: self.hosts_json_array(&updated, is_protected),
-            removed: base.hosts_json_array(&removed, was_protected),
+            updated: self.hosts_json_array(&updated, new_protection),
+            removed: base.hosts_json_array(&removed, old_protection),
         })
     }
 
-    fn host_content(&self, host: HostSpan, is_protected: bool) -> HostContent<'_> {
+    fn host_content(&self, host: HostSpan, protection: Protection) -> HostContent<'_> {
         let text = &self.text[host.start as usize..][..host.bytes as usize];
         let (before, rest) = text.split_at(host.healthy_at as usize);
         let stored = if host.is_healthy() { "true" } else { "false" };
-        (before, host.is_healthy() || is_protected, &rest[stored.len()..])
+        (before, host.is_healthy() || protection.covers_host(host), &rest[stored.len()..])
     }
 
     /// Extracts an instance's address from its JSON. A missing IP is empty; a negative port is 0.

@@ -1,10 +1,13 @@
 use super::*;
 use crate::key::Core;
 use crate::naming::host::IdGenerator;
+use crate::naming::linked::LinkedSource;
+use crate::naming::sources::SourceCopy;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
 use proptest::prelude::*;
 use serde_json::Value;
+use std::sync::Arc;
 
 fn hasher() -> RandomState {
     RandomState::with_seeds(1, 2, 3, 4)
@@ -260,4 +263,55 @@ proptest! {
             .collect();
         prop_assert_eq!(parse_list(&body).0, expected);
     }
+}
+
+/// Builds a view from the threshold and IPs of the service and of each source. `!` means unhealthy.
+fn linked_view(origins: &[(Option<f32>, &'static str)]) -> View {
+    let mut copies = origins.iter().map(|(threshold, ips)| {
+        let spec = |ip: &'static str| (ip.trim_start_matches('!'), "c", !ip.starts_with('!'), true);
+        SourceCopy {
+            key: service(),
+            hosts: ips.split(' ').map(spec).map(host).collect(),
+            metadata: threshold.map(|protect_threshold| ServiceMetadata { protect_threshold }),
+            paced_until_ms: 0,
+        }
+    });
+    let own = copies.next().unwrap();
+    let sources = copies.map(|copy| LinkedSource { key: service(), copy: Some(Arc::new(copy)) });
+    let mut selection = SourceSelection::new(sources.collect(), None);
+    selection.update_included_count(0, origins.len() - 1);
+
+    let (service, hasher) = (&service(), &hasher());
+    let frame = ViewParams { service, revision: 1, cache_ms: 1, metadata: own.metadata, hasher };
+    View::build_linked(&frame, &own.hosts, &selection)
+}
+
+#[test]
+fn protect_threshold_applies_only_to_the_instances_of_its_source() {
+    for (origins, expected, is_reached) in [
+        (&[(None, "!a !b"), (Some(0.5), "c d")][..], "!a !b c d", false),
+        (&[(None, "!a"), (Some(0.5), "!b c"), (None, "!d e")], "!a b c !d e", true),
+        (&[(None, "a b c"), (None, "!d"), (Some(0.5), "!e f")], "a b c !d e f", true),
+        (&[(Some(0.9), "!a b"), (None, "!c d")], "a b !c d", true),
+        (&[(Some(0.0), "!a"), (Some(0.0), "!b"), (None, "c")], "!a !b c", false),
+        (&[(None, "!a"), (Some(0.0), "!b")], "!a b", true),
+    ] {
+        let view = linked_view(origins);
+        let (ips, is_flagged) = parse_list(&view.body(&Filter::all()));
+        assert_eq!((&*ips.join(" "), is_flagged), (expected, is_reached), "{origins:?}");
+
+        let hosts = parse_json(&view.hosts_body(&Filter::all(), true));
+        assert_eq!(hosts, parse_json(&view.body(&Filter::all()))["hosts"]);
+    }
+}
+
+#[test]
+fn diff_has_only_the_instances_of_the_source_that_reaches_its_threshold() {
+    let [old, new] =
+        [0.1, 0.5].map(|threshold| linked_view(&[(None, "!a"), (Some(threshold), "!b c")]));
+    let diff = new.diff(&old, &Filter::all(), usize::MAX, &hasher()).unwrap();
+
+    let updated = parse_json(&diff.updated);
+    assert_eq!(updated.as_array().unwrap().len(), 1);
+    assert_eq!((&updated[0]["ip"], &updated[0]["healthy"]), (&"b".into(), &true.into()));
 }

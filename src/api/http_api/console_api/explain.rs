@@ -21,9 +21,6 @@ use std::net::IpAddr;
 /// Maximum clients in an explanation. A node reports one more, to show that there are others.
 const CLIENTS_MAX: usize = 100;
 
-/// Maximum linked names whose clients are listed.
-const LINKED_NAMES_MAX: usize = 256;
-
 /// The parameter `client`, in the form in which nodes write addresses.
 fn client_param(input: &Input<'_>) -> Result<Option<String>, CallError> {
     let address = input.get("client").map(|text| text.trim().parse::<IpAddr>()).transpose();

@@ -1,6 +1,6 @@
 //! Explains which version of a config each client receives.
 
-use super::{CLIENTS_MAX, LINKED_NAMES_MAX, Subject, client_param, watching_client};
+use super::{CLIENTS_MAX, Subject, client_param, watching_client};
 use crate::http_api::config::batch::namespace;
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName};
 use crate::http_api::console_api::problems::catalog;
@@ -76,7 +76,7 @@ pub async fn local_clients(
     let mut rows = Vec::new();
 
     // The config's own name is the last one.
-    for key in names.iter().rev().take(LINKED_NAMES_MAX) {
+    for key in names.iter().rev() {
         let (topic, max) = (Topic::Config(key.clone()), CLIENTS_MAX + 1 - rows.len());
         for watcher in watchers::list(api, &topic, address, max).await? {
             let receives = watcher.served.as_ref().and_then(|(entry, gray)| {

@@ -1,6 +1,6 @@
 //! Explains which instances of a service a client receives.
 
-use super::{CLIENTS_MAX, LINKED_NAMES_MAX, Subject, client_param, watching_client};
+use super::{CLIENTS_MAX, Subject, client_param, watching_client};
 use crate::http_api::console_api::nodes::{NodeQuery, ResourceName};
 use crate::http_api::console_api::problems::catalog;
 use crate::http_api::console_api::watchers;
@@ -20,7 +20,7 @@ use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::linked::ServiceSources;
-use nacre_shards::naming::view::Filter;
+use nacre_shards::naming::view::{Filter, Protection};
 use nacre_shards::validate;
 use serde_json::Value;
 
@@ -61,15 +61,15 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let link = rules.find_link(Kind::Service, key.parts()).map(|link| link.header.name.clone());
 
     let job = move || {
-        let protected = view.is_protected(&filter);
-        let (instance_count, instances) = instances(&tables, &key, &sources, (&filter, protected));
-        let protect_threshold = view.protect_threshold();
+        let protection = view.protection(&filter);
+        let (instance_count, instances) = instances(&tables, &key, &sources, (&filter, protection));
+        let protect_threshold = view.protect_threshold(protection);
         to_json(&ServiceExplanation {
             context,
             link,
             clusters,
             protect_threshold,
-            protected,
+            protected: protection.is_active(),
             instance_count,
             instances,
             clients,
@@ -78,11 +78,15 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(jobs::run("search", job).await?)
 }
 
-fn status(host: &Host, (filter, is_protected): (&Filter, bool)) -> &'static str {
+fn status(
+    source: Option<usize>,
+    host: &Host,
+    (filter, protection): (&Filter, Protection),
+) -> &'static str {
     match host.healthy() {
         _ if !host.enabled() => "disabled",
         _ if !filter.selects_cluster(host.cluster()) => "other-cluster",
-        false if !is_protected => "unhealthy",
+        false if !protection.covers(source) => "unhealthy",
         _ if host.weight() <= 0.0 => "zero-weight",
         false => "protected",
         true => "available",
@@ -94,12 +98,15 @@ fn instances(
     tables: &Tables,
     key: &ServiceKey,
     ServiceSources { own, selection }: &ServiceSources,
-    client: (&Filter, bool),
+    client: (&Filter, Protection),
 ) -> (usize, Vec<ExplainedInstance>) {
     let mut hosts = selection.merge(own);
-    hosts.sort_by_key(|(_, host)| (status(host, client) == "available", host.ip(), host.port()));
+    hosts.sort_by_key(|(source, host)| {
+        (status(*source, host, client) == "available", host.ip(), host.port())
+    });
 
     let explain = |(source, host): &(Option<usize>, &Host)| {
+        let status = status(*source, host, client).to_owned();
         let source = source.map(|index| &selection.sources[index].key);
         let entry = tables.services().get(source.unwrap_or(key));
         ExplainedInstance {
@@ -107,7 +114,7 @@ fn instances(
             port: host.port(),
             cluster_name: host.cluster().to_owned(),
             weight: host.weight(),
-            status: status(host, client).to_owned(),
+            status,
             overridden: entry.is_some_and(|entry| {
                 entry.instance_override(host.ip(), host.port(), host.cluster()).is_some()
             }),
@@ -130,7 +137,7 @@ pub async fn local_clients(
     let names = std::iter::once(own).chain(rules.dependents(Kind::Service, own));
     let mut rows = Vec::new();
 
-    for name in names.take(LINKED_NAMES_MAX) {
+    for name in names {
         let topic = Topic::Service(ServiceKey::new(name[0], name[1], name[2])?);
         for watcher in watchers::list(api, &topic, address, CLIENTS_MAX + 1 - rows.len()).await? {
             let client = watching_client(&watcher, name);
