@@ -1,18 +1,19 @@
 //! `nacre sharing`: manages the exports and links that share resources between namespaces.
 
 use crate::args::ServiceName;
-use crate::args::sharing::{LinkArgs, ResourceSelector, SharingCommand};
+use crate::args::sharing::{ConsumerArgs, LinkArgs, ResourceSelector, SharingCommand};
 use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::table;
+use crate::output::{note, table};
 use crate::{links, namespace};
 use nacre_messages::sharing::{
-    DependentLink, ExportRequest, LinkRequest, LinkSource, Sharing, SharingRule, Source,
+    DependentLink, Export, ExportRequest, LinkRequest, LinkSource, Sharing, SharingRule, Source,
     SourceRequest,
 };
 use nacre_messages::to_json;
+use nacre_shards::config::sharing::pattern;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v3/console/core/sharing";
@@ -30,12 +31,17 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
                 consumers: to.clone(),
                 count_in_rollouts: ignore_in_rollouts.then_some(false),
             };
-            to.iter().try_for_each(|id| namespace::check_referenced_namespace(session, id))?;
+            check_consumers(session, to)?;
             if !force {
                 check_dependents(session, &record.name, Some(&export))?;
             }
             save_or_delete(session, "export", &record.name, Some(to_json(&export)))
         }
+        SharingCommand::AddConsumer(args) => {
+            check_consumers(session, &args.consumers)?;
+            change_consumers(session, Method::Post, args)
+        }
+        SharingCommand::RemoveConsumer { args, force } => remove_consumers(session, args, *force),
         SharingCommand::Unexport { name, force } => {
             if !force {
                 check_dependents(session, name, None)?;
@@ -52,6 +58,43 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
         SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None),
         SharingCommand::Sources(selector) => print_sources(session, selector),
     }
+}
+
+fn check_consumers(session: &Session, consumers: &[String]) -> Result<(), Error> {
+    let mut ids = consumers.iter().filter(|consumer| !consumer.contains('*'));
+    ids.try_for_each(|id| namespace::check_referenced_namespace(session, id))
+}
+
+fn allows(consumers: &[String], namespace: &str) -> bool {
+    consumers.iter().any(|consumer| pattern::matches(consumer, namespace))
+}
+
+fn remove_consumers(session: &Session, args: &ConsumerArgs, force: bool) -> Result<(), Error> {
+    let all = fetch_sharing_records(session)?;
+    let old = all.exports.iter().find(|it| it.rule.name == args.name);
+    let mut remaining = old.map(|old| old.consumers.clone()).unwrap_or_default();
+    remaining.retain(|consumer| !args.consumers.contains(consumer));
+    if let Some(old) = old.filter(|_| !force) {
+        check_remaining_consumers(old, &remaining)?;
+    }
+
+    change_consumers(session, Method::Delete, args)?;
+    for consumer in args.consumers.iter().filter(|it| allows(&remaining, it)) {
+        note(&format!("warning: a pattern of export {} still matches {consumer}", args.name));
+    }
+    Ok(())
+}
+
+/// Adds the consumers with `Method::Post`, or removes them with `Method::Delete`.
+fn change_consumers(session: &Session, method: Method, args: &ConsumerArgs) -> Result<(), Error> {
+    let (name, consumers) = (&*args.name, args.consumers.join(","));
+    let pairs = [("namespaceId", &*session.namespace), ("name", name), ("consumers", &consumers)];
+    let path = format!("{PATH}/export/consumers");
+    let result = session.client.call(|http| http.json(method, &path, &pairs, &[]));
+    result.map_err(|error| error.context(format_args!("failed to save export {name}")))?;
+
+    let json = json!({ "type": "export", "name": name, "result": "saved" });
+    session.output.print(&json, || format!("saved export {name}\n"))
 }
 
 fn kind_and_pattern(selector: &ResourceSelector) -> (String, String) {
@@ -100,14 +143,17 @@ fn check_dependents(
         let patterns = [(&new.group_name, &old.rule.group_name), (&new.pattern, &old.rule.pattern)];
         new.kind == old.rule.kind && patterns.iter().all(|(new, old)| new == old || *new == "*")
     });
-    let is_lost = |link: &&DependentLink| {
-        covering.is_none_or(|it| !it.consumers.contains(&link.namespace_id))
-    };
+    check_remaining_consumers(old, covering.map_or(&[], |new| &new.consumers))
+}
+
+/// Fails if a link that uses `old` is in a namespace that `consumers` does not allow.
+fn check_remaining_consumers(old: &Export, consumers: &[String]) -> Result<(), Error> {
+    let is_lost = |link: &&DependentLink| !allows(consumers, &link.namespace_id);
     let affected: Vec<_> = old.dependents.iter().filter(is_lost).map(namespaced_name).collect();
     if affected.is_empty() {
         return Ok(());
     }
-    let links = affected.join(", ");
+    let (name, links) = (&old.rule.name, affected.join(", "));
     Err(Error::Input(format!(
         "these links use export {name} and may lose their source: {links}; use --force"
     )))

@@ -44,3 +44,34 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     dev.ok("sharing unlink l");
     dev.fails(1, "sharing unlink l", "does not exist");
 }
+
+#[test]
+fn consumers_are_named_by_pattern_and_changed_one_at_a_time() {
+    let (mut server, cli) = start();
+    cli.put_config("log.txt", "common");
+    cli.ok("sharing export e --config * --to dev-*");
+    let ids = ["a", "b", "c", "dev-ann"];
+    for id in ids {
+        cli.ok(&format!("namespace create {id}"));
+    }
+    let dev = cli.env("NACRE_NAMESPACE", "dev-ann");
+    dev.ok("sharing link l --config * --from public");
+    let watch = dev.spawn("config watch log.txt", "");
+    watch.wait_for_stdout("common");
+    cli.put_config("log.txt", "changed");
+    watch.wait_for_stdout("changed");
+    drop(watch);
+
+    let concurrent = ids.map(|id| cli.spawn(&format!("sharing add-consumer e {id}"), ""));
+    concurrent.into_iter().for_each(|command| drop(command.assert_exits(0)));
+    server.kill_and_restart();
+    assert_contains(&cli.ok("sharing list"), "to a,b,c,dev-*,dev-ann");
+
+    cli.fails(0, "sharing remove-consumer e a,dev-ann", "still matches dev-ann");
+    cli.fails(1, "sharing remove-consumer e dev-ann", "but a pattern that matches it");
+    cli.fails(1, "sharing add-consumer typo a", "export typo does not exist");
+    cli.fails(2, "sharing remove-consumer e dev-*", "dev-ann/l");
+    cli.ok("sharing remove-consumer e dev-* --force");
+    assert_contains(&dev.ok("sharing list"), "from public (not exported)");
+    assert_contains(&cli.ok("sharing list"), "to b,c");
+}

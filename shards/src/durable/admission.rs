@@ -196,6 +196,11 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         Command::Change(change) => change_impact(tables, change),
         Command::Sharing { request } => match sharing::decode(request) {
             Ok(EditRequest { edit: Edit::Delete { .. }, .. }) => UsageImpact::Essential,
+            Ok(EditRequest { edit: Edit::ChangeConsumers { change }, .. })
+                if change.added.is_empty() =>
+            {
+                UsageImpact::Essential
+            }
             _ => UsageImpact::Global,
         },
         Command::Lock(change) if change.may_add_claim() => UsageImpact::Global,

@@ -57,6 +57,8 @@ impl SharingState {
             Edit::Delete { side: Side::Link, .. } => {
                 replace_record(links, edit, None, |it| &it.header)
             }
+            // `apply` has replaced it with the resulting export.
+            Edit::ChangeConsumers { .. } => {}
         }
         self.is_dirty = true;
     }
@@ -69,9 +71,16 @@ impl ResourceKind for SharingState {
     const IN_DATABASE: bool = false;
 
     fn required_version(command: &Command<'_>) -> u16 {
-        let is_extended = matches!(command, Command::Sharing { request }
-            if decode::<EditRequest>(request).is_ok_and(|request| has_extension(&request)));
-        if is_extended { version::EXTENSIONS } else { Self::MIN_VERSION }
+        let Command::Sharing { request } = command else { return Self::MIN_VERSION };
+        let Ok(request) = decode::<EditRequest>(request) else { return Self::MIN_VERSION };
+        match &request.edit {
+            Edit::ChangeConsumers { .. } => version::CONSUMER_PATTERNS,
+            Edit::PutExport { export } if export.consumer_patterns().next().is_some() => {
+                version::CONSUMER_PATTERNS
+            }
+            _ if has_extension(&request) => version::EXTENSIONS,
+            _ => Self::MIN_VERSION,
+        }
     }
 
     /// Applies a command that the caller has validated with [`guard::SharingValidator::check`].
@@ -80,11 +89,16 @@ impl ResourceKind for SharingState {
         let Ok(EditRequest { mut edit, .. }) = decode(request) else {
             return kind::unhandled_reply();
         };
+        if let Edit::ChangeConsumers { change } = &edit
+            && let Some(old) = self.rules.export(&change.namespace, &change.name)
+        {
+            edit = Edit::PutExport { export: old.with_consumer_change(change) };
+        }
         cx.revision += 1;
         match &mut edit {
             Edit::PutExport { export } => export.header.revision = cx.revision,
             Edit::PutLink { link } => link.header.revision = cx.revision,
-            Edit::Delete { .. } => {}
+            Edit::Delete { .. } | Edit::ChangeConsumers { .. } => {}
         }
         let ((side, namespace, name), mut key) = (edit.target_record(), Writer::default());
         side.write(&mut key);

@@ -73,7 +73,8 @@ impl ReplicatedState {
     fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
         let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
         let (changes, config_counts) = (&configs.changes.table, &configs.counts);
-        let guard = SharingValidator { rules: &sharing.rules, namespaces, changes, config_counts };
+        let (rules, cluster_version) = (&sharing.rules, self.cx.cluster_version);
+        let guard = SharingValidator { rules, namespaces, changes, cluster_version, config_counts };
         if let Err(rejection) = guard.check(command) {
             return rejection;
         }

@@ -38,7 +38,7 @@ pub const SHARING: u16 = 5;
 /// rollouts that select clients, metric conditions, rejections, retries and minimum plans.
 pub const EXTENSIONS: u16 = 6;
 
-/// The first cluster version with consumer patterns in exports.
+/// The first cluster version with consumer patterns in exports, and edits of single consumers.
 pub const CONSUMER_PATTERNS: u16 = 7;
 
 const KEY: &[u8] = b"version";

@@ -196,6 +196,10 @@ fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> ChangeDescrip
             );
             ("link.set", detail(&link.header, rest))
         }
+        Edit::ChangeConsumers { change } => (
+            "export.change_consumers",
+            format!("added={} removed={}", change.added.join(","), change.removed.join(",")),
+        ),
         Edit::Delete { side: Side::Export, .. } => ("export.delete", String::new()),
         Edit::Delete { side: Side::Link, .. } => ("link.delete", String::new()),
     };

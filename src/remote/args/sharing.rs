@@ -12,12 +12,22 @@ pub enum SharingCommand {
     Export {
         #[command(flatten)]
         record: SharingRecordArgs,
-        /// IDs of the namespaces that may link to them, separated by commas
+        /// IDs of the namespaces that may link to them, or patterns with one *, separated by commas
         #[arg(long, value_name = "ID", value_delimiter = ',', required = true)]
         to: Vec<String>,
         /// Do not select or judge these namespaces' clients in rollouts of the configs
         #[arg(long, conflicts_with = "service")]
         ignore_in_rollouts: bool,
+        /// Proceed even if links may lose their source
+        #[arg(long)]
+        force: bool,
+    },
+    /// Allow more namespaces to use an export
+    AddConsumer(ConsumerArgs),
+    /// Remove namespaces or patterns from an export
+    RemoveConsumer {
+        #[command(flatten)]
+        args: ConsumerArgs,
         /// Proceed even if links may lose their source
         #[arg(long)]
         force: bool,
@@ -39,6 +49,15 @@ pub enum SharingCommand {
     },
     /// Show the sources of one service or config, and which of them clients receive
     Sources(ResourceSelector),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct ConsumerArgs {
+    /// Name of the export
+    pub name: String,
+    /// IDs of namespaces, or patterns with one *, separated by commas
+    #[arg(value_name = "ID", value_delimiter = ',', required = true)]
+    pub consumers: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]

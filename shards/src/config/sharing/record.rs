@@ -3,16 +3,17 @@
 use crate::codec::fields::{Encodable, encoded, named, read_extended};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
+use crate::naming::linked::SOURCES_MAX;
+use std::collections::BTreeSet;
 
 /// Maximum exports, and maximum links, per namespace, because name resolution scans them all.
 pub const PER_NAMESPACE_MAX: usize = 64;
 /// Maximum exports, and maximum links, per cluster, because every edit copies their whole index.
 pub const RECORDS_MAX: usize = 8_192;
-/// Maximum consumer namespaces of one export. Each change of an exported config visits them all.
+/// Maximum consumers of one export. A pattern counts as one.
 pub const CONSUMERS_MAX: usize = 2_000;
 /// Maximum consumer namespaces, summed over all exports.
 pub const ALL_CONSUMERS_MAX: usize = 65_536;
-pub const SOURCES_MAX: usize = 4;
 pub const DEFAULT_STABLE_SECONDS: u32 = 30;
 const STABLE_SECONDS_MAX: u32 = 3_600;
 const MIN_AVAILABLE_MAX: u32 = 1_000;
@@ -60,7 +61,7 @@ encoded! {
 encoded! {
     pub struct Export {
         pub header: Header,
-        /// The namespaces that may use the export; sorted, without duplicates.
+        /// The namespaces that may use the export, as IDs or patterns; sorted, without duplicates.
         pub consumers: Vec<String>,
     }
     added {
@@ -92,10 +93,23 @@ encoded! {
 }
 
 encoded! {
+    pub struct ConsumerChange {
+        pub namespace: String,
+        pub name: String,
+        pub added: Vec<String>,
+        pub removed: Vec<String>,
+        pub user: String,
+        pub modified_ms: u64,
+    }
+}
+
+encoded! {
     pub enum Edit {
         PutExport { export: Export } = 1,
         PutLink { link: Link } = 2,
         Delete { side: Side, namespace: String, name: String } = 3,
+        /// Adds and removes consumers of an existing export. It is stored as the resulting export.
+        ChangeConsumers { change: ConsumerChange } = 4,
     }
 }
 
@@ -137,6 +151,7 @@ impl Edit {
             Self::PutExport { export: it } => (Side::Export, &it.header.namespace, &it.header.name),
             Self::PutLink { link } => (Side::Link, &link.header.namespace, &link.header.name),
             Self::Delete { side, namespace, name } => (*side, namespace, name),
+            Self::ChangeConsumers { change } => (Side::Export, &change.namespace, &change.name),
         }
     }
 
@@ -152,6 +167,10 @@ impl Edit {
             Self::PutExport { export } => export.validate(),
             Self::PutLink { link } => link.validate(),
             Self::Delete { .. } => Ok(()),
+            Self::ChangeConsumers { change } => ensure(
+                (1..=CONSUMERS_MAX).contains(&(change.added.len() + change.removed.len())),
+                format!("invalid consumers: expected 1 to {CONSUMERS_MAX}"),
+            ),
         }
     }
 }
@@ -178,8 +197,28 @@ impl Header {
 }
 
 impl Export {
+    /// Whether the namespace `consumer` is listed, or matches a listed pattern.
     pub fn allows(&self, consumer: &str) -> bool {
+        self.lists(consumer) || self.consumer_patterns().any(|it| pattern::matches(it, consumer))
+    }
+
+    /// Whether `consumers` has exactly this ID or pattern.
+    pub fn lists(&self, consumer: &str) -> bool {
         self.consumers.binary_search_by(|other| other.as_str().cmp(consumer)).is_ok()
+    }
+
+    pub fn consumer_patterns(&self) -> impl Iterator<Item = &str> {
+        self.consumers.iter().map(String::as_str).filter(|consumer| consumer.contains('*'))
+    }
+
+    /// Returns the export as `change` leaves it.
+    pub(crate) fn with_consumer_change(&self, change: &ConsumerChange) -> Self {
+        let mut consumers: BTreeSet<_> = self.consumers.iter().chain(&change.added).collect();
+        change.removed.iter().for_each(|consumer| _ = consumers.remove(consumer));
+
+        let (user, modified_ms) = (change.user.clone(), change.modified_ms);
+        let header = Header { user, modified_ms, ..self.header.clone() };
+        Self { header, consumers: consumers.into_iter().cloned().collect(), ..*self }
     }
 
     fn validate(&self) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! The table of all exports and sharing links, which resolves a linked name to its sources.
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
-use crate::config::sharing::pattern::{intersects, specificity};
+use crate::config::sharing::pattern::{intersects, matches, specificity};
 use crate::config::sharing::record::{Export, Header, Kind, Link, LinkSource};
 use crate::key::slot_of;
 use std::cmp::Reverse;
@@ -61,6 +61,33 @@ impl RuleSet {
 
     pub fn linking_namespaces(&self) -> impl Iterator<Item = &str> {
         self.sharing_links.keys().map(String::as_str)
+    }
+
+    pub(crate) fn export(&self, namespace: &str, name: &str) -> Option<&Arc<Export>> {
+        self.exports_of(namespace).iter().find(|export| export.header.name == name)
+    }
+
+    /// The namespaces that an export lists, and those with links that match one of its patterns.
+    fn consumers_of<'a>(&'a self, export: &'a Export) -> BTreeSet<&'a str> {
+        let listed = export.consumers.iter().map(String::as_str).filter(|it| !it.contains('*'));
+        let matching = |pattern| self.linking_namespaces().filter(move |id| matches(pattern, id));
+        listed.chain(export.consumer_patterns().flat_map(matching)).collect()
+    }
+
+    /// Whether every name of `consumer` has the same sources as in `other`. May miss an equality.
+    pub(crate) fn has_same_sources(&self, other: &Self, consumer: &str) -> bool {
+        let links = self.links_of(consumer);
+        let is_covered = |one: &Self, other: &Self, source: &str| {
+            one.exports_of(source).iter().filter(|it| it.allows(consumer)).all(|export| {
+                let mut others = other.exports_of(source).iter();
+                others.any(|it| it.header.has_same_patterns(&export.header) && it.allows(consumer))
+            })
+        };
+        self.epoch == other.epoch
+            || links == other.links_of(consumer)
+                && links.iter().flat_map(|link| &link.sources).all(|it| {
+                    is_covered(self, other, &it.namespace) && is_covered(other, self, &it.namespace)
+                })
     }
 
     /// The most specific sharing link that matches a config or service name.
@@ -129,7 +156,7 @@ impl RuleSet {
     /// The names, in any namespace, that a sharing link resolves to the name `source`.
     pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
         let exports = self.matching_exports(kind, source);
-        let consumers: BTreeSet<_> = exports.flat_map(|export| &export.consumers).collect();
+        let consumers: BTreeSet<_> = exports.flat_map(|export| self.consumers_of(export)).collect();
         consumers.into_iter().flat_map(|it| self.dependents_in(kind, source, it)).collect()
     }
 
@@ -153,7 +180,8 @@ impl RuleSet {
         &'a self,
         export: &'a Export,
     ) -> impl Iterator<Item = &'a Arc<Link>> {
-        let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
+        let links =
+            self.consumers_of(export).into_iter().flat_map(|consumer| self.links_of(consumer));
         links.filter(|link| link.sources.iter().any(|source| covers_source(export, link, source)))
     }
 
@@ -209,7 +237,7 @@ impl RuleSet {
                     continue;
                 }
                 let same = others.iter().find(|it| it.header.has_same_patterns(&export.header));
-                let consumers = export.consumers.iter();
+                let consumers = one.consumers_of(export).into_iter();
                 let changed = consumers.filter(|it| same.is_none_or(|same| !same.allows(it)));
                 config_epochs.extend(changed.map(|consumer| (slot_of(consumer), epoch)));
             }

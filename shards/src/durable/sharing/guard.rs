@@ -5,18 +5,21 @@ use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
 use crate::config::sharing::pattern::intersects;
 use crate::config::sharing::record::{
-    ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link,
-    PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
+    ALL_CONSUMERS_MAX, CONSUMERS_MAX, ConsumerChange, Edit, EditRequest, Export, Header, Kind,
+    Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
 };
 use crate::config::sharing::rules::{RuleSet, is_ai_registry_name};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
 use crate::durable::command::Command;
 use crate::durable::configs::ConfigsPerNamespace;
-use crate::durable::kind;
 use crate::durable::namespace::Namespaces;
+use crate::durable::{kind, version};
 use crate::key::PUBLIC;
 use nacre_proto::code::Code;
+
+/// The longest ID of a namespace, and the `*`.
+const CONSUMER_PATTERN_BYTES_MAX: usize = 129;
 
 type CheckResult = Result<(), CommandReply>;
 
@@ -52,6 +55,7 @@ pub struct SharingValidator<'a> {
     pub rules: &'a RuleSet,
     pub namespaces: &'a Namespaces,
     pub changes: &'a ChangeTable,
+    pub cluster_version: u16,
     pub(in crate::durable) config_counts: &'a ConfigsPerNamespace,
 }
 
@@ -103,7 +107,7 @@ impl SharingValidator<'_> {
             ),
         };
         let (side, old) = (side.name(), headers.iter().find(|header| header.name == name));
-        if old.is_none() && matches!(edit, Edit::Delete { .. }) {
+        if old.is_none() && matches!(edit, Edit::Delete { .. } | Edit::ChangeConsumers { .. }) {
             let text = format!("{side} {name} does not exist in namespace {namespace}");
             return reject(Code::ResourceNotFound, text);
         }
@@ -124,7 +128,43 @@ impl SharingValidator<'_> {
             Edit::PutExport { export } => self.check_export(export),
             Edit::PutLink { link } => self.check_link(link),
             Edit::Delete { .. } => Ok(()),
+            Edit::ChangeConsumers { change } => self.check_consumer_change(change),
         }
+    }
+
+    fn check_consumer_change(&self, change: &ConsumerChange) -> CheckResult {
+        let ConsumerChange { namespace, name, removed, .. } = change;
+        let old = self.rules.export(namespace, name).ok_or_else(kind::unhandled_reply)?;
+        if let Some(absent) = removed.iter().find(|consumer| !old.lists(consumer)) {
+            let hint = if old.allows(absent) { ", but a pattern that matches it" } else { "" };
+            let text = format!("export {name} does not list the consumer {absent:.129}{hint}");
+            return reject(Code::ResourceNotFound, text);
+        }
+
+        let new = old.with_consumer_change(change);
+        if new.consumers.is_empty() {
+            let text = format!("export {name} would have no consumers: delete the export instead");
+            return reject(Code::ParameterValidateError, text);
+        }
+        self.check_export(&new)
+    }
+
+    fn check_consumer(&self, consumer: &str) -> CheckResult {
+        // Older nodes take a pattern for an unknown ID, and all nodes must decide alike.
+        if !consumer.contains('*') || self.cluster_version < version::CONSUMER_PATTERNS {
+            return self.check_namespace_exists(consumer);
+        }
+
+        let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        let rest = consumer.replacen('*', "", 1);
+        if consumer.len() <= CONSUMER_PATTERN_BYTES_MAX && rest.bytes().all(is_legal) {
+            return Ok(());
+        }
+        let text = format!(
+            "invalid consumer {consumer:.129}: expected one *, and up to 128 letters, digits, - \
+             and _"
+        );
+        reject(Code::ParameterValidateError, text)
     }
 
     fn check_namespace_exists(&self, id: &str) -> CheckResult {
@@ -139,10 +179,10 @@ impl SharingValidator<'_> {
         let Header { namespace, name, .. } = &export.header;
         check_not_reserved(&export.header)?;
         check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
-        let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
+        let old = self.rules.export(namespace, name);
         // Check only added consumers, so that a deleted namespace does not block other edits.
-        let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
-        added.try_for_each(|consumer| self.check_namespace_exists(consumer))?;
+        let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.lists(it)));
+        added.try_for_each(|consumer| self.check_consumer(consumer))?;
         let total: usize = self.rules.exports().map(|export| export.consumers.len()).sum();
         let total = total + export.consumers.len() - old.map_or(0, |old| old.consumers.len());
         check_limit(total, ALL_CONSUMERS_MAX, "consumers of all exports")

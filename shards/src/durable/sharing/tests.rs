@@ -187,3 +187,89 @@ fn export_and_consumer_counts_are_limited() {
     assert_eq!(accepted(1, &ids[1..]), Some(ALL_CONSUMERS_MAX / CONSUMERS_MAX));
     assert_eq!(accepted(PER_NAMESPACE_MAX, &ids[..1]), Some(RECORDS_MAX));
 }
+
+fn consumer_change(added: &[&str], removed: &[&str]) -> Edit {
+    let [added, removed] = [added, removed].map(|all| all.iter().map(|&it| it.into()).collect());
+    let [namespace, name, user] = ["base", "config", "bo"].map(str::to_owned);
+    let change = ConsumerChange { namespace, name, added, removed, user, modified_ms: 9 };
+    Edit::ChangeConsumers { change }
+}
+
+fn store_with_consumer_patterns() -> SharingStore {
+    let mut store = SharingStore::new();
+    store.apply(&Command::RaiseVersion { version: version::CONSUMER_PATTERNS }.encode()).unwrap();
+    store
+}
+
+#[test]
+fn consumer_patterns_and_changes_need_cluster_version_7() {
+    let pattern = put_export_edit(header(Kind::Config, ["base", "e", "*", "*"]), &["dev-*"]);
+    for edit in [pattern.clone(), consumer_change(&["other"], &[])] {
+        assert_eq!(Command::decode(&edit_command(None, edit)).unwrap().required_version(), 7);
+    }
+
+    // An older node may have proposed it, and rejects it.
+    assert_eq!(SharingStore::new().apply_edit(pattern), Err(Code::NamespaceNotExist));
+}
+
+#[test]
+fn consumer_change_and_its_record_match_their_golden_bytes() {
+    let command = edit_command(None, consumer_change(&["d*"], &["dev"]));
+    assert_eq!(
+        command,
+        b"\x01\x50\x1b\x00\x04\x04base\x06config\x01\x02d*\x01\x03dev\x02bo\x09"[..]
+    );
+
+    let (mut store, mut records) = (store_with_consumer_patterns(), Vec::new());
+    store.0.apply(1, &command, &mut records);
+    let head: &[u8] = b"\x01\x01\x04base\x06config\x02\x01*\x01*\x03why\x02bo\x09";
+    let value = [head, &[store.0.revision() as u8], b"\x01\x02d*"].concat();
+    assert_eq!(records[0].value.as_deref(), Some(&value[..]));
+}
+
+#[test]
+fn consumer_pattern_covers_namespaces_that_are_created_later() {
+    let mut store = store_with_consumer_patterns();
+    let link_in = |id| link(header(Kind::Config, [id, "l", "*", "*"]), &[["base", ""]]);
+    store.apply_edit(consumer_change(&["dev-*"], &[])).unwrap();
+    store.create_namespace("dev-ann");
+    store.link(link_in("dev-ann")).unwrap();
+    assert_eq!(store.link(link_in("other")), Err(Code::ParameterValidateError));
+
+    let before = store.0.kinds.sharing.rules.with_next_epoch(&RuleSet::default());
+    assert_eq!(before.dependents(Kind::Config, ["base", "G", "c"]), [["dev-ann", "G", "c"]]);
+    assert_eq!(before.dependent_links(before.export("base", "config").unwrap()).count(), 1);
+    assert!(before.counts_in_rollouts(["base", "G", "c"], "dev-ann"));
+
+    store.apply_edit(consumer_change(&["other"], &[])).unwrap();
+    let widened = store.0.kinds.sharing.rules.with_next_epoch(&before);
+    assert!(widened.has_same_sources(&before, "dev-ann"));
+
+    store.apply_edit(consumer_change(&[], &["dev-*"])).unwrap();
+    let after = store.0.kinds.sharing.rules.with_next_epoch(&widened);
+    assert_eq!(after.sources(Kind::Config, ["dev-ann", "G", "c"]).count(), 0);
+    assert!(after.config_sources_changed_since("dev-ann", widened.epoch()));
+    assert!(!after.has_same_sources(&widened, "dev-ann"));
+}
+
+#[test]
+fn invalid_consumer_changes_are_rejected() {
+    let mut store = store_with_consumer_patterns();
+    store.apply_edit(consumer_change(&["o*"], &[])).unwrap();
+    let many: Vec<_> = (0..CONSUMERS_MAX).map(|at| format!("n{at}*")).collect();
+    for (edit, code) in [
+        (consumer_change(&[], &[]), Code::ParameterValidateError),
+        (consumer_change(&["a*b*"], &[]), Code::ParameterValidateError),
+        (consumer_change(&["dev.*"], &[]), Code::ParameterValidateError),
+        (consumer_change(&["oops"], &[]), Code::NamespaceNotExist),
+        (consumer_change(&[], &["other"]), Code::ResourceNotFound),
+        (consumer_change(&[], &["dev", "o*"]), Code::ParameterValidateError),
+        (consumer_change(&Vec::from_iter(many.iter().map(|it| &**it)), &[]), Code::OverThreshold),
+    ] {
+        assert_eq!(store.apply_edit(edit.clone()), Err(code), "{edit:?}");
+    }
+    assert_eq!(
+        store.0.kinds.sharing.rules.export("base", "config").unwrap().consumers,
+        ["dev", "o*"]
+    );
+}

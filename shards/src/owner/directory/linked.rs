@@ -26,8 +26,8 @@ impl Directory {
         let mut changes = BTreeMap::<_, Vec<usize>>::new();
         for at in 0..self.patterns.len() {
             let state = &self.patterns[at];
-            let keys: Vec<_> = if old.rules.epoch() == new.rules.epoch() {
-                let namespace = state.pattern.namespace();
+            let namespace = state.pattern.namespace();
+            let keys: Vec<_> = if new.rules.has_same_sources(&old.rules, namespace) {
                 let names = sources.iter().flat_map(|(source, _)| {
                     new.rules.dependents_in(Kind::Service, source.parts(), namespace)
                 });

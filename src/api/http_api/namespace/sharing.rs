@@ -35,6 +35,18 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .takes(&[RECORD_PARAMS])
         .route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
+    handler!(records::add_consumers)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD_PARAMS, "consumers!"])
+        .route(Post, "/v3/admin/core/sharing/export/consumers", WRITE_ADMIN)
+        .route(Post, "/v3/console/core/sharing/export/consumers", WRITE_CONSOLE),
+    handler!(records::remove_consumers)
+        .on(RESOURCE)
+        .exceeds_target()
+        .takes(&[RECORD_PARAMS, "consumers!"])
+        .route(Delete, "/v3/admin/core/sharing/export/consumers", WRITE_ADMIN)
+        .route(Delete, "/v3/console/core/sharing/export/consumers", WRITE_CONSOLE),
     handler!(records::put_link)
         .accepts("LinkRequest")
         .on(RESOURCE)

@@ -11,7 +11,8 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::{
-    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,
+    ConsumerChange, DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode,
+    Side,
 };
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::durable::answer::CommandReply;
@@ -24,6 +25,10 @@ use std::collections::BTreeSet;
 
 type JsonResult = Result<Value, CallError>;
 
+fn user_name(input: &Input<'_>) -> String {
+    input.claims.as_ref().map(|claims| claims.user.name.to_string()).unwrap_or_default()
+}
+
 fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, CallError> {
     let [kind, group, pattern, comment] = fields;
     let invalid = || CallError::invalid("invalid kind: expected service or config");
@@ -34,7 +39,7 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
         group,
         pattern,
         comment,
-        user: input.claims.as_ref().map(|claims| claims.user.name.to_string()).unwrap_or_default(),
+        user: user_name(input),
         modified_ms: api.authenticator.now().unix_ms,
         revision: 0,
     })
@@ -50,6 +55,26 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
         rollouts_ignore_consumers: body.count_in_rollouts == Some(false),
     };
     commit_edit(api, input, Edit::PutExport { export }).await
+}
+
+pub async fn add_consumers(api: &Api, input: &Input<'_>) -> JsonResult {
+    change_consumers(api, input, input.required("consumers")?, "").await
+}
+
+pub async fn remove_consumers(api: &Api, input: &Input<'_>) -> JsonResult {
+    change_consumers(api, input, "", input.required("consumers")?).await
+}
+
+async fn change_consumers(api: &Api, input: &Input<'_>, added: &str, removed: &str) -> JsonResult {
+    let change = ConsumerChange {
+        namespace: namespace_param(input)?.to_owned(),
+        name: input.required("name")?.to_owned(),
+        added: names::split(added).map(str::to_owned).collect(),
+        removed: names::split(removed).map(str::to_owned).collect(),
+        user: user_name(input),
+        modified_ms: api.authenticator.now().unix_ms,
+    };
+    commit_edit(api, input, Edit::ChangeConsumers { change }).await
 }
 
 pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {

@@ -7,7 +7,7 @@ import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, type Column, Empty, Page, Table } from "@/ui";
-import { type Rule, getSharing } from "./api";
+import { type Rule, getSharing, isPattern } from "./api";
 import { Pattern, deleteExport, deleteLink, editExport, editLink } from "./dialogs";
 import { useSourceName } from "./parts";
 import { t } from "./texts";
@@ -59,11 +59,17 @@ function Namespaces({ ids }: { ids: string[] }) {
   if (all.length === 0) return <>—</>;
   return (
     <span class="sharing-namespaces">
-      {all.slice(0, NAMESPACES_SHOWN).map((id) => (
-        <a key={id} class="config-link" href={listUrl(id, "sharing")}>
-          {me.namespaceName(id)}
-        </a>
-      ))}
+      {all.slice(0, NAMESPACES_SHOWN).map((id) =>
+        isPattern(id) ? (
+          <code key={id} class="name">
+            {id}
+          </code>
+        ) : (
+          <a key={id} class="config-link" href={listUrl(id, "sharing")}>
+            {me.namespaceName(id)}
+          </a>
+        ),
+      )}
       {all.length > NAMESPACES_SHOWN && <span class="muted">+{all.length - NAMESPACES_SHOWN}</span>}
     </span>
   );

@@ -77,3 +77,14 @@ export const getServiceSources = (key: ResourceKey, signal: AbortSignal) =>
 
 export const activeSources = (sources: Sources | null | undefined): Source[] =>
   sources?.sources.filter(({ active }) => active) ?? [];
+
+export const isPattern = (consumer: string) => consumer.includes("*");
+
+/** Whether one of an export's consumers is this namespace, or a pattern that matches it. */
+export function allows(consumers: string[], id: string): boolean {
+  return consumers.some((consumer) => {
+    const [start = "", end] = consumer.split("*");
+    if (end === undefined) return consumer === id;
+    return id.startsWith(start) && id.slice(start.length).endsWith(end);
+  });
+}

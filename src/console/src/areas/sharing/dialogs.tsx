@@ -19,7 +19,16 @@ import {
   toast,
 } from "@/ui";
 import { Choices } from "../access/parts";
-import { type ExportForm, type LinkForm, type Rule, deleteRule, getSharing, saveRule } from "./api";
+import {
+  type ExportForm,
+  type LinkForm,
+  type Rule,
+  allows,
+  deleteRule,
+  getSharing,
+  isPattern,
+  saveRule,
+} from "./api";
 import { t } from "./texts";
 
 // The server's limits.
@@ -94,7 +103,7 @@ function Dependents({ dependents, consumers }: Pick<Export, "dependents" | "cons
               <strong>{me.namespaceName(link.namespaceId)}</strong> · {link.name} ·{" "}
               <Pattern {...link} />
             </span>
-            {!consumers.includes(link.namespaceId) && <Badge tone="danger">{t.losesAccess}</Badge>}
+            {!allows(consumers, link.namespaceId) && <Badge tone="danger">{t.losesAccess}</Badge>}
           </li>
         ))}
       </ul>
@@ -105,7 +114,9 @@ function Dependents({ dependents, consumers }: Pick<Export, "dependents" | "cons
 function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void }) {
   const me = useMe();
   const [rule, setRule] = useState<Rule>(opened);
-  const [consumers, setConsumers] = useState(opened.consumers);
+  const [ids, setIds] = useState(opened.consumers.filter((each) => !isPattern(each)));
+  const [patterns, setPatterns] = useState(opened.consumers.filter(isPattern).join(", "));
+  const consumers = [...ids, ...patterns.split(/[\s,;，；、]+/).filter(Boolean)];
   const [counts, setCounts] = useState(opened.countInRollouts ?? true);
   const others = me.namespaces
     .map(({ namespace }) => namespace)
@@ -114,7 +125,7 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
     <FormDialog
       wide
       title={opened.revision ? t.editExport : t.createExport}
-      danger={opened.dependents.some((link) => !consumers.includes(link.namespaceId))}
+      danger={opened.dependents.some((link) => !allows(consumers, link.namespaceId))}
       submitDisabled={consumers.length === 0}
       onSubmit={() =>
         save("export", rule, { consumers, countInRollouts: counts ? undefined : false })
@@ -125,10 +136,17 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
       <Choices
         legend={t.consumers}
         hint={t.consumersHint}
-        options={[...new Set([...opened.consumers, ...others])]}
+        options={[...new Set([...opened.consumers, ...others])].filter((id) => !isPattern(id))}
         labelOf={me.namespaceName}
-        value={consumers}
-        onChange={setConsumers}
+        value={ids}
+        onChange={setIds}
+      />
+      <TextField
+        mono
+        label={t.consumerPatterns}
+        hint={t.consumerPatternsHint}
+        value={patterns}
+        onChange={setPatterns}
       />
       <Checkbox label={t.countInRollouts} checked={counts} onChange={setCounts} />
       {opened.revision > 0 && <Dependents dependents={opened.dependents} consumers={consumers} />}

@@ -25,6 +25,9 @@ export const t = defineTexts(
     editExport: "Edit export",
     deleteExport: (name: string) => `Delete export ${name}?`,
     consumers: "Exported to",
+    consumerPatterns: "Namespace patterns",
+    consumerPatternsHint:
+      "IDs with one *, such as dev-*, separated by commas. They also match namespaces created later.",
     countInRollouts: "Rollouts select and watch the clients of these namespaces",
     consumersHint:
       "Once such a namespace has a link, its readers can read everything that matches, including secrets.",
@@ -125,6 +128,8 @@ export const t = defineTexts(
     editExport: "编辑开放规则",
     deleteExport: (name) => `删除开放规则 ${name}？`,
     consumers: "开放给",
+    consumerPatterns: "命名空间通配",
+    consumerPatternsHint: "含一个 * 的 ID，例如 dev-*，以逗号分隔。也会匹配以后创建的命名空间。",
     countInRollouts: "分批发布时选取并观察这些命名空间的客户端",
     consumersHint: "这些命名空间建立引用后，其有读权限的用户即可读取所有匹配的内容，包括敏感值。",
     usedBy: "使用方",
