@@ -8,6 +8,8 @@ pub(crate) mod diagnosis;
 mod health;
 pub(crate) mod rollout;
 
+use crate::config::sharing::record::Kind;
+use crate::config::table::Tables;
 use crate::home::HomeState;
 use crate::home::config::ConfigListeners;
 use crate::home::conns::Connections;
@@ -24,10 +26,12 @@ use crate::message::inspection::{
     ServiceRow, SubscriberTrace, Topic, TopicTrace,
 };
 use crate::message::profile::ClientProfile;
+use crate::naming::fuzzy::MatchableName;
 use crate::naming::host::Host;
 use crate::naming::services::{InstanceCounts, Service};
 use crate::owner::OwnerState;
 use crate::time::{Now, expand_deadline};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl HomeState {
     pub(crate) fn inspect_clients(
@@ -124,14 +128,33 @@ impl Subscriptions<Services> {
 }
 
 impl ConfigListeners {
-    pub(crate) fn count_listeners(&self, configs: &[ConfigKey]) -> InspectionReply {
-        let count = |key| {
-            let config = self.subscriptions().find_topic(key);
-            let listeners =
-                config.map(|config| self.subscriptions().topics()[config].subscribers.len());
-            (listeners.unwrap_or(0) + self.polls().poll_count(key)) as u32
-        };
-        InspectionReply::Numbers(configs.iter().map(count).collect())
+    /// Counts the listeners and long polls of each config, including those of linked names.
+    pub(crate) fn count_listeners(
+        &self,
+        tables: &Tables,
+        configs: &[ConfigKey],
+    ) -> InspectionReply {
+        let (topics, polls) = (self.subscriptions().topics(), self.polls());
+        let listeners = |key| self.subscriptions().find_topic(key).map(|at| &topics[at]);
+        let count =
+            |key| listeners(key).map_or(0, |it| it.subscribers.len()) + polls.poll_count(key);
+        let mut counts: BTreeMap<_, _> = configs.iter().map(|key| (key, count(key))).collect();
+
+        // Start from the names in use, because most namespaces that link to a config may be idle.
+        let rules = tables.sharing().rules();
+        let exported = configs.iter().filter(|key| rules.is_exported(Kind::Config, key.parts()));
+        let data_ids: BTreeSet<_> = exported.map(|key| key.name().data_id).collect();
+        if !data_ids.is_empty() {
+            let listened = (0..topics.index_bound()).filter_map(|at| Some(&topics.get(at)?.key));
+            let polled = (0..polls.config_index_end()).filter_map(|at| polls.config_at(at));
+            let names = listened.chain(polled).filter(|key| data_ids.contains(key.name().data_id));
+            for key in names.collect::<BTreeSet<_>>() {
+                for source in tables.effective_sources(key) {
+                    counts.get_mut(&source).into_iter().for_each(|sum| *sum += count(key));
+                }
+            }
+        }
+        InspectionReply::Numbers(configs.iter().map(|key| counts[key] as u32).collect())
     }
 }
 

@@ -206,9 +206,7 @@ impl Shard {
             self.send_owner_changes(now, limits.changes, effects);
         }
         if self.link_notifier.has_work() {
-            let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-            let turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
-            self.link_notifier.run_next_jobs(&mut self.home, &turn);
+            self.link_notifier.run_next_jobs(&mut self.home);
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.with_context(now, effects, |home, _, turn| home.drain(pushes, turn));
@@ -517,7 +515,9 @@ fn inspect(
         }
         Inspection::Clients { from, filter } => home.inspect_clients(run_time_ms, *from, filter),
         Inspection::SubscriberCounts { services } => home.subscriptions.count_subscribers(services),
-        Inspection::ListenerCounts { configs } => home.listeners.count_listeners(configs),
+        Inspection::ListenerCounts { configs } => {
+            home.listeners.count_listeners(&home.cx.env.tables, configs)
+        }
         Inspection::SubscriberTrace { topic, from } => {
             home.inspect_subscribers(clock, topic, *from)
         }

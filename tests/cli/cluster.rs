@@ -2,6 +2,7 @@
 
 use crate::cli::support::{Cli, assert_contains};
 use nacre_client::{Client, Profile};
+use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -62,4 +63,38 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
         cli.exits(1, "status").stdout.contains("No leader: 1 of 3 members are up")
     });
     cli.fails(2, "config apply d", "failed to confirm the comparison");
+}
+
+#[test]
+fn wait_flag_accepts_a_linked_long_poll_that_returns_to_another_node() {
+    let cluster = Nodes::start(3);
+    let cli = Cli::new(&cluster.nodes[0].address());
+    until("the cluster is healthy", || cli.spawn("status", "").wait_exit_code() == Some(0));
+    cli.ok("namespace create dev");
+    until("the cluster version allows patterns", || {
+        cli.spawn("sharing export e --config * --to d*", "").wait_exit_code() == Some(0)
+    });
+    cli.env("NACRE_NAMESPACE", "dev").ok("sharing link l --config * --from public");
+    cli.spawn("config put p - --wait", "first").assert_exits(0);
+    let poll_target = || {
+        let md5 = cli.json("config get p")["md5"].as_str().unwrap().to_owned();
+        format!(
+            "/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%02dev%01"
+        )
+    };
+
+    let poll = http::request(cluster.nodes[1].http_port(), "POST", &poll_target());
+    let poll = poll.header("long-pulling-timeout", "90000");
+    let held = std::thread::spawn(move || poll.try_send().ok());
+    until("the client polls", || {
+        let target = "/nacos/v3/console/cs/config/delivery?dataId=p&groupName=DEFAULT_GROUP";
+        http::send_ok(&cluster.nodes[0], "GET", target).data()["longPolls"] == 1
+    });
+    cli.put_config("p", "second");
+    held.join().unwrap().expect("a response");
+    let output = cli.spawn("config put p - --wait --wait-timeout 1", "second").assert_exits(6);
+    assert_contains(&output.stderr, "listener 127.0.0.1 (long polling)");
+
+    http::send_ok(&cluster.nodes[0], "POST", &poll_target());
+    cli.spawn("config put p - --wait", "second").assert_exits(0);
 }

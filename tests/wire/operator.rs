@@ -303,6 +303,34 @@ fn trace_shows_config_listeners_and_their_md5() {
     run_tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
+#[test]
+fn trace_and_inspect_include_linked_listeners() {
+    let server = Server::start();
+    let data = data_dir(&server);
+    crate::wire::sharing::export_and_link(&server, "", ["public", "dev"], "*");
+    publish_config(&config_client(&server), "traced.yaml", "1");
+    let md5 = "c4ca4238a0b923820dcc509a6f75849b";
+    let listener = config_client(&server);
+    let contexts = json!([{"dataId": "traced.yaml", "group": "G", "tenant": "dev", "md5": md5}]);
+    let listen = json!({"listen": true, "configListenContexts": contexts});
+    call(&listener, "ConfigBatchListenRequest", &listen);
+    let _poll = send_poll(&server, &format!("traced.yaml%02G%02{md5}%02dev%01"), LONG_POLL);
+
+    let trace = ["trace", "config", "traced.yaml", "--group", "G", "--json"];
+    until("the long poll is held", || run_tool(&data, &trace).json()["long_polls"] == 1);
+    assert_eq!(run_tool(&data, &trace).json()["told"][0]["linked"]["namespace"], "dev");
+    run_tool(&data, &trace[..5]).assert_exit(0, "linked from namespace dev, group G");
+    assert_eq!(inspect_rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
+
+    // A config of the consumer replaces the source.
+    send_ok(
+        &server,
+        "POST",
+        "/nacos/v1/cs/configs?tenant=dev&dataId=traced.yaml&group=G&content=1",
+    );
+    assert_eq!(run_tool(&data, &trace).json()["subscribers"], 0);
+}
+
 /// The expected exit code and message for each data directory: missing, empty, corrupt, stopped.
 type ExpectedExits = [(i32, &'static str); 4];
 

@@ -177,6 +177,11 @@ impl Ledger {
         Arc::ptr_eq(&self.usage, usage)
     }
 
+    /// The namespaces with usage, and those whose usage has ended since the last flush.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = &str> {
+        self.accounts.keys().map(|namespace| &**namespace)
+    }
+
     pub fn add(&mut self, namespace: &str, change: Amount) {
         if change == Amount::default() {
             return;

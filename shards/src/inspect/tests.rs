@@ -141,7 +141,8 @@ fn listener_trace_shows_reported_md5() {
     let one = &seen.subscribers[0];
     assert_eq!((one.md5, one.stage), (md5, PushStage::Settled));
     assert_eq!((one.pushes[0].outcome, one.pushes[0].after_ms), (PushOutcome::Acknowledged, 7));
-    assert_eq!(bench.home.listeners.count_listeners(&[key]), InspectionReply::Numbers(vec![1]));
+    let counts = bench.home.listeners.count_listeners(&bench.home.cx.env.tables, &[key]);
+    assert_eq!(counts, InspectionReply::Numbers(vec![1]));
 }
 
 #[test]

@@ -16,44 +16,62 @@ use std::fmt::Write;
 /// Maximum size of a namespace, group or name: the clients' limit, at 4 bytes per character.
 const NAME_BYTES_MAX: usize = 4_096;
 
-/// Lists the subscribers of one service, or the listeners of one config.
+/// Lists the subscribers of one service, or the listeners of one config and its linked names.
 pub async fn trace_subscribers(
     handler: &AdminHandler,
     target: &TraceTarget,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
     let invalid = |_| CommandError::cannot_run(NameError::MESSAGE);
-    let (topic, mut head) = match target {
+    let (topics, mut head) = match target {
         TraceTarget::Service { namespace, group, name } => {
             check_name_parts([namespace, group, name])?;
             let key = ServiceKey::new(namespace, group, name).map_err(invalid)?;
-            (Topic::Service(key.clone()), describe_service(handler, key).await?)
+            (vec![Topic::Service(key.clone())], describe_service(handler, key).await?)
         }
         TraceTarget::Config { namespace, group, data_id } => {
             check_name_parts([namespace, group, data_id])?;
             let name = ConfigName { data_id, group, namespace };
-            (Topic::Config(ConfigKey::new(name).map_err(invalid)?), describe_config(handler, name)?)
+            let key = ConfigKey::new(name).map_err(invalid)?;
+            let head = describe_config(handler, name)?;
+            // The config's own name is the last one.
+            let names = handler.context.replica.tables.served_names(key).into_iter().rev();
+            (names.map(Topic::Config).collect(), head)
         }
     };
     let (mut overwritten, mut polls) = (0, 0);
     let mut unresponsive = Vec::new();
     let mut count = 0;
-    for core in handler.cores() {
-        let mut from = Some(0);
-        while let Some(offset) = from {
-            let query = Inspection::SubscriberTrace { topic: topic.clone(), from: offset };
-            let Some(InspectionReply::SubscriberTrace(traced)) = handler.inspect(core, query).await
-            else {
-                unresponsive.push(core.0);
-                break;
+    'cores: for core in handler.cores() {
+        for (index, topic) in topics.iter().enumerate() {
+            let linked = match topic {
+                Topic::Config(key) if index > 0 => Some(key.name()),
+                _ => None,
             };
-            if offset == 0 {
-                overwritten += traced.overwritten;
+            let mut from = Some(0);
+            while let Some(offset) = from {
+                let query = Inspection::SubscriberTrace { topic: topic.clone(), from: offset };
+                let Some(InspectionReply::SubscriberTrace(traced)) =
+                    handler.inspect(core, query).await
+                else {
+                    unresponsive.push(core.0);
+                    continue 'cores;
+                };
+                count += traced.subscribers.len();
                 polls += traced.polls;
+                from = traced.next;
+                if linked.is_some()
+                    && traced.subscribers.is_empty()
+                    && traced.disconnected.is_empty()
+                {
+                    continue;
+                }
+
+                if offset == 0 {
+                    overwritten += traced.overwritten;
+                }
+                out.write_part(core_trace_json(&traced, core.0, linked)).await?;
             }
-            count += traced.subscribers.len();
-            from = traced.next;
-            out.write_part(core_trace_json(&traced, core.0)).await?;
         }
     }
     head["subscribers"] = count.into();
@@ -108,8 +126,15 @@ fn describe_config(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResul
     }))
 }
 
-fn core_trace_json(traced: &TopicTrace, core: u16) -> Value {
-    let subscribers = traced.subscribers.iter().map(|one| subscriber_json(one, core));
+/// `linked` is the name that the clients listen to, if it is not the traced one.
+fn core_trace_json(traced: &TopicTrace, core: u16, linked: Option<ConfigName<'_>>) -> Value {
+    let subscribers = traced.subscribers.iter().map(|one| {
+        let mut row = subscriber_json(one, core);
+        if let Some(name) = linked {
+            row["linked"] = json!({ "namespace": name.namespace, "group": name.group });
+        }
+        row
+    });
     let disconnected = traced.disconnected.iter().map(|(id_ms, push)| {
         let mut push = push_json(push);
         push["id_ms"] = (*id_ms).into();
@@ -247,6 +272,10 @@ fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
     }
     if client["too_slow"] == true {
         more.push_str(", SLOW READER: pushes are paused");
+    }
+    if let Some(linked) = client.get("linked") {
+        let [namespace, group] = ["namespace", "group"].map(|it| display::cell_text(&linked[it]));
+        more.push_str(&format!(", linked from namespace {namespace}, group {group}"));
     }
     if let Some(node) = client["node"].as_str() {
         more.push_str(&format!(", on node {}", display::escape_line(node)));

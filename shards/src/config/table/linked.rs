@@ -82,10 +82,33 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
+    /// The sources whose changes can reach the clients of `key`: none if it has formal content, and
+    /// otherwise those up to the first that has.
+    pub(crate) fn effective_sources(&self, key: &ConfigKey) -> Vec<ConfigKey> {
+        let mut found = Vec::new();
+        if self.sharing.version() == 0 {
+            return found;
+        }
+
+        let sharing = self.sharing.load();
+        let mut previous = key.name();
+        for source in sharing.rules.sources(Kind::Config, key.parts()).map(config_name) {
+            if self.has_formal_content(std::mem::replace(&mut previous, source)) {
+                break;
+            }
+            found.push(ConfigKey::from_valid(source));
+        }
+        found
+    }
+
     /// The linked names that resolve to `source` because no higher-priority formal config exists.
-    pub fn names_resolving_to(&self, rules: &RuleSet, source: ConfigName<'_>) -> Vec<ConfigKey> {
-        let source = [source.namespace, source.group, source.data_id];
-        let mut names = rules.dependents(Kind::Config, source);
+    /// `names` are the candidates, which link to it.
+    pub(crate) fn names_resolving_to(
+        &self,
+        rules: &RuleSet,
+        source: Parts<'_>,
+        mut names: Vec<Parts<'_>>,
+    ) -> Vec<ConfigKey> {
         names.retain(|name| {
             let all = std::iter::once(*name).chain(rules.sources(Kind::Config, *name));
             !all.take_while(|it| *it != source).any(|it| self.has_formal_content(config_name(it)))
@@ -95,7 +118,9 @@ impl Tables {
 
     /// Returns the config's own name and the names in other namespaces that link to it.
     pub fn served_names(&self, key: ConfigKey) -> Vec<ConfigKey> {
-        let mut names = self.names_resolving_to(&self.sharing.rules(), key.name());
+        let rules = self.sharing.rules();
+        let dependents = rules.dependents(Kind::Config, key.parts());
+        let mut names = self.names_resolving_to(&rules, key.parts(), dependents);
         names.push(key);
         names
     }

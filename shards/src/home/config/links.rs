@@ -9,7 +9,6 @@ use crate::config::sharing::rules::RuleSet;
 use crate::config::table::Tables;
 use crate::durable::state::ConfigChange;
 use crate::home::HomeState;
-use crate::home::turn::Turn;
 use crate::key::ConfigKey;
 use crate::naming::fuzzy::{MatchableName, NameChange};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,6 +16,9 @@ use std::sync::Arc;
 
 /// Maximum names visited per event loop iteration, about a millisecond of work.
 const NAMES_PER_TURN: usize = 2_048;
+
+/// How many namespaces can be checked for a link in the time that visiting one name takes.
+const LOOKUPS_PER_NAME: usize = 4;
 
 #[derive(Debug)]
 enum NotifyJob {
@@ -83,14 +85,19 @@ impl LinkNotifier {
         changes
     }
 
-    pub fn run_next_jobs(&mut self, home: &mut HomeState, turn: &Turn<'_>) {
+    pub fn run_next_jobs(&mut self, home: &mut HomeState) {
         let (tables, mut visits) = (home.cx.env.tables.clone(), 0);
+        let mut consumers = None;
         while visits < NAMES_PER_TURN
             && let Some(job) = self.jobs.pop_front()
         {
             visits += if matches!(job, NotifyJob::Source(_)) { 8 } else { NAMES_PER_TURN / 2 };
-            let mut changes = match job {
-                NotifyJob::Source(key) => self.changes_from_source(&tables, &key),
+            let changes = match job {
+                NotifyJob::Source(key) => {
+                    let consumers = consumers.get_or_insert_with(|| namespaces_in_use(home));
+                    visits += consumers.len() / LOOKUPS_PER_NAME;
+                    self.changes_from_source(&tables, &key, consumers)
+                }
                 NotifyJob::Rules => {
                     self.switch_to_current_rules(home);
                     continue;
@@ -103,12 +110,15 @@ impl LinkNotifier {
             record_watched_names(home, &changes);
             visits += changes.len();
             home.on_configs_changed(&changes);
-            changes.retain(|change| home.listeners.polls.poll_count(&change.key) > 0);
-            home.listeners.start_poll_receipts(&changes, turn);
         }
     }
 
-    fn changes_from_source(&mut self, tables: &Tables, source: &ConfigKey) -> Vec<ConfigChange> {
+    fn changes_from_source(
+        &mut self,
+        tables: &Tables,
+        source: &ConfigKey,
+        consumers: &BTreeSet<String>,
+    ) -> Vec<ConfigChange> {
         let exists = tables.has_formal_content(source.name());
         let presence = if exists { NameChange::Added } else { NameChange::Deleted };
         let presence = (self.sources.remove(source) == Some(true)).then_some(presence);
@@ -116,7 +126,9 @@ impl LinkNotifier {
             let presence = presence.and_then(|presence| change_if_current(tables, &key, presence));
             ConfigChange { key, notifies: true, presence }
         };
-        tables.names_resolving_to(&self.rules, source.name()).into_iter().map(change).collect()
+        let (rules, source) = (&*self.rules, source.parts());
+        let names = consumers.iter().flat_map(|it| rules.dependents_in(Kind::Config, source, it));
+        tables.names_resolving_to(rules, source, names.collect()).into_iter().map(change).collect()
     }
 
     fn watched_name_changes(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {
@@ -169,6 +181,14 @@ impl LinkNotifier {
             .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
             .collect()
     }
+}
+
+/// The namespaces in which clients of this core listen, poll or watch. Others need no notification.
+fn namespaces_in_use(home: &mut HomeState) -> BTreeSet<String> {
+    let watched = home.config_watches.patterns().namespaces().chain(home.scans.namespaces());
+    let ledgers = home.listeners.budget_ledgers();
+    let listened = ledgers.iter().flat_map(|ledger| ledger.namespaces());
+    watched.chain(listened).map(str::to_owned).collect()
 }
 
 /// Records the linked names sent to fuzzy watchers, to recheck them when sharing rules change.

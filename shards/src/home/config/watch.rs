@@ -30,6 +30,10 @@ impl WatchScans {
         self.queue.is_empty()
     }
 
+    pub(super) fn namespaces(&self) -> impl Iterator<Item = &str> {
+        self.queue.iter().map(|scan| scan.pattern.namespace())
+    }
+
     pub(crate) fn clear(&mut self) {
         self.queue.clear();
     }

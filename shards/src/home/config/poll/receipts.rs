@@ -3,6 +3,8 @@
 //! Only a client's next poll shows that it has the new content. That poll may reach another core or
 //! node, and nothing identifies the client but its address and tag. So each core only counts, and
 //! the reader of the counts adds up those of all cores and nodes.
+//!
+//! A poll of a linked name is counted under the change of its source, which every core records.
 
 use crate::config::entry::Variant;
 use crate::config::gray::Labels;
@@ -37,8 +39,8 @@ struct PollCounts {
     returned: u32,
 }
 
-/// Poll counts by client address and tag.
-type ClientCounts = BTreeMap<(Box<str>, Box<str>), PollCounts>;
+/// Poll counts by the polled name, the client address and the tag.
+type ClientCounts = BTreeMap<(ConfigKey, Box<str>, Box<str>), PollCounts>;
 
 #[derive(Debug)]
 struct RecentConfigChange {
@@ -46,6 +48,14 @@ struct RecentConfigChange {
     unix_ms: u64,
     run_time_ms: u64,
     clients: ClientCounts,
+}
+
+impl RecentConfigChange {
+    fn clients_of(&self, key: &ConfigKey) -> ClientCounts {
+        let rest = self.clients.range((key.clone(), Box::default(), Box::default())..);
+        let clients = rest.take_while(|((polled, ..), _)| polled == key);
+        clients.map(|(id, counts)| (id.clone(), counts.clone())).collect()
+    }
 }
 
 /// Long-poll delivery counts for the recent config changes on one core, oldest first.
@@ -77,9 +87,10 @@ impl ServedConfigVersion {
     fn counts_for_client<'a>(
         &self,
         clients: &'a mut ClientCounts,
+        key: &ConfigKey,
         client: Labels<'_>,
     ) -> &'a mut PollCounts {
-        let id = (client.client_ip.into(), client.tag.unwrap_or_default().into());
+        let id = (key.clone(), client.client_ip.into(), client.tag.unwrap_or_default().into());
         clients.entry(id).or_insert(PollCounts { version: self.version, ..PollCounts::default() })
     }
 }
@@ -135,10 +146,15 @@ impl PollReceipts {
         client: Labels<'_>,
         event: PollEvent,
     ) {
-        let Some(number) = self.latest.get(key) else { return };
+        if self.latest.is_empty() {
+            return;
+        }
+        let sources = tables.effective_sources(key);
+        let numbers = sources.iter().chain([key]).filter_map(|it| self.latest.get(it));
+        let Some(number) = numbers.max() else { return };
         let clients = &mut self.changes[number - self.first_sequence].clients;
         let (served, before) = (ServedConfigVersion::new(tables, key, client), clients.len());
-        let counts = served.counts_for_client(clients, client);
+        let counts = served.counts_for_client(clients, key, client);
         match (served.md5 == md5, event) {
             (true, PollEvent::Held | PollEvent::CompletedImmediately) => {
                 counts.returned = counts.returned.max(counts.held + 1);
@@ -165,16 +181,18 @@ impl PollReceipts {
         run_time_ms: u64,
         held: impl Iterator<Item = (Labels<'a>, Option<Md5>)>,
     ) -> Vec<PollReceipt> {
+        let sources = tables.effective_sources(key);
         let is_valid = |it: &&RecentConfigChange| {
-            it.key == *key && run_time_ms < it.run_time_ms + POLL_RECEIPT_MS
+            (it.key == *key || sources.contains(&it.key))
+                && run_time_ms < it.run_time_ms + POLL_RECEIPT_MS
         };
         let changes = self.changes.iter().filter(is_valid);
-        let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.clients.clone())).collect();
+        let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.clients_of(key))).collect();
         changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|counts| counts.held = 0);
         let Some((_, latest)) = changes.last_mut() else { return Vec::new() };
         for (client, md5) in held {
             let served = ServedConfigVersion::new(tables, key, client);
-            let counts = served.counts_for_client(latest, client);
+            let counts = served.counts_for_client(latest, key, client);
             if served.md5 == md5 {
                 counts.held += 1;
                 counts.returned = counts.returned.max(counts.held);
@@ -183,7 +201,7 @@ impl PollReceipts {
             }
         }
         let receipts = changes.into_iter().flat_map(|(changed_ms, clients)| {
-            clients.into_iter().map(move |((ip, tag), counts)| {
+            clients.into_iter().map(move |((_, ip, tag), counts)| {
                 let PollCounts { version, notified, has_outdated_poll, returned, held } = counts;
                 PollReceipt {
                     ip,
