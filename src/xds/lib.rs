@@ -270,6 +270,7 @@ impl Session {
     async fn serve(&mut self, inbox: &mut Inbox, client: &ClientHandle) -> RpcResult<()> {
         let mut inbox = Some(inbox);
         loop {
+            self.load_readable_services().await?;
             self.check_node_available()?;
             client.wait_for_capacity().await;
             while let Some(response) = self.next_response() {
@@ -287,7 +288,11 @@ impl Session {
                 StreamEvent::Recheck => {
                     let has_waited =
                         self.is_withholding.get() && self.withhold_time_left().is_zero();
-                    if self.access.poll_permission_change()? || has_waited {
+                    let has_new_permissions = self.access.poll_permission_change()?;
+                    if has_new_permissions {
+                        self.on_permission_change();
+                    }
+                    if has_new_permissions || has_waited {
                         self.is_withholding.set(false);
                         self.watches.iter_mut().for_each(watch::Watch::mark_all_dirty);
                     }

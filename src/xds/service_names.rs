@@ -1,12 +1,17 @@
 //! The names of all services, rescanned on change while any xDS wildcard subscription exists.
+//!
+//! Linked names are listed only if a stream may read them, because there can be as many as the
+//! product of namespaces and exported services.
 
-use super::limits::{LIST_CHANGES_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
+use super::limits::{LIST_CHANGES_MAX, RESOURCES_PER_STREAM_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ServiceListWatcher;
 use super::names::ResourceNames;
 use super::service_entry;
 use super::signal::ChangeSignal;
+use nacre_api::typed_api::StreamAccess;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
+use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
@@ -14,7 +19,7 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::CallResult;
 use std::cell::{OnceCell, RefCell};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
@@ -24,6 +29,8 @@ pub struct ServiceCatalog {
     cores: u16,
     list: RefCell<ServiceList>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
+    /// The permissions of the streams that list services, in the order of their registration.
+    readers: RefCell<Vec<Weak<StreamAccess>>>,
     task: RefCell<Option<Task<()>>>,
 }
 
@@ -35,6 +42,8 @@ pub struct ServiceList {
     changes: VecDeque<(ServiceKey, bool)>,
     /// Sequence number of the latest change to the service list.
     latest_change: u64,
+    /// The epoch of the sharing rules at the last scan.
+    rules_epoch: u64,
     /// The cached [`service_entry::displaced_services`], which lost a host name collision. The
     /// previous result is kept so that only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
@@ -78,22 +87,48 @@ impl ServiceList {
         let removed = self.names.difference(&scanned).map(|key| (key.clone(), false));
         let changes: Vec<_> = added.chain(removed).collect();
         let has_changed = !changes.is_empty() || !self.is_loaded;
-        if has_changed && let Some(displaced) = self.displaced.take() {
+        self.record_changes(changes);
+        (self.names, self.is_loaded) = (scanned, true);
+        has_changed
+    }
+
+    /// Adds names without waiting for the next scan. Returns whether any is new.
+    fn extend(&mut self, names: BTreeSet<ServiceKey>) -> bool {
+        let added = names.into_iter().filter(|key| self.names.insert(key.clone()));
+        let changes: Vec<_> = added.map(|key| (key, true)).collect();
+        let has_changed = !changes.is_empty();
+        self.record_changes(changes);
+        has_changed
+    }
+
+    /// Makes the streams reread all names if the sharing rules have changed, because external
+    /// authorization of a name depends on its sources. Returns whether they have.
+    fn set_rules_epoch(&mut self, epoch: u64) -> bool {
+        let has_changed = std::mem::replace(&mut self.rules_epoch, epoch) != epoch;
+        if has_changed {
+            self.latest_change += 1;
+            self.changes.clear();
+        }
+        has_changed
+    }
+
+    fn record_changes(&mut self, changes: Vec<(ServiceKey, bool)>) {
+        if !changes.is_empty()
+            && let Some(displaced) = self.displaced.take()
+        {
             self.displaced_before = displaced;
         }
         self.latest_change += changes.len() as u64;
         self.changes.extend(changes);
         let excess = self.changes.len().saturating_sub(LIST_CHANGES_MAX);
         self.changes.drain(..excess);
-        (self.names, self.is_loaded) = (scanned, true);
-        has_changed
     }
 }
 
 impl ServiceCatalog {
     pub fn new(shard_client: ShardClient, tables: Arc<Tables>, cores: u16) -> Rc<Self> {
-        let (list, streams, task) = Default::default();
-        Rc::new(Self { shard_client, tables, cores, list, streams, task })
+        let (list, streams, readers, task) = Default::default();
+        Rc::new(Self { shard_client, tables, cores, list, streams, readers, task })
     }
 
     /// Signals changes of the service names to an xDS stream, until `signal` is dropped.
@@ -102,6 +137,57 @@ impl ServiceCatalog {
         let mut task = self.task.borrow_mut();
         if task.as_ref().is_none_or(Task::is_finished) {
             *task = Some(spawn(scan_loop(Rc::downgrade(self))));
+        }
+    }
+
+    /// Lists the linked services that `reader` may read, until it is dropped. On return, a loaded
+    /// list has them.
+    pub async fn add_reader(&self, reader: &Rc<StreamAccess>) {
+        self.readers.borrow_mut().push(Rc::downgrade(reader));
+        let mut names = BTreeSet::new();
+        self.collect_linked(reader, &mut HashSet::new(), &mut names).await;
+
+        let has_changed = self.list.borrow_mut().extend(names);
+        if has_changed {
+            self.notify_streams(true);
+        }
+    }
+
+    /// Whether a source has instances for this name.
+    pub fn is_linked(&self, key: &ServiceKey) -> bool {
+        self.tables.sharing().load().active_source(key).is_some()
+    }
+
+    /// Adds the linked services that `reader` may read to `names`. Skips the namespaces in
+    /// `complete`, and adds those of which it has found all names.
+    async fn collect_linked(
+        &self,
+        reader: &StreamAccess,
+        complete: &mut HashSet<String>,
+        names: &mut BTreeSet<ServiceKey>,
+    ) {
+        let sharing = self.tables.sharing().load_full();
+        let may_read_in = reader.namespace_filter();
+        let mut count = 0;
+
+        for namespace in sharing.rules.linking_namespaces().filter(|it| may_read_in(it)) {
+            if complete.contains(namespace) {
+                continue;
+            }
+            let mut linked = sharing.linked_services(namespace, &|_| true);
+            let total = linked.len();
+            linked.retain(|key| reader.may_read(&for_service(key)));
+            if linked.len() == total {
+                complete.insert(namespace.to_owned());
+            }
+
+            count += linked.len();
+            names.extend(linked);
+            if count > RESOURCES_PER_STREAM_MAX {
+                // These names are enough to end the stream.
+                return;
+            }
+            futures_lite::future::yield_now().await;
         }
     }
 
@@ -127,10 +213,14 @@ impl ServiceCatalog {
                 next = next_page;
             }
         }
-        let sharing = self.tables.sharing().load_full();
-        for namespace in sharing.rules.linking_namespaces() {
-            names.extend(sharing.linked_services(namespace, &|_| true));
-            futures_lite::future::yield_now().await;
+
+        // Include the readers that are added meanwhile, or the result would remove their names.
+        self.readers.borrow_mut().retain(|reader| reader.strong_count() > 0);
+        let mut complete = HashSet::new();
+        for reader in
+            (0..).map_while(|at| self.readers.borrow().get(at).map(Weak::upgrade)).flatten()
+        {
+            self.collect_linked(&reader, &mut complete, &mut names).await;
         }
         Some(names)
     }
@@ -160,7 +250,10 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
         let started = now();
         let names = catalog.scan().await;
         let succeeded = names.is_some();
-        let has_changed = names.is_some_and(|names| catalog.list.borrow_mut().update(names));
+        let has_changed = names.is_some_and(|names| {
+            let mut list = catalog.list.borrow_mut();
+            list.update(names) | list.set_rules_epoch(catalog.tables.sharing().rules().epoch())
+        });
         if !catalog.notify_streams(has_changed) {
             // No stream is left and scanning stops, so clear the list before it goes stale.
             *catalog.list.borrow_mut() = ServiceList::default();

@@ -39,6 +39,8 @@ pub struct Session {
     route_uses: HashMap<u64, HashSet<EntryRef, ahash::RandomState>, ahash::RandomState>,
     /// The last processed change of the service list; `None` without a wildcard subscription.
     last_list_change: Option<u64>,
+    /// The copy of `access` for which the catalog lists linked services; `None` if it is outdated.
+    catalog_reader: Option<Rc<StreamAccess>>,
     has_routes: bool,
     /// True while an update is withheld because this node has just started.
     pub is_withholding: Cell<bool>,
@@ -89,6 +91,10 @@ enum ResolvedResource {
 
 type RpcResult<T> = Result<T, RpcError>;
 
+fn lists_services(watch: &Watch) -> bool {
+    watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
+}
+
 impl Session {
     pub fn new(
         xds: Rc<XdsServer>,
@@ -108,6 +114,7 @@ impl Session {
             uses: HashMap::default(),
             route_uses: HashMap::default(),
             last_list_change: None,
+            catalog_reader: None,
             has_routes: false,
             is_withholding: Cell::new(false),
             cluster_names: ClusterNames::default(),
@@ -226,13 +233,43 @@ impl Session {
             self.last_list_change = Some(self.xds.catalog.list().latest_change());
             self.xds.catalog.subscribe(&self.signal);
         }
-        if matches!(self.watches[at].kind, Kind::Cluster | Kind::ServiceEntry) {
+        if lists_services(&self.watches[at]) {
             let names: Vec<_> = self.xds.catalog.list().names.iter().cloned().collect();
-            for key in names {
-                self.add_entry(at, key.text(), Some(key.clone()))?;
-            }
+            names.iter().try_for_each(|key| self.add_wildcard_entry(at, key))?;
         }
         Ok(())
+    }
+
+    /// Watches a listed service, unless the client may not read it.
+    fn add_wildcard_entry(&mut self, at: usize, key: &ServiceKey) -> RpcResult<()> {
+        if !self.access.may_read(&for_service(key)) {
+            return Ok(());
+        }
+        self.add_entry(at, key.text(), Some(key.clone()))
+    }
+
+    /// Makes the next [`Self::load_readable_services`] apply the current permissions.
+    pub fn on_permission_change(&mut self) {
+        self.catalog_reader = None;
+    }
+
+    /// Completes the wildcard subscriptions after the first of them, or a change of permissions.
+    /// Call it before building a response, which would otherwise lack linked services.
+    pub async fn load_readable_services(&mut self) -> RpcResult<()> {
+        if self.catalog_reader.is_some() || !self.watches.iter().any(lists_services) {
+            return Ok(());
+        }
+        let reader = self.catalog_reader.insert(Rc::new(self.access.clone()));
+        self.xds.catalog.add_reader(reader).await;
+        self.update_wildcard_watches(None)
+    }
+
+    /// Whether a name has left the list only because the client may no longer read it. Like an own
+    /// service, it keeps the resource that was sent.
+    fn is_revoked_link(&self, at: usize, key: &ServiceKey) -> bool {
+        self.watches[at].entries.get(key.text()).is_some_and(|entry| entry.sent.is_some())
+            && !self.access.may_read(&for_service(key))
+            && self.xds.catalog.is_linked(key)
     }
 
     pub fn unsubscribe_wildcard(&mut self, at: usize) {
@@ -266,20 +303,21 @@ impl Session {
                 }
             }
         }
-        if changes.names { self.update_wildcard_watches() } else { Ok(()) }
+        match self.last_list_change {
+            Some(seen) if changes.names => self.update_wildcard_watches(Some(seen)),
+            _ => Ok(()),
+        }
     }
 
-    fn update_wildcard_watches(&mut self) -> RpcResult<()> {
-        let Some(seen) = self.last_list_change else { return Ok(()) };
+    /// Applies the changes of the service list after number `seen`, or for `None` the whole list.
+    fn update_wildcard_watches(&mut self, seen: Option<u64>) -> RpcResult<()> {
         let xds = Rc::clone(&self.xds);
         let list = xds.catalog.list();
         self.last_list_change = Some(list.latest_change());
-        let changes: Option<Vec<_>> = list.changes_since(seen).map(|all| all.cloned().collect());
-        let is_wildcard = |watch: &Watch| {
-            watch.is_wildcard && matches!(watch.kind, Kind::Cluster | Kind::ServiceEntry)
-        };
+        let changes: Option<Vec<_>> =
+            seen.and_then(|seen| list.changes_since(seen)).map(|all| all.cloned().collect());
         for at in 0..self.watches.len() {
-            if !is_wildcard(&self.watches[at]) {
+            if !lists_services(&self.watches[at]) {
                 continue;
             }
             if self.watches[at].kind == Kind::ServiceEntry {
@@ -302,8 +340,10 @@ impl Session {
             for (key, is_added) in changes {
                 let exists = self.watches[at].entries.contains_key(key.text());
                 match is_added {
-                    true if !exists => self.add_entry(at, key.text(), Some(key.clone()))?,
-                    false if exists => self.remove_entry(at, key.text()),
+                    true if !exists => self.add_wildcard_entry(at, &key)?,
+                    false if exists && !self.is_revoked_link(at, &key) => {
+                        self.remove_entry(at, key.text())
+                    }
                     _ => {}
                 }
             }

@@ -55,13 +55,18 @@ pub fn export_and_link(server: &Server, token: &str, [from, to]: [&str; 2], patt
     }
     for kind in ["service", "config"] {
         let export = json!({"kind": kind, "groupName": "*", "pattern": pattern, "consumers": [to]});
-        let sources = json!([{"namespaceId": from}]);
-        let link = json!({"kind": kind, "groupName": "*", "pattern": "*", "sources": sources});
-        for (side, id, body) in [("export", from, export), ("link", to, link)] {
-            let target = format!("core/sharing/{side}?namespaceId={id}&name={kind}");
-            send_admin(server, token, "PUT", &target, &body);
-        }
+        let target = format!("core/sharing/export?namespaceId={from}&name={kind}");
+        send_admin(server, token, "PUT", &target, &export);
+        link(server, token, [from, to], kind);
     }
+}
+
+/// Links the namespace `to` to all services or configs that `from` exports to it.
+pub fn link(server: &Server, token: &str, [from, to]: [&str; 2], kind: &str) {
+    let sources = json!([{"namespaceId": from}]);
+    let link = json!({"kind": kind, "groupName": "*", "pattern": "*", "sources": sources});
+    let target = format!("core/sharing/link?namespaceId={to}&name={kind}");
+    send_admin(server, token, "PUT", &target, &link);
 }
 
 fn grpc_body(namespace: &str, name: &str) -> Value {

@@ -431,6 +431,37 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
 }
 
 #[test]
+fn wildcard_stream_watches_only_the_linked_services_that_it_may_read() {
+    let auth = AuthServer::start();
+    register_in_dev_and_prod(&auth);
+    crate::wire::sharing::export_and_link(&auth.server, &auth.admin_token, ["prod", "a"], "*");
+    let consumers = "/nacos/v3/admin/core/sharing/export/consumers?namespaceId=prod&name=service";
+    auth.admin_ok("POST", &format!("{consumers}&consumers=*"), "");
+    for id in ["b", "c"] {
+        let namespace = format!("namespaceId={id}&namespaceName={id}");
+        auth.admin_ok("POST", "/nacos/v3/admin/core/namespace", &namespace);
+        crate::wire::sharing::link(&auth.server, &auth.admin_token, ["prod", id], "service");
+    }
+    let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
+    let subscribe = |user: &str| {
+        let token = auth.create_user(user, &format!("{user}:*:*"), "r");
+        let credentials = [("accesstoken", &*token)];
+        let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, &credentials);
+        stream.subscribe(CLUSTERS, &[]);
+        assert_eq!(cluster_names(&stream.recv()), [name(user)], "the first response is complete");
+        stream
+    };
+
+    let mut first = subscribe("a");
+    until_metric(&auth.server, "nacre_xds_services", 1.0);
+    let _second = subscribe("b");
+    until_metric(&auth.server, "nacre_xds_services", 2.0);
+
+    auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-a&resource=c:*:*&action=r");
+    assert_eq!(cluster_names(&first.recv()), [name("a"), name("c")]);
+}
+
+#[test]
 fn allowed_networks_read_allowed_namespaces_anonymously() {
     let start = |network: &str| {
         let networks = format!("nacre.xds.anonymous.networks={network}");

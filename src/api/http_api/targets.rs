@@ -117,7 +117,7 @@ fn may_read_service(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool 
     api.is_allowed(input, Action::Read, &for_service(service))
 }
 
-fn may_read_namespace(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
+pub(super) fn may_read_namespace(api: &Api, input: &Input<'_>, namespace: &str) -> bool {
     let all = api.authenticator.identities().load();
     input.namespace_access.may_read_in(namespace)
         && input

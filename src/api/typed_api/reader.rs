@@ -12,6 +12,7 @@ use nacre_shards::key::ServiceKey;
 use std::net::IpAddr;
 use std::rc::Rc;
 
+#[derive(Clone)]
 pub struct StreamAccess {
     authenticator: Authenticator,
     metadata: CallMetadata,
@@ -120,6 +121,18 @@ impl StreamAccess {
     pub fn is_hidden_from_user(&self, service: &ServiceKey) -> bool {
         let identities = self.authenticator.identities().load();
         self.is_restricted() && private::is_service_hidden(&identities, self.user.as_ref(), service)
+    }
+
+    /// Returns a test that is false for the namespaces in which [`Self::may_read`] allows nothing.
+    /// It uses the permissions at the time of this call.
+    pub fn namespace_filter(&self) -> impl Fn(&str) -> bool {
+        let identities = self.authenticator.identities().load();
+        let granted = self.user.as_ref().map(|user| identities.permissions_of(user));
+        move |namespace| {
+            self.namespaces.as_deref().is_none_or(|all| all.iter().any(|name| name == namespace))
+                && self.namespace_access.may_read_in(namespace)
+                && granted.as_ref().is_none_or(|granted| granted.may_read_namespace(namespace))
+        }
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {

@@ -5,7 +5,7 @@ use super::{CallError, check_row_limit};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, Outcome, identity, memory, unexpected_reply};
+use crate::http_api::{Api, Outcome, identity, memory, targets, unexpected_reply};
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
@@ -148,7 +148,9 @@ impl ServiceNames {
     pub async fn with_linked(mut self, api: &Api, input: &Input<'_>) -> Result<Self, CallError> {
         let (sharing, only) = (api.tables.sharing().load_full(), input.get("namespaceId"));
         let mut count = 0;
-        for id in sharing.rules.linking_namespaces().filter(|id| only.is_none_or(|it| it == *id)) {
+        let requested =
+            sharing.rules.linking_namespaces().filter(|id| only.is_none_or(|it| it == *id));
+        for id in requested.filter(|id| targets::may_read_namespace(api, input, id)) {
             for key in sharing.linked_services(id, &|_| true) {
                 if may_read(api, input, (id, key.group(), key.service())) {
                     self.0.entry(id.to_owned()).or_default().insert(key.service().to_owned());

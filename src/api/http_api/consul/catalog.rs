@@ -127,7 +127,10 @@ async fn scan_namespace(
     if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_namespace(namespace)) {
         return Ok(Document::default());
     }
-    let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
+    let mut linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
+    if let Some(granted) = &listing.granted {
+        linked.retain(|service| granted.authorize(Action::Read, &for_service(service)).is_ok());
+    }
     for service in &linked {
         let call = Call::Sources { name: RawName::from_key(service) };
         let CallResult::Sources(found) = api.call_shard(call).await? else {
