@@ -1,4 +1,4 @@
-//! Which configs and services form an AI resource. `docs/ai.md` describes the layout.
+//! Which configs and services form an AI resource. `src/ai/README.md` describes the layout.
 
 use super::configs::{ConfigRow, Name};
 use super::http::HttpError;

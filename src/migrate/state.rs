@@ -1,4 +1,4 @@
-//! The state directory of one pair of servers. Its files are listed in `docs/bridge.md`.
+//! The state directory of one pair of servers. Its files are listed in `src/migrate/README.md`.
 
 use super::item::Item;
 use nacre_reconcile::ClusterId;

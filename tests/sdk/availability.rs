@@ -1,7 +1,7 @@
 //! Real SDKs register single-instance services, while the cluster goes through rolling restarts,
 //! rebalancing and a partition. No instance may disappear, and no acknowledged write may be lost.
 //!
-//! Set `NACRE_AVAILABILITY` for a longer run (`docs/instance-availability.md`).
+//! Set `NACRE_AVAILABILITY` for a longer run (`tests/sdk/README.md`).
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use nacre_client::{Client, Profile, ServiceName};

@@ -1,5 +1,5 @@
 //! Decides when the publication of a disconnected client expires. Only [`decide`] makes this
-//! decision; `docs/instance-availability.md` shows it as a table.
+//! decision; `shards/src/distro/README.md` shows it as a table.
 
 use super::PurgeScope;
 use super::control::{ExpirySchedule, RetentionStage};

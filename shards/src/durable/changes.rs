@@ -1,8 +1,8 @@
 //! The replicated state of config changes and approval policies.
 //!
 //! Changes belong to the same resource kind as configs, so that one command checks the policies,
-//! writes the configs and updates the changes that depend on them. `docs/changes.md` lists the
-//! invariants.
+//! writes the configs and updates the changes that depend on them. The invariants are listed in
+//! `shards/src/durable/README.md`.
 
 pub mod contents;
 #[cfg(any(test, feature = "sim"))]

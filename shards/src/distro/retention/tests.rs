@@ -14,7 +14,7 @@ fn conditions(visibility: Reach) -> ClusterState {
     ClusterState { visibility, is_synced: false, retention_ms: 180_000 }
 }
 
-/// The expected values are those of the table in `docs/instance-availability.md`, in seconds.
+/// The expected values are those of the table in `shards/src/distro/README.md`, in seconds.
 #[test]
 fn retention_time_depends_on_cause_and_visibility() {
     let redirect = Cause::Redirect { grace_ms: 30_000 };

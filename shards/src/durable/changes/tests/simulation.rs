@@ -1,5 +1,5 @@
 //! Random users, clients and leader changes from a seed, checked against the invariants C1 to C8
-//! of `docs/changes.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
+//! of `shards/src/durable/README.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
 
 use super::fixture::{BAKE_SECONDS, Replicas, client, policy, rollout_plan};
 use crate::config::change::gate::{GateInput, RolloutGate, Step};
