@@ -49,3 +49,15 @@ fn every_alert_is_tested_and_documented() {
     assert_eq!(alert_names_in(include_str!("../../tuning/prometheus/alerts_test.yml")), alerts);
     assert_eq!(alert_names_in(include_str!("../../docs/monitoring.md")), alerts);
 }
+
+#[test]
+fn every_alert_links_to_its_remedy() {
+    let page = include_str!("../../docs/monitoring.md");
+
+    for rule in RULES.split("- alert: ").skip(1) {
+        let name = leading_identifier(rule);
+        let link = format!("runbook: docs/monitoring.md#{}\n", name.to_lowercase());
+        assert!(rule.contains(&link), "{name} lacks `{link}`");
+        assert!(page.contains(&format!("\n### {name}\n")), "the manual has no section {name}");
+    }
+}

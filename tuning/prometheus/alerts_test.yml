@@ -16,7 +16,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "a cannot be scraped."}
+            exp_annotations:
+              summary: "a cannot be scraped."
+              runbook: docs/monitoring.md#nacrenodedown
   - name: "NacreNodeNotReady: a start is ignored"
     interval: 1m
     input_series:
@@ -28,7 +30,9 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "a is not ready."}
+            exp_annotations:
+              summary: "a is not ready."
+              runbook: docs/monitoring.md#nacrenodenotready
   - name: "NacreNoQuorum: an election is ignored"
     interval: 1m
     input_series:
@@ -40,7 +44,9 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "a has no quorum and rejects writes."}
+            exp_annotations:
+              summary: "a has no quorum and rejects writes."
+              runbook: docs/monitoring.md#nacrenoquorum
   - name: "NacreMemberUnreachable: one alert per member"
     interval: 1m
     input_series:
@@ -56,7 +62,9 @@ tests:
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, member: c}
-            exp_annotations: {summary: "Member c is unreachable from 2 node(s)."}
+            exp_annotations:
+              summary: "Member c is unreachable from 2 node(s)."
+              runbook: docs/monitoring.md#nacrememberunreachable
   - name: "NacreNodeBehind: catching up after a restart is ignored"
     interval: 1m
     input_series:
@@ -68,7 +76,9 @@ tests:
         eval_time: 6m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "a is behind the leader and serves no clients."}
+            exp_annotations:
+              summary: "a is behind the leader and serves no clients."
+              runbook: docs/monitoring.md#nacrenodebehind
   - name: "NacreFollowerLagging: a burst of writes is ignored"
     interval: 1m
     input_series:
@@ -80,7 +90,9 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, member: b}
-            exp_annotations: {summary: "Follower b is 2000 entries behind the leader."}
+            exp_annotations:
+              summary: "Follower b is 2000 entries behind the leader."
+              runbook: docs/monitoring.md#nacrefollowerlagging
   - name: "NacreFrequentElections: a rolling restart is ignored"
     interval: 1m
     input_series:
@@ -94,7 +106,9 @@ tests:
         eval_time: 38m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
-            exp_annotations: {summary: "The leader of nacre changed more than 5 times in 15 minutes."}
+            exp_annotations:
+              summary: "The leader of nacre changed more than 5 times in 15 minutes."
+              runbook: docs/monitoring.md#nacrefrequentelections
   - name: "NacreForeignCluster: a survivor meets a newer cluster"
     interval: 1m
     input_series:
@@ -106,7 +120,9 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "a found another cluster on the addresses of its peers."}
+            exp_annotations:
+              summary: "a found another cluster on the addresses of its peers."
+              runbook: docs/monitoring.md#nacreforeigncluster
   - name: "NacreForkedHistory: fires without delay"
     interval: 1m
     input_series:
@@ -118,7 +134,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "a has committed writes that the other members have lost."}
+            exp_annotations:
+              summary: "a has committed writes that the other members have lost."
+              runbook: docs/monitoring.md#nacreforkedhistory
   - name: "NacreStateMismatch: fires without delay"
     interval: 1m
     input_series:
@@ -130,7 +148,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "The state of a differs from that of 2 member(s)."}
+            exp_annotations:
+              summary: "The state of a differs from that of 2 member(s)."
+              runbook: docs/monitoring.md#nacrestatemismatch
   - name: "NacreUpgradeIncomplete: a rolling upgrade is ignored"
     interval: 1m
     input_series:
@@ -144,7 +164,9 @@ tests:
         eval_time: 70m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
-            exp_annotations: {summary: "nacre still runs below cluster version 2."}
+            exp_annotations:
+              summary: "nacre still runs below cluster version 2."
+              runbook: docs/monitoring.md#nacreupgradeincomplete
   - name: "NacreLocksBlocked: the wait for a default lease is ignored"
     interval: 1m
     input_series:
@@ -156,7 +178,9 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
-            exp_annotations: {summary: "nacre rejects locks for another 1680 s."}
+            exp_annotations:
+              summary: "nacre rejects locks for another 1680 s."
+              runbook: docs/monitoring.md#nacrelocksblocked
   - name: "NacreReplicationLinkFailing: the restart of a member is ignored"
     interval: 1m
     input_series:
@@ -168,7 +192,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "a keeps failing to replicate instances to a member."}
+            exp_annotations:
+              summary: "a keeps failing to replicate instances to a member."
+              runbook: docs/monitoring.md#nacrereplicationlinkfailing
   - name: "NacreInstancesLost: an earlier loss is ignored"
     interval: 1m
     input_series:
@@ -180,7 +206,9 @@ tests:
         eval_time: 16m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "a dropped many instances of a service after losing a member."}
+            exp_annotations:
+              summary: "a dropped many instances of a service after losing a member."
+              runbook: docs/monitoring.md#nacreinstanceslost
   - name: "NacreDiskFailed: fires without delay"
     interval: 1m
     input_series:
@@ -192,7 +220,9 @@ tests:
         eval_time: 2m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "a failed to write to its disk and needs a restart."}
+            exp_annotations:
+              summary: "a failed to write to its disk and needs a restart."
+              runbook: docs/monitoring.md#nacrediskfailed
   - name: "NacreDiskFull: the store is read-only"
     interval: 1m
     input_series:
@@ -204,7 +234,9 @@ tests:
         eval_time: 4m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "The disk of a is full."}
+            exp_annotations:
+              summary: "The disk of a is full."
+              runbook: docs/monitoring.md#nacrediskfull
   - name: "NacreDiskFillingUp: free space falls quickly"
     interval: 1m
     input_series:
@@ -218,7 +250,9 @@ tests:
         eval_time: 120m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "The disk of a will soon be full."}
+            exp_annotations:
+              summary: "The disk of a will soon be full."
+              runbook: docs/monitoring.md#nacrediskfillingup
   - name: "NacreDiskFillingUp: free space stays near the reserve"
     interval: 1m
     input_series:
@@ -232,7 +266,9 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, limit: store_reserve_bytes}
-            exp_annotations: {summary: "The disk of a will soon be full."}
+            exp_annotations:
+              summary: "The disk of a will soon be full."
+              runbook: docs/monitoring.md#nacrediskfillingup
   - name: "NacreDiskSlow: an idle disk is ignored"
     interval: 1m
     input_series:
@@ -246,7 +282,9 @@ tests:
         eval_time: 45m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "fsync takes 250ms on average on a."}
+            exp_annotations:
+              summary: "fsync takes 250ms on average on a."
+              runbook: docs/monitoring.md#nacrediskslow
   - name: "NacreBackupFailing: a successful retry is ignored"
     interval: 1m
     input_series:
@@ -258,7 +296,9 @@ tests:
         eval_time: 15m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "Scheduled backups of a fail."}
+            exp_annotations:
+              summary: "Scheduled backups of a fail."
+              runbook: docs/monitoring.md#nacrebackupfailing
   - name: "NacreBackupStale: one node with a recent backup is enough"
     interval: 1m
     input_series:
@@ -276,7 +316,9 @@ tests:
         eval_time: 150m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre}
-            exp_annotations: {summary: "No node of nacre has a recent backup."}
+            exp_annotations:
+              summary: "No node of nacre has a recent backup."
+              runbook: docs/monitoring.md#nacrebackupstale
   - name: "NacreMemoryFillingUp: a short peak does not fire"
     interval: 1m
     input_series:
@@ -291,7 +333,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "a uses 90% of its memory for state."}
+            exp_annotations:
+              summary: "a uses 90% of its memory for state."
+              runbook: docs/monitoring.md#nacrememoryfillingup
   - name: "NacreMemoryExhausted: one alert per node, which clears when the rejections end"
     interval: 1m
     input_series:
@@ -305,7 +349,9 @@ tests:
         eval_time: 12m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "The memory budget of a rejects requests."}
+            exp_annotations:
+              summary: "The memory budget of a rejects requests."
+              runbook: docs/monitoring.md#nacrememoryexhausted
       - {alertname: NacreMemoryExhausted, eval_time: 20m, exp_alerts: []}
   - name: "NacreLimitNearlyReached: the disk reserve has its own alert"
     interval: 1m
@@ -320,7 +366,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, limit: connections}
-            exp_annotations: {summary: "a uses 90% of the limit connections."}
+            exp_annotations:
+              summary: "a uses 90% of the limit connections."
+              runbook: docs/monitoring.md#nacrelimitnearlyreached
   - name: "NacreLongTurns: one long turn does not fire"
     interval: 1m
     input_series:
@@ -334,7 +382,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a}
-            exp_annotations: {summary: "A core of a repeatedly blocks its clients for 200ms."}
+            exp_annotations:
+              summary: "A core of a repeatedly blocks its clients for 200ms."
+              runbook: docs/monitoring.md#nacrelongturns
   - name: "NacreKnownPassword: clears when the password is changed"
     interval: 1m
     input_series:
@@ -345,7 +395,9 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
-            exp_annotations: {summary: "A user of a has a well-known password."}
+            exp_annotations:
+              summary: "A user of a has a well-known password."
+              runbook: docs/monitoring.md#nacreknownpassword
       - {alertname: NacreKnownPassword, eval_time: 15m, exp_alerts: []}
   - name: "NacreCertificateExpiring: fires when the time left falls below the threshold"
     interval: 1m
@@ -358,7 +410,9 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, port: grpc, role: server}
-            exp_annotations: {summary: "The server certificate of the grpc port of a is valid for less than 14 days."}
+            exp_annotations:
+              summary: "The server certificate of the grpc port of a is valid for less than 14 days."
+              runbook: docs/monitoring.md#nacrecertificateexpiring
   - name: "NacreCertificateExpiryImminent: fires when the time left falls below the threshold"
     interval: 1m
     input_series:
@@ -370,7 +424,9 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a, port: grpc, role: server}
-            exp_annotations: {summary: "The server certificate of the grpc port of a is valid for less than 2 days."}
+            exp_annotations:
+              summary: "The server certificate of the grpc port of a is valid for less than 2 days."
+              runbook: docs/monitoring.md#nacrecertificateexpiryimminent
   - name: "NacreApiTokenExpiring: fires when the time left falls below the threshold"
     interval: 1m
     input_series:
@@ -382,4 +438,6 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre}
-            exp_annotations: {summary: "An API token of nacre expires within 7 days."}
+            exp_annotations:
+              summary: "An API token of nacre expires within 7 days."
+              runbook: docs/monitoring.md#nacreapitokenexpiring
