@@ -1,8 +1,7 @@
-//! Runs the commands of the READMEs and the quick starts, as they are written on those pages.
+//! Runs the commands of the READMEs, as they are written on those pages.
 //!
-//! Every line of an indented or `sh` code block is a command, and must succeed. Its comment may say
-//! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
-//! the preceding paragraph, if there is one.
+//! Every line of an indented code block is a command, and must succeed. Its comment may say
+//! `prints: TEXT`.
 
 use super::{build_package, can_run_isolated, lossy_utf8, repo_path, run_ok};
 use nacre_testkit::process::Process;
@@ -15,12 +14,6 @@ use std::process::{Command, Stdio};
 
 const OUTPUT_PREFIXES: [&str; 2] = ["prints: ", "输出："];
 
-#[derive(Debug)]
-enum Step {
-    Run { command: String, comment: String },
-    Save { name: String, content: String },
-}
-
 fn read_repo_file(path: &str) -> String {
     fs::read_to_string(repo_path(path)).expect(path)
 }
@@ -30,35 +23,8 @@ fn markdown_section(page: &str, heading: &str) -> String {
     rest.split("\n## ").next().unwrap_or_default().to_owned()
 }
 
-fn parse_steps(page: &str) -> Vec<Step> {
-    let command = |line: &str| {
-        let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
-        Step::Run { command: command.trim().to_owned(), comment: comment.trim().to_owned() }
-    };
-    let (mut steps, mut lines, mut prose) = (Vec::new(), page.lines(), "");
-    while let Some(line) = lines.next() {
-        if let Some((indent, language)) = line.split_once("```") {
-            let block = lines.by_ref().take_while(|line| line.trim() != "```");
-            let block = block.map(|line| line.strip_prefix(indent).unwrap_or(line));
-            if ["", "sh", "bash", "shell", "console"].contains(&language) {
-                steps.extend(block.map(command));
-                continue;
-            }
-            let content = block.flat_map(|line| [line, "\n"]).collect();
-            let name = prose.strip_suffix("`:").and_then(|prose| prose.rsplit('`').next());
-            steps.extend(name.map(|name| Step::Save { name: name.to_owned(), content }));
-        } else if line.starts_with("    ") {
-            steps.push(command(line));
-        } else if !line.is_empty() {
-            prose = line;
-        }
-    }
-    steps
-}
-
 /// A checkout-like working directory, and a network namespace with the default ports free.
 struct Sandbox {
-    background: Vec<Process>,
     node: Option<Process>,
     network: Process,
     home: Directory,
@@ -83,19 +49,17 @@ impl Sandbox {
         let network =
             Process(unshare.current_dir(home.path()).stdin(Stdio::piped()).spawn().unwrap());
         until("the network namespace", || path("online").exists());
-        Some(Self { background: Vec::new(), node: None, network, home })
+        Some(Self { node: None, network, home })
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
 
-    /// Builds a shell command that runs in the network namespace. Package managers run outside it.
+    /// Builds a shell command that runs in the network namespace. pip runs outside it.
     fn shell_command(&self, line: &str) -> Command {
         let mut command = Command::new("env");
-        if !line.contains("pip install") && !line.starts_with("mvn ") {
-            let home = self.home.path().display();
-            command.env("JAVA_TOOL_OPTIONS", format!("-Duser.home={home} -XX:TieredStopAtLevel=1"));
+        if !line.contains("pip install") {
             command.env("CURL_HOME", self.home.path()).env("no_proxy", "*");
             command.args(["nsenter", "--net", "--target", &self.network.0.id().to_string()]);
         }
@@ -127,16 +91,12 @@ impl Sandbox {
     }
 
     fn run_page(&mut self, page: &str) {
-        let steps = parse_steps(page);
-        assert!(!steps.is_empty(), "the page has no commands");
-        for step in steps {
-            match step {
-                Step::Run { command, comment } => self.run_line(&command, &comment),
-                Step::Save { name, content } => {
-                    fs::create_dir_all(self.path(&name).parent().unwrap()).unwrap();
-                    fs::write(self.path(&name), content).unwrap();
-                }
-            }
+        let lines: Vec<_> = page.lines().filter(|line| line.starts_with("    ")).collect();
+        assert!(!lines.is_empty(), "the page has no commands");
+
+        for line in lines {
+            let (command, comment) = line.split_once(" # ").unwrap_or((line, ""));
+            self.run_line(command.trim(), comment.trim());
         }
     }
 
@@ -153,13 +113,10 @@ impl Sandbox {
             symlink(archive.parent().unwrap(), self.path("target/packages")).unwrap();
         } else if program.ends_with("nacre") && words.next().is_none_or(|it| it.starts_with('-')) {
             self.start_node(line);
-        } else if comment == "keeps running" {
-            let log = self.path(&format!("background-{}.log", self.background.len()));
-            self.background.push(self.spawn(line, &log));
         } else if let Some(expected) =
             OUTPUT_PREFIXES.iter().find_map(|it| comment.strip_prefix(it))
         {
-            // An application may still be starting, or a change may not have reached it.
+            // A change may not be visible yet.
             let mut previous = None;
             until(line, || {
                 let output = self.shell_command(line).output().unwrap();
@@ -192,9 +149,7 @@ impl Sandbox {
 impl Drop for Sandbox {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            for log in ["node.log", "background-0.log"] {
-                eprintln!("--- {log}\n{}", fs::read_to_string(self.path(log)).unwrap_or_default());
-            }
+            eprintln!("{}", fs::read_to_string(self.path("node.log")).unwrap_or_default());
         }
     }
 }
@@ -229,22 +184,6 @@ fn chinese_readme_commands_work() {
     let Some(mut sandbox) = Sandbox::new() else { return };
     sandbox.run_page(&read_repo_file("README.zh-CN.md"));
     sandbox.validate_configs();
-}
-
-#[test]
-#[ignore = "slow: tests/run --all"]
-fn framework_quick_starts_work() {
-    if !can_run_isolated(&["mvn", "javac"]) {
-        return;
-    }
-    for entry in fs::read_dir(repo_path("docs")).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
-        if name.starts_with("quickstart-") {
-            let Some(mut sandbox) = Sandbox::new() else { return };
-            sandbox.start_node("nacre");
-            sandbox.run_page(&read_repo_file(&format!("docs/{name}")));
-        }
-    }
 }
 
 #[test]

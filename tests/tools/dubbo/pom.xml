@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The libraries of docs/quickstart-dubbo.md. -->
+<!-- The libraries of docs/guides/dubbo.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>nacre.tools</groupId>
