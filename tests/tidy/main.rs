@@ -1,6 +1,7 @@
 //! Rules that clippy cannot check: module dependencies, size limits, READMEs and valid citations.
 
 mod citations;
+mod guides;
 mod imports;
 mod profiles;
 mod readmes;

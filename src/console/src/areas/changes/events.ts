@@ -10,7 +10,7 @@ const FINDINGS = defineTexts<Record<string, string>>(
   {
     selected: "共 {1} 个客户端，已选中 {0} 个",
     "no-response": "{0} 无响应",
-    "lists-incomplete": "主节点的实例列表不完整",
+    "lists-incomplete": "Leader 的实例列表不完整",
     "instances-lost": "{0} 选中的实例不健康或已消失：{1}",
     "listeners-lost": "选中的客户端已停止监听 {0}：{1}",
     "no-listeners": "没有选中的客户端在监听这些配置",

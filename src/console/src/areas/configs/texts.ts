@@ -559,7 +559,7 @@ export const t = defineTexts(
     newGroup: (name) => `${name} 的新分组`,
     cloneOntoSource: (name) => `${name} 是源配置。请修改 Data ID 或分组，或选择其他命名空间。`,
     cloneDuplicate: (name) => `有两个克隆配置都名为 ${name}。`,
-    cloneReviewHint: "覆盖前会先显示差异供你确认。",
+    cloneReviewHint: "覆盖前会先显示差异供您确认。",
     cloneReviewTitle: "覆盖已存在的配置？",
     cloneOverwrites: (n, created, namespace) =>
       `将覆盖 ${namespace} 中的 ${n} 个配置${created > 0 ? `，并创建 ${created} 个` : ""}，并立即通知监听者。预览之后又被修改的配置不会被覆盖。`,
