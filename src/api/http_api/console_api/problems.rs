@@ -56,11 +56,19 @@ pub(super) async fn collect(
     let responses = query_nodes(api, &NodeQuery::Problems).await?;
     let mut merged = BTreeMap::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
+    let mut silent = responses.unreachable;
 
     for (node, reply) in responses.replies {
-        let Value::Array(rows) = reply else { continue };
+        let Value::Array(rows) = reply else {
+            silent.push(node);
+            continue;
+        };
+        let mut is_readable = true;
         for_each(rows, |row| {
-            let Ok(mut problem) = ClientProblem::deserialize(row) else { return };
+            let Ok(mut problem) = ClientProblem::deserialize(row) else {
+                is_readable = false;
+                return;
+            };
             problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
             let kind = Kind::from_name(&problem.kind);
             if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
@@ -71,6 +79,7 @@ pub(super) async fn collect(
             }
         })
         .await;
+        silent.extend((!is_readable).then_some(node));
     }
 
     let mut explained = HashMap::<String, Vec<ClientProblem>>::new();
@@ -91,7 +100,7 @@ pub(super) async fn collect(
     for row in &mut rows {
         (row.message, row.remedy) = text::describe(row);
     }
-    Ok(ClientProblems { total, rows, silent: responses.unreachable })
+    Ok(ClientProblems { total, rows, silent })
 }
 
 fn are_concurrent(login: &ClientProblem, requests: &ClientProblem) -> bool {
