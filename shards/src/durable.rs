@@ -26,6 +26,7 @@ pub mod query;
 mod record;
 pub mod services;
 pub mod sharing;
+pub mod sites;
 pub mod state;
 pub mod stored;
 mod switches;
@@ -60,10 +61,12 @@ pub enum Table {
     Change = 14,
     ApiToken = 15,
     Sharing = 16,
+    /// Other sites, and mirrors.
+    Site = 17,
 }
 
 impl Table {
-    pub const ALL: [Table; 16] = [
+    pub const ALL: [Table; 17] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -80,6 +83,7 @@ impl Table {
         Table::Change,
         Table::ApiToken,
         Table::Sharing,
+        Table::Site,
     ];
 
     /// The only table that is not loaded into memory; history queries read it from disk.

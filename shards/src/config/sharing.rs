@@ -7,17 +7,19 @@
 pub mod pattern;
 pub mod record;
 pub mod rules;
+pub mod sites;
 
 use crate::key::ServiceKey;
 use crate::naming::fuzzy::MatchableName;
 use crate::naming::linked::{Fallback, LinkedSource, SourceSelection};
-use crate::naming::sources::SourceCopies;
+use crate::naming::sources::{SourceCopies, SourceCopy};
 use arc_swap::{ArcSwap, Guard};
 use record::{Kind, Mode};
 use rules::{Parts, RuleSet};
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// The sharing rules (from the Raft core) and copies of exported services (from their owner cores).
 #[derive(Debug, Clone, Default)]
@@ -36,7 +38,7 @@ impl Sharing {
         let link = self.rules.find_link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         let sources: Vec<_> =
-            keys.map(|key| LinkedSource { copy: self.copies.get(&key).cloned(), key }).collect();
+            keys.map(|key| LinkedSource::new(self.copies.get(&key).cloned(), key)).collect();
         let fallback = (link.mode == Mode::Fallback).then(|| Fallback {
             min_available: link.min_available as usize,
             stable_ms: u64::from(link.stable_seconds) * 1_000,
@@ -67,10 +69,17 @@ impl Sharing {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct SharingTable {
     version: AtomicU64,
     current: ArcSwap<Sharing>,
+    observer: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+impl fmt::Debug for SharingTable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SharingTable").field("current", &self.current).finish_non_exhaustive()
+    }
 }
 
 impl SharingTable {
@@ -79,7 +88,7 @@ impl SharingTable {
         let mut rules = RuleSet::default();
         rules.controlled = controlled.into();
         let sharing = Sharing { rules: rules.into(), ..Sharing::default() };
-        Self { version: AtomicU64::new(0), current: ArcSwap::from_pointee(sharing) }
+        Self { current: ArcSwap::from_pointee(sharing), ..Self::default() }
     }
 
     /// The current epoch of the sharing rules, against which new requests are authorized.
@@ -109,6 +118,20 @@ impl SharingTable {
         self.load().rules.clone()
     }
 
+    /// Sets the function that is called after each update, on the updating thread. It must not
+    /// block. Only the first call has an effect.
+    pub fn set_observer(&self, observer: impl Fn() + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Box::new(observer));
+    }
+
+    /// Replaces or removes copies of services. Each core applies them when it next runs, so the
+    /// caller wakes the cores.
+    pub fn set_copies(&self, copies: &[(ServiceKey, Option<Arc<SourceCopy>>)]) {
+        self.update(|sharing| {
+            copies.iter().for_each(|(key, copy)| sharing.copies.set(key, copy.clone()));
+        });
+    }
+
     /// Applies `change` and swaps in the result. Retries if another core has written concurrently.
     pub(crate) fn update(&self, change: impl Fn(&mut Sharing)) {
         self.current.rcu(|current| {
@@ -117,5 +140,6 @@ impl SharingTable {
             next
         });
         self.version.fetch_add(1, Ordering::Release);
+        self.observer.get().inspect(|observer| observer());
     }
 }

@@ -84,6 +84,7 @@ pub struct Tables {
     services: ServiceTables,
     sharing: SharingTable,
     namespace_revisions: Arc<NamespaceRevisions>,
+    config_revisions: Box<NamespaceRevisions>,
     modules: ClusterFunctionModes,
     problems: Box<Problems>,
 }
@@ -113,6 +114,7 @@ impl Tables {
             services: ServiceTables::default(),
             sharing: SharingTable::default(),
             namespace_revisions: Arc::default(),
+            config_revisions: Box::default(),
             modules: ClusterFunctionModes::default(),
             problems: Box::default(),
         }
@@ -132,14 +134,19 @@ impl Tables {
         &self.modules
     }
 
-    /// A revision counter per namespace, which increases when any of its services changes.
     /// The recent problems of this node's clients. Unlike the rest, they are not replicated.
     pub fn problems(&self) -> &Problems {
         &self.problems
     }
 
+    /// A revision counter per namespace, which increases when any of its services changes.
     pub fn namespace_revisions(&self) -> &Arc<NamespaceRevisions> {
         &self.namespace_revisions
+    }
+
+    /// A revision counter per namespace, which increases after a change of its configs is visible.
+    pub fn config_revisions(&self) -> &NamespaceRevisions {
+        &self.config_revisions
     }
 
     pub fn budget(&self) -> &Arc<Budget> {

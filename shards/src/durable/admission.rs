@@ -6,6 +6,7 @@ use crate::codec::Reader;
 use crate::config::change::ChangeAction;
 use crate::config::change::gate::Step;
 use crate::config::sharing::record::{self as sharing, Edit, EditRequest};
+use crate::config::sharing::sites::SiteEdit;
 use crate::config::table::Tables;
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::durable::baseline;
@@ -202,6 +203,10 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
                 UsageImpact::Essential
             }
             _ => UsageImpact::Global,
+        },
+        Command::Site { edit } => match sharing::decode(edit) {
+            Ok(SiteEdit::PutSite { .. } | SiteEdit::PutMirror { .. }) => UsageImpact::Global,
+            _ => UsageImpact::Essential,
         },
         Command::Lock(change) if change.may_add_claim() => UsageImpact::Global,
         Command::CreateNamespace(_)

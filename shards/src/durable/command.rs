@@ -10,6 +10,7 @@ use crate::config::gray::Rule;
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::config::sharing::record::{self, EditRequest};
+use crate::config::sharing::sites::SiteEdit;
 use crate::durable::batch::Batch;
 use crate::durable::changes::request::ChangeCommand;
 use crate::durable::identity::change::IdentityChange;
@@ -45,6 +46,7 @@ pub(super) mod opcode {
     pub const CREATE_TOKEN: u8 = 65;
     pub const REVOKE_TOKEN: u8 = 66;
     pub const SHARING: u8 = 80;
+    pub const SITE: u8 = 81;
 }
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
@@ -86,6 +88,10 @@ pub enum Command<'a> {
     /// Edits a sharing export or link. `request` is an encoded [`EditRequest`].
     Sharing {
         request: &'a [u8],
+    },
+    /// Edits a site or a mirror. `edit` is an encoded [`SiteEdit`].
+    Site {
+        edit: &'a [u8],
     },
     Change(ChangeCommand<'a>),
     /// Creates an API token. `token` is an encoded [`crate::auth::api_token::ApiToken`].
@@ -172,6 +178,7 @@ impl<'a> Command<'a> {
             Command::Lock(_) => opcode::LOCK,
             Command::Change(_) => opcode::CHANGE,
             Command::Sharing { .. } => opcode::SHARING,
+            Command::Site { .. } => opcode::SITE,
             Command::CreateToken { .. } => opcode::CREATE_TOKEN,
             Command::RevokeToken { .. } => opcode::REVOKE_TOKEN,
         }
@@ -226,6 +233,7 @@ impl<'a> Command<'a> {
             }
             Command::RevokeToken { name } => writer.text(name),
             Command::Sharing { request } => writer.bytes(request),
+            Command::Site { edit } => writer.bytes(edit),
         }
         writer.finish().into()
     }
@@ -285,6 +293,10 @@ impl<'a> Command<'a> {
             opcode::SHARING => {
                 let request = reader.bytes()?;
                 record::decode::<EditRequest>(request).map(|_| Command::Sharing { request })?
+            }
+            opcode::SITE => {
+                let edit = reader.bytes()?;
+                record::decode::<SiteEdit>(edit).map(|_| Command::Site { edit })?
             }
             _ => return Err("unknown command type"),
         };

@@ -264,6 +264,9 @@ impl ResourceKind for Configs {
     fn swap_tables(&mut self, cx: &mut ApplyContext) {
         self.private.swap_tables(&cx.tables);
         self.entries.flush_to(&cx.tables);
+        for changed in &self.dirty {
+            cx.tables.config_revisions().increment(changed.key.name().namespace);
+        }
         self.changes.swap_tables(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());

@@ -6,7 +6,7 @@
 //! that registers a thousand instances of one service costs one copy.
 
 #[cfg(any(test, feature = "sim"))]
-mod examples;
+pub(super) mod examples;
 mod record;
 
 pub(super) use record::to_cluster;

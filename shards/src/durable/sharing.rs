@@ -1,4 +1,5 @@
 //! The replicated state of resource sharing between namespaces: exports, and links to them.
+//! It includes the sites and mirrors, whose commands are in [`sites`].
 
 #[cfg(any(test, feature = "sim"))]
 pub mod examples;
@@ -11,7 +12,7 @@ use crate::config::sharing::rules::{ByNamespace, RuleSet};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
-use crate::durable::{Table, record, version};
+use crate::durable::{Table, record, sites, version};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -65,19 +66,20 @@ impl SharingState {
 }
 
 impl ResourceKind for SharingState {
-    const TABLES: &[Table] = &[Table::Sharing];
-    const OPCODES: &[u8] = &[opcode::SHARING];
+    const TABLES: &[Table] = &[Table::Sharing, Table::Site];
+    const OPCODES: &[u8] = &[opcode::SHARING, opcode::SITE];
     const MIN_VERSION: u16 = version::SHARING;
     const IN_DATABASE: bool = false;
 
     fn required_version(command: &Command<'_>) -> u16 {
-        let Command::Sharing { request } = command else { return Self::MIN_VERSION };
+        let Command::Sharing { request } = command else { return version::SITES };
         let Ok(request) = decode::<EditRequest>(request) else { return Self::MIN_VERSION };
         match &request.edit {
             Edit::ChangeConsumers { .. } => version::CONSUMER_PATTERNS,
             Edit::PutExport { export } if export.consumer_patterns().next().is_some() => {
                 version::CONSUMER_PATTERNS
             }
+            Edit::PutExport { export } if export.roles().next().is_some() => version::SITES,
             _ if has_extension(&request) => version::EXTENSIONS,
             _ => Self::MIN_VERSION,
         }
@@ -85,6 +87,11 @@ impl ResourceKind for SharingState {
 
     /// Applies a command that the caller has validated with [`guard::SharingValidator::check`].
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
+        if let Command::Site { edit } = command {
+            self.is_dirty = true;
+            return sites::apply(&mut self.rules, edit, cx);
+        }
+
         let Command::Sharing { request } = command else { return kind::unhandled_reply() };
         let Ok(EditRequest { mut edit, .. }) = decode(request) else {
             return kind::unhandled_reply();
@@ -117,18 +124,24 @@ impl ResourceKind for SharingState {
 
     fn load(
         &mut self,
-        _: Table,
+        table: Table,
         _: &[u8],
         value: &[u8],
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
+        if table == Table::Site {
+            self.is_dirty = true;
+            return sites::load(&mut self.rules, value);
+        }
+
         self.apply_edit(&decode(record::open_value(value)?.rest())?);
         Ok(())
     }
 
     fn clear(&mut self) {
         let old = std::mem::take(&mut self.rules);
-        self.is_dirty |= !old.exports.is_empty() || !old.sharing_links.is_empty();
+        self.is_dirty |=
+            !old.exports.is_empty() || !old.sharing_links.is_empty() || !old.sites.sites.is_empty();
     }
 
     /// Publishes the sharing rules to readers, unless an external database holds the namespaces.
@@ -141,13 +154,14 @@ impl ResourceKind for SharingState {
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {
-        examples::edits().into_iter().map(|edit| edit_command(None, edit)).collect()
+        let site = sites::edit_command(&sites::examples::put_site("s"));
+        examples::edits().into_iter().map(|edit| edit_command(None, edit)).chain([site]).collect()
     }
 
     #[cfg(any(test, feature = "sim"))]
     fn dump(&self, tables: &crate::config::table::Tables) -> String {
         let (rules, namespace) = (tables.sharing().rules(), crate::key::PUBLIC);
-        format!("{:?}", (rules.exports_of(namespace), rules.links_of(namespace)))
+        format!("{:?}", (rules.exports_of(namespace), rules.links_of(namespace), &rules.sites))
     }
 }
 

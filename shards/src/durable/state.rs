@@ -22,7 +22,7 @@ use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
 use crate::durable::sharing::guard::SharingValidator;
-use crate::durable::{Record, RecordError, Table, record};
+use crate::durable::{Record, RecordError, Table, record, sites};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -78,6 +78,15 @@ impl ReplicatedState {
         if let Err(rejection) = guard.check(command) {
             return rejection;
         }
+
+        if let Command::Site { edit } = command {
+            for implied in sites::implied_commands(&sharing.rules, configs, edit) {
+                let applied =
+                    Command::decode(&implied).map(|it| self.kinds.apply(&it, &mut self.cx));
+                debug_assert!(matches!(applied, Ok(CommandReply::Done { .. })), "{applied:?}");
+            }
+        }
+
         match (self.kinds.apply(command, &mut self.cx), command) {
             (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
                 self.kinds.configs.void_revoked_approvals(command, &mut self.cx);
@@ -181,11 +190,13 @@ impl ReplicatedState {
         self.kinds.configs.counts.get(namespace)
     }
 
-    /// The namespaces with approval policies or links, which an external database does not support.
+    /// The namespaces with approval policies, links or mirrors, which need the embedded store.
     pub fn namespaces_requiring_embedded_store(&self) -> BTreeSet<&str> {
         let changes = self.kinds.configs.changes.table.namespaces.iter();
         let protected = changes.filter(|(_, it)| !it.policies.is_empty()).map(|(id, _)| &**id);
-        protected.chain(self.kinds.sharing.rules.linking_namespaces()).collect()
+        let rules = &self.kinds.sharing.rules;
+        let mirrors = rules.sites.mirrors.keys().map(String::as_str);
+        protected.chain(rules.linking_namespaces()).chain(mirrors).collect()
     }
 
     pub fn revision(&self) -> u64 {

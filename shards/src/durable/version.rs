@@ -41,6 +41,9 @@ pub const EXTENSIONS: u16 = 6;
 /// The first cluster version with consumer patterns in exports, and edits of single consumers.
 pub const CONSUMER_PATTERNS: u16 = 7;
 
+/// The first cluster version with sites, mirrors, and exports to roles.
+pub const SITES: u16 = 7;
+
 const KEY: &[u8] = b"version";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

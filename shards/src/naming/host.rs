@@ -306,7 +306,8 @@ impl Host {
         self.healthy() && self.enabled() && self.weight() > 0.0
     }
 
-    fn stored_id(&self) -> &str {
+    /// The instance ID, unless it is derived from the address; then it is empty.
+    pub fn stored_id(&self) -> &str {
         let start = usize::from(self.ip_bytes) + usize::from(self.cluster_bytes);
         &self.text[start..start + self.id_bytes as usize]
     }

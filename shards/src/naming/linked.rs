@@ -3,7 +3,7 @@
 
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
-use crate::naming::sources::SourceCopy;
+use crate::naming::sources::{Provenance, SourceCopy};
 use std::borrow::{Borrow, Cow};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,11 +20,26 @@ pub struct Fallback {
 #[derive(Debug, Clone, PartialEq)]
 pub struct LinkedSource {
     pub key: ServiceKey,
-    /// A copy of the source service's instances; `None` while it has none.
+    /// A copy of the source service's instances; `None` while it has none, or is on standby.
     pub copy: Option<Arc<SourceCopy>>,
+    /// The copy of a stale mirror, while another source has an available instance.
+    standby: Option<Arc<SourceCopy>>,
 }
 
 impl LinkedSource {
+    pub fn new(copy: Option<Arc<SourceCopy>>, key: ServiceKey) -> Self {
+        Self { key, copy, standby: None }
+    }
+
+    /// The source's copy, even if it is on standby.
+    pub fn any_copy(&self) -> Option<&Arc<SourceCopy>> {
+        self.copy.as_ref().or(self.standby.as_ref())
+    }
+
+    pub fn is_stale(&self) -> bool {
+        self.any_copy().is_some_and(|copy| copy.provenance == Provenance::StaleMirror)
+    }
+
     pub fn hosts(&self) -> &[Host] {
         self.copy.as_ref().map_or(&[], |copy| &copy.hosts)
     }
@@ -75,6 +90,26 @@ impl SourceSelection {
     pub fn mark_sources_served(&mut self) {
         let last = self.included_sources().iter().rposition(|source| source.copy.is_some());
         self.served = last.map_or(0, |at| at + 1);
+    }
+
+    /// Puts stale mirrors on standby if `own` or a current source has an available instance, and
+    /// otherwise uses them. Returns true if that changes an included source.
+    pub fn update_standby<'a>(&mut self, mut own: impl Iterator<Item = Cow<'a, Host>>) -> bool {
+        if !self.sources.iter().any(LinkedSource::is_stale) {
+            return false;
+        }
+
+        let mut current = self.sources.iter().filter(|it| !it.is_stale()).flat_map(|it| it.hosts());
+        let has_other = own.any(|host| host.is_available()) || current.any(Host::is_available);
+
+        let mut is_changed = false;
+        for (at, source) in self.sources.iter_mut().enumerate() {
+            if source.is_stale() && source.standby.is_some() != has_other {
+                std::mem::swap(&mut source.copy, &mut source.standby);
+                is_changed |= at < self.included;
+            }
+        }
+        is_changed
     }
 
     /// How many sources the service needs besides `own` to have enough available addresses.

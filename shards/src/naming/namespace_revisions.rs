@@ -1,4 +1,4 @@
-//! Counts service changes per namespace, so that any core can validate cached lists locally.
+//! Counts changes per namespace, so that any core can validate cached lists locally.
 
 use crate::key::slot_of;
 use std::sync::atomic::{AtomicU64, Ordering};

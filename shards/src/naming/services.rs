@@ -8,6 +8,7 @@ use crate::naming::host::Host;
 use crate::naming::linked::SourceSelection;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
+use crate::naming::sources::SourceCopy;
 use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewLease, ViewParams};
 use ahash::RandomState;
 use std::borrow::Cow;
@@ -46,6 +47,8 @@ pub struct PollerIndexes(pub Vec<u32>);
 #[derive(Debug, Default)]
 pub struct ReplicatedServiceState {
     pub entry: Option<Arc<Entry>>,
+    /// The instances that another site has sent, if the service is in a mirror.
+    pub mirrored: Option<Arc<SourceCopy>>,
     /// While a persistent registration awaits its commit, ephemeral registrations are rejected
     /// until this monotonic time. 0 if none is pending.
     pub claimed_until_ms: u64,
@@ -62,7 +65,10 @@ pub struct ReplicatedServiceState {
 impl ReplicatedServiceState {
     /// Returns true if this state is empty and can be dropped.
     pub fn is_idle(&self) -> bool {
-        self.entry.is_none() && self.claimed_until_ms == 0 && !self.check_queued
+        self.entry.is_none()
+            && self.mirrored.is_none()
+            && self.claimed_until_ms == 0
+            && !self.check_queued
     }
 }
 
@@ -164,8 +170,12 @@ impl Service {
         self.replicated_entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
+    fn mirrored(&self) -> Option<&SourceCopy> {
+        self.replicated.as_ref()?.mirrored.as_deref()
+    }
+
     pub fn has_instances(&self) -> bool {
-        !self.publishers.is_empty() || self.has_persistent()
+        !self.publishers.is_empty() || self.has_persistent() || self.mirrored().is_some()
     }
 
     pub fn accepts_ephemeral(&self, now_ms: u64) -> bool {
@@ -178,7 +188,8 @@ impl Service {
         let entry = self.replicated_entry();
         let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
         let hosts = self.publishers.hosts().chain(stored.map(|stored| &stored.host));
-        hosts.map(|host| self.apply_override(host))
+        let mirrored = self.mirrored().into_iter().flat_map(|copy| copy.hosts.iter());
+        hosts.map(|host| self.apply_override(host)).chain(mirrored.map(Cow::Borrowed))
     }
 
     pub fn cached_counts(&self) -> Option<InstanceCounts> {
@@ -216,11 +227,10 @@ impl Service {
 
     /// Adjusts how many other namespaces supplement the service. Returns true if that changed.
     pub fn update_linked_sources(&mut self, now_ms: u64) -> bool {
-        let Some(part) = &self.linked else { return false };
+        let Some(mut part) = self.linked.take() else { return false };
+        let is_changed = part.selection.update_standby(self.hosts());
         let needed = part.selection.sources_needed(self.hosts());
-        self.linked
-            .as_mut()
-            .is_some_and(|part| part.selection.update_included_count(now_ms, needed))
+        is_changed | self.linked.insert(part).selection.update_included_count(now_ms, needed)
     }
 
     /// Returns the instance list for clients, with active linked sources; cached until a change.
@@ -254,6 +264,9 @@ impl Service {
     }
 
     pub fn view_metadata(&self) -> Option<ServiceMetadata> {
+        if let Some(copy) = self.mirrored() {
+            return copy.metadata;
+        }
         let explicit = self.replicated_entry()?.explicit.as_deref()?;
         Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
     }
@@ -271,13 +284,13 @@ impl Service {
             let own: Vec<_> = self.hosts().collect();
             return Arc::new(View::build_linked(&frame, &own, selection));
         }
-        let view = match entry {
-            None => View::build(&frame, self.publishers.hosts()),
-            Some(entry) if entry.overrides.is_empty() => {
+        let view = match (entry, self.mirrored()) {
+            (None, None) => View::build(&frame, self.publishers.hosts()),
+            (Some(entry), None) if entry.overrides.is_empty() => {
                 let stored = entry.instances.iter().map(|stored| &stored.host);
                 View::build(&frame, self.publishers.hosts().chain(stored))
             }
-            Some(_) => {
+            _ => {
                 let hosts: Vec<_> = self.hosts().collect();
                 View::build(&frame, hosts.iter().map(|host| &**host))
             }

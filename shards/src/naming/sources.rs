@@ -10,14 +10,25 @@ use std::sync::Arc;
 /// Number of hash buckets. A change copies only the bucket list and one bucket.
 const BUCKETS: usize = 128;
 
-/// The instances of an exported service, with administrators' overrides. Never empty.
-#[derive(Debug, PartialEq)]
+/// Where the instances of a copy are registered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Provenance {
+    Local,
+    /// At another site.
+    Mirror,
+    /// At another site, which has not confirmed them recently.
+    StaleMirror,
+}
+
+/// The instances of an exported or mirrored service, with administrators' overrides. Never empty.
+#[derive(Debug, Clone, PartialEq)]
 pub struct SourceCopy {
     pub key: ServiceKey,
-    pub hosts: Box<[Host]>,
+    pub hosts: Arc<[Host]>,
     pub metadata: Option<ServiceMetadata>,
     /// The monotonic time before which this copy is not rebuilt; this paces large services.
     pub paced_until_ms: u64,
+    pub provenance: Provenance,
 }
 
 type Bucket = Vec<Arc<SourceCopy>>;

@@ -30,6 +30,19 @@ impl OwnerState {
     }
 
     pub(super) fn execute_via(&mut self, now: Now, call: CheckedCall, via: Route) -> CallResult {
+        if let Some(Err(text)) =
+            written_service(&call).map(|it| self.services.check_not_mirrored(it))
+        {
+            return CallResult::Rejected(CallError::new(
+                ErrorKind::Forbidden,
+                Code::AccessDenied,
+                text,
+            ));
+        }
+        self.execute_permitted(now, call, via)
+    }
+
+    fn execute_permitted(&mut self, now: Now, call: CheckedCall, via: Route) -> CallResult {
         let cx = &mut context!(self, now);
         let (heartbeats, retention) = (&mut self.heartbeats, &mut self.retention);
         let outcome = match call {
@@ -96,6 +109,30 @@ impl OwnerState {
             }
         };
         outcome.unwrap_or_else(CallResult::Rejected)
+    }
+}
+
+/// The service that a call would change; `None` for a read.
+fn written_service(call: &CheckedCall) -> Option<&ServiceKey> {
+    match call {
+        CheckedCall::Register { service, .. }
+        | CheckedCall::Deregister { service, .. }
+        | CheckedCall::DeregisterMirror { service, .. }
+        | CheckedCall::Edit { service, .. }
+        | CheckedCall::EditMany { service, .. }
+        | CheckedCall::SetHealth { service, .. }
+        | CheckedCall::ProposeIf { service, .. }
+        | CheckedCall::Heartbeat { service, .. }
+        | CheckedCall::Create { service, .. }
+        | CheckedCall::Delete { service } => Some(service),
+        CheckedCall::InstanceRefs { .. }
+        | CheckedCall::GetInstance { .. }
+        | CheckedCall::List { .. }
+        | CheckedCall::Names { .. }
+        | CheckedCall::Sources { .. }
+        | CheckedCall::Search { .. }
+        | CheckedCall::FindByLabels { .. }
+        | CheckedCall::Service { .. } => None,
     }
 }
 

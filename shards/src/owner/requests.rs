@@ -33,7 +33,8 @@ pub fn register_instances(
         let unpublished = (!is_published).then(|| key.clone());
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
-    match retention.store_local(cx, key, publisher, publication) {
+    let writable = cx.services.check_not_mirrored(key);
+    match writable.and_then(|()| retention.store_local(cx, key, publisher, publication)) {
         Ok(_) => success_reply(waiter, response),
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,

@@ -5,6 +5,7 @@
 
 mod exports;
 mod links;
+mod mirrors;
 mod revisions;
 
 use crate::auth::private::may_be_private;
@@ -486,7 +487,7 @@ impl ServiceTable {
         list_readers: &mut ServiceListPolls,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let mut blocked = self.has_sharing_work()
+        let mut blocked = self.has_sharing_work(env)
             && self.process_sharing_changes(now, env, replies, list_readers, out);
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
@@ -541,11 +542,11 @@ impl ServiceTable {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()
             || self.events.has_due_replies()
-            || self.has_sharing_work()
+            || self.has_sharing_work(env)
     }
 
-    fn has_sharing_work(&self) -> bool {
-        self.links.has_pending_work() || self.changes.exports.has_pending_work()
+    fn has_sharing_work(&self, env: &OwnerEnv) -> bool {
+        self.links.has_pending_work(env) || self.changes.exports.has_pending_work()
     }
 
     pub fn tick(&mut self, now: Now) {

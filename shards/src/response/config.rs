@@ -58,7 +58,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
                 | Code::GroupQuotaReached
                 | Code::TenantQuotaReached
                 | Code::ContentTooLarge => rejection.code,
-                Code::ApprovalRequired => Code::NoRight,
+                Code::ApprovalRequired | Code::AccessDenied => Code::NoRight,
                 _ => Code::ServerError,
             };
             response::naming::typed_error(kind, code.number(), &rejection.text)

@@ -7,6 +7,7 @@ use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
 use nacre_shards::config::change::{self, ChangeAction, ChangeEvent};
 use nacre_shards::config::sharing::record::{self as sharing, Edit, EditRequest, Header, Side};
+use nacre_shards::config::sharing::sites::{MIRROR_SOURCE, SiteEdit};
 use nacre_shards::durable::api_tokens;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
 use nacre_shards::durable::command::{Command, Scope};
@@ -75,7 +76,8 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
             gray => ("config.gray.delete", config_object_name(remove.name), format!("gray={gray}")),
         },
         Command::Batch(batch) => {
-            let detail = format!("items={} source={}", batch.items().count(), batch.source);
+            let source = if batch.source == MIRROR_SOURCE { "mirror" } else { batch.source };
+            let detail = format!("items={} source={source}", batch.items().count());
             ("config.batch", format!("namespace/{}", batch.namespace), detail)
         }
         Command::CreateNamespace(draft) => namespace("namespace.create", draft.id),
@@ -101,6 +103,7 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
         }
         Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
         Command::Sharing { request } => describe_sharing_edit(sharing::decode(request).ok()?),
+        Command::Site { edit } => describe_site_edit(sharing::decode(edit).ok()?),
         Command::Identity(change) => describe_identity_change(change)?,
         Command::Naming(change) => describe_naming_change(change)?,
         // Do not audit the stored credential baselines: they are derived from password hashes.
@@ -204,6 +207,34 @@ fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> ChangeDescrip
         Edit::Delete { side: Side::Link, .. } => ("link.delete", String::new()),
     };
     (operation, format!("{}/{namespace}/{name}", side.name()), detail)
+}
+
+fn describe_site_edit(edit: SiteEdit) -> ChangeDescription {
+    match edit {
+        SiteEdit::PutSite { site } => (
+            "site.set",
+            format!("site/{}", site.name),
+            format!("servers={}", site.servers.join(",")),
+        ),
+        SiteEdit::DeleteSite { name } => ("site.delete", format!("site/{name}"), String::new()),
+        SiteEdit::PutMirror { mirror } => {
+            let detail = format!(
+                "origin={}/{} origin_cluster={} consumers={} delay_seconds={} confirmations={} \
+                 releases={}",
+                mirror.site,
+                mirror.source_namespace,
+                mirror.origin_cluster_id,
+                mirror.consumers.join(","),
+                mirror.delay_seconds,
+                mirror.confirmations,
+                mirror.releases
+            );
+            ("mirror.set", format!("mirror/{}", mirror.namespace), detail)
+        }
+        SiteEdit::DeleteMirror { namespace, .. } => {
+            ("mirror.delete", format!("mirror/{namespace}"), String::new())
+        }
+    }
 }
 
 fn describe_identity_change(change: IdentityChange<'_>) -> Option<ChangeDescription> {

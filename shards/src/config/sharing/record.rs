@@ -14,6 +14,8 @@ pub const RECORDS_MAX: usize = 8_192;
 pub const CONSUMERS_MAX: usize = 2_000;
 /// Maximum consumer namespaces, summed over all exports.
 pub const ALL_CONSUMERS_MAX: usize = 65_536;
+/// Marks a consumer as the role of another site's API tokens. No namespace ID has a colon.
+pub const ROLE_PREFIX: &str = "role:";
 pub const DEFAULT_STABLE_SECONDS: u32 = 30;
 const STABLE_SECONDS_MAX: u32 = 3_600;
 const MIN_AVAILABLE_MAX: u32 = 1_000;
@@ -61,7 +63,8 @@ encoded! {
 encoded! {
     pub struct Export {
         pub header: Header,
-        /// The namespaces that may use the export, as IDs or patterns; sorted, without duplicates.
+        /// The namespaces that may use the export, as IDs or patterns, and the roles of other
+        /// sites; sorted, without duplicates.
         pub consumers: Vec<String>,
     }
     added {
@@ -211,6 +214,11 @@ impl Export {
         self.consumers.iter().map(String::as_str).filter(|consumer| consumer.contains('*'))
     }
 
+    /// The roles with whose API tokens other sites may read the export.
+    pub fn roles(&self) -> impl Iterator<Item = &str> {
+        self.consumers.iter().filter_map(|consumer| consumer.strip_prefix(ROLE_PREFIX))
+    }
+
     /// Returns the export as `change` leaves it.
     pub(crate) fn with_consumer_change(&self, change: &ConsumerChange) -> Self {
         let mut consumers: BTreeSet<_> = self.consumers.iter().chain(&change.added).collect();
@@ -221,7 +229,7 @@ impl Export {
         Self { header, consumers: consumers.into_iter().cloned().collect(), ..*self }
     }
 
-    fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), String> {
         self.header.validate()?;
         ensure(
             !self.rollouts_ignore_consumers || self.header.kind == Kind::Config,

@@ -3,6 +3,7 @@
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{intersects, matches, specificity};
 use crate::config::sharing::record::{Export, Header, Kind, Link, LinkSource};
+use crate::config::sharing::sites::{Mirror, Sites};
 use crate::key::slot_of;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -19,6 +20,7 @@ pub(crate) type ByNamespace<T> = HashMap<String, Vec<Arc<T>>, BuildHasherDefault
 pub struct RuleSet {
     pub(crate) exports: ByNamespace<Export>,
     pub(crate) sharing_links: ByNamespace<Link>,
+    pub sites: Arc<Sites>,
     /// Increases with each change on this node.
     epoch: u64,
     /// Per namespace hash slot, the last epoch in which its configs' sources may have changed.
@@ -45,6 +47,11 @@ pub fn is_ai_registry_name(kind: Kind, group: &str, name: &str) -> bool {
 impl RuleSet {
     pub fn epoch(&self) -> u64 {
         self.epoch
+    }
+
+    /// The mirror that owns a namespace.
+    pub fn mirror(&self, namespace: &str) -> Option<&Arc<Mirror>> {
+        self.sites.mirrors.get(namespace)
     }
 
     pub fn exports_of(&self, namespace: &str) -> &[Arc<Export>] {

@@ -6,6 +6,7 @@ use crate::config::entry;
 use crate::config::entry::{Entry, Gray, Variant, VariantParams};
 use crate::config::gray::{Rule, TAG_PREFIX};
 use crate::config::rules::Limits;
+use crate::config::sharing::sites::MIRROR_SOURCE;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::{self, Batch};
 use crate::durable::capacity::{self, ConfigCounts};
@@ -109,7 +110,7 @@ impl Configs {
                 batch::ItemOperation::Keep { claims, .. } => (cx.done_reply(), item.base, claims),
             };
             debug_assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
-            if !batch.source.is_empty() {
+            if !batch.source.is_empty() && batch.source != MIRROR_SOURCE {
                 self.baselines.set_baseline(item.name(), batch.source, md5, claims, cx);
             }
         }

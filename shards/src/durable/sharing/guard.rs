@@ -1,12 +1,13 @@
 //! Validates exports and links against namespaces and approval policies. The checks run when a
 //! command is applied, so concurrent commands cannot evade them.
 
+use crate::auth::identities::ROLE_ADMIN;
 use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
 use crate::config::sharing::pattern::intersects;
 use crate::config::sharing::record::{
     ALL_CONSUMERS_MAX, CONSUMERS_MAX, ConsumerChange, Edit, EditRequest, Export, Header, Kind,
-    Link, PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
+    Link, PER_NAMESPACE_MAX, RECORDS_MAX, ROLE_PREFIX, Side, decode,
 };
 use crate::config::sharing::rules::{RuleSet, is_ai_registry_name};
 use crate::durable::answer::CommandReply;
@@ -20,14 +21,15 @@ use nacre_proto::code::Code;
 
 /// The longest ID of a namespace, and the `*`.
 const CONSUMER_PATTERN_BYTES_MAX: usize = 129;
+const ROLE_BYTES_MAX: usize = 50;
 
-type CheckResult = Result<(), CommandReply>;
+pub(in crate::durable) type CheckResult = Result<(), CommandReply>;
 
-fn reject(code: Code, text: String) -> CheckResult {
+pub(in crate::durable) fn reject(code: Code, text: String) -> CheckResult {
     Err(CommandReply::rejected(code, text))
 }
 
-fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
+pub(in crate::durable) fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
     if count > max {
         reject(Code::OverThreshold, format!("the limit is {max} {what}"))
     } else {
@@ -61,6 +63,8 @@ pub struct SharingValidator<'a> {
 
 impl SharingValidator<'_> {
     pub fn check(&self, command: &Command<'_>) -> CheckResult {
+        self.check_sites(command)?;
+
         match command {
             Command::Sharing { request } => {
                 self.check_edit(&decode(request).map_err(|_| kind::unhandled_reply())?)
@@ -150,6 +154,11 @@ impl SharingValidator<'_> {
     }
 
     fn check_consumer(&self, consumer: &str) -> CheckResult {
+        let role = consumer.strip_prefix(ROLE_PREFIX);
+        if let Some(role) = role.filter(|_| self.cluster_version >= version::SITES) {
+            return check_role(role);
+        }
+
         // Older nodes take a pattern for an unknown ID, and all nodes must decide alike.
         if !consumer.contains('*') || self.cluster_version < version::CONSUMER_PATTERNS {
             return self.check_namespace_exists(consumer);
@@ -175,7 +184,7 @@ impl SharingValidator<'_> {
         reject(Code::NamespaceNotExist, text)
     }
 
-    fn check_export(&self, export: &Export) -> CheckResult {
+    pub(in crate::durable) fn check_export(&self, export: &Export) -> CheckResult {
         let Header { namespace, name, .. } = &export.header;
         check_not_reserved(&export.header)?;
         check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
@@ -213,6 +222,22 @@ impl SharingValidator<'_> {
             .iter()
             .try_for_each(|policy| check_no_overlap(link, policy))
     }
+}
+
+/// The role need not exist: the export comes first, and then the token with its role.
+fn check_role(role: &str) -> CheckResult {
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    if (1..=ROLE_BYTES_MAX).contains(&role.len())
+        && role.chars().all(is_legal)
+        && role != ROLE_ADMIN
+    {
+        return Ok(());
+    }
+    let text = format!(
+        "invalid role {role:.64}: expected 1 to {ROLE_BYTES_MAX} letters, digits, -, _ and ., and \
+         not {ROLE_ADMIN}"
+    );
+    reject(Code::ParameterValidateError, text)
 }
 
 fn check_not_reserved(Header { kind, group, pattern, .. }: &Header) -> CheckResult {

@@ -274,10 +274,11 @@ fn linked_view(origins: &[(Option<f32>, &'static str)]) -> View {
             hosts: ips.split(' ').map(spec).map(host).collect(),
             metadata: threshold.map(|protect_threshold| ServiceMetadata { protect_threshold }),
             paced_until_ms: 0,
+            provenance: crate::naming::sources::Provenance::Local,
         }
     });
     let own = copies.next().unwrap();
-    let sources = copies.map(|copy| LinkedSource { key: service(), copy: Some(Arc::new(copy)) });
+    let sources = copies.map(|copy| LinkedSource::new(Some(Arc::new(copy)), service()));
     let mut selection = SourceSelection::new(sources.collect(), None);
     selection.update_included_count(0, origins.len() - 1);
 

@@ -8,7 +8,7 @@ use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::naming::fuzzy::MatchableName;
 use crate::naming::services::{Service, Services};
-use crate::naming::sources::SourceCopy;
+use crate::naming::sources::{Provenance, SourceCopy};
 use crate::owner::environment::OwnerEnv;
 use crate::time::Now;
 use std::collections::{BTreeSet, VecDeque};
@@ -28,6 +28,7 @@ pub(super) fn needs_export_copy(sharing: &Sharing, service: &Service) -> bool {
     sharing.rules.epoch() > 0
         && service.has_instances()
         && sharing.rules.is_exported(Kind::Service, service.key.parts())
+        && sharing.rules.mirror(service.key.namespace()).is_none()
 }
 
 impl ServiceExporter {
@@ -66,9 +67,7 @@ impl ServiceExporter {
             copies.push((key, copy));
         }
         if !copies.is_empty() {
-            env.tables.sharing().update(|sharing| {
-                copies.iter().for_each(|(key, copy)| sharing.copies.set(key, copy.clone()));
-            });
+            env.tables.sharing().set_copies(&copies);
             self.unnotified = (0..env.map.cores).map(Core).filter(|it| *it != env.core).collect();
         }
         is_paced
@@ -87,12 +86,13 @@ impl ServiceExporter {
 }
 
 fn build_export_copy(now: Now, service: &Service) -> Arc<SourceCopy> {
-    let hosts: Box<[_]> = service.hosts().map(|host| host.into_owned()).collect();
+    let hosts: Arc<[_]> = service.hosts().map(|host| host.into_owned()).collect();
     let pause_ms = ((hosts.len() / CHANGE_PACE_INSTANCES) as u64).min(CHANGE_PACE_MS_MAX);
     Arc::new(SourceCopy {
         key: service.key.clone(),
         hosts,
         metadata: service.view_metadata(),
         paced_until_ms: now.tick_ms + pause_ms,
+        provenance: Provenance::Local,
     })
 }

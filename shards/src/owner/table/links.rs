@@ -10,8 +10,9 @@ use super::exports::needs_export_copy;
 use crate::config::sharing::Sharing;
 use crate::key::ServiceKey;
 use crate::message::effect::Effect;
-use crate::naming::linked::{ServiceSources, SourceSelection};
+use crate::naming::linked::{LinkedSource, ServiceSources, SourceSelection};
 use crate::naming::services::{LinkedState, ServiceId};
+use crate::naming::sources::{Provenance, SourceCopy};
 use crate::owner::environment::OwnerEnv;
 use crate::owner::list_readers::ServiceListPolls;
 use crate::time::Now;
@@ -52,8 +53,11 @@ impl LinkedServices {
         self.sweep.len()
     }
 
-    pub fn has_pending_work(&self) -> bool {
-        self.names_changed || self.needs_rescan || !self.rescan.is_empty()
+    pub fn has_pending_work(&self, env: &OwnerEnv) -> bool {
+        self.names_changed
+            || self.needs_rescan
+            || !self.rescan.is_empty()
+            || self.version != env.tables.sharing().version()
     }
 }
 
@@ -98,6 +102,7 @@ impl ServiceTable {
                 selection = part.selection.clone();
             }
             _ => {
+                selection.update_standby(own.iter().map(Cow::Borrowed));
                 _ = selection.update_included_count(
                     now.tick_ms,
                     selection.sources_needed(own.iter().map(Cow::Borrowed)),
@@ -161,8 +166,15 @@ impl ServiceTable {
             self.links.names_changed |= is_new_or_gone;
             // Cached lists of a namespace also depend on the revisions of its sources.
             self.changes.namespaces.increment(key.namespace());
-            let ids = self.links.dependents.get(key).into_iter().flatten().copied();
             let copy = new.copies.get(key);
+            let is_mirrored = |copy: &Arc<SourceCopy>| copy.provenance != Provenance::Local;
+            if copy.or_else(|| old.copies.get(key)).is_some_and(is_mirrored)
+                && env.map.owner(key).0 == env.core
+            {
+                self.set_mirrored(now, key, copy.cloned());
+            }
+
+            let ids = self.links.dependents.get(key).into_iter().flatten().copied();
             for id in ids.collect::<Vec<_>>() {
                 // Apply the current rules first, so that no change spreads via an outdated link.
                 self.attach_sources(now, id);
@@ -173,9 +185,12 @@ impl ServiceTable {
                 let Some(at) = selection.sources.iter().position(|it| it.key == *key) else {
                     continue;
                 };
-                selection.sources[at].copy = copy.cloned();
-                if at < selection.included_sources().len() {
-                    service.update_linked_sources(now.tick_ms);
+                selection.sources[at] = LinkedSource::new(copy.cloned(), key.clone());
+                let is_included = at < selection.included_sources().len();
+                // An excluded source can still replace a stale mirror.
+                let may_change =
+                    is_included || selection.sources.iter().any(LinkedSource::is_stale);
+                if may_change && (service.update_linked_sources(now.tick_ms) | is_included) {
                     self.changes.bump_revision(now, id, service);
                 }
             }
