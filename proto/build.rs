@@ -4,7 +4,7 @@ use std::error::Error;
 use std::path::Path;
 use std::{env, fs};
 
-const REFLECTION_SCHEMAS: [&str; 9] = [
+const REFLECTION_SCHEMAS: [&str; 10] = [
     "google/rpc/error_details.proto",
     "nacos_grpc_service.proto",
     "grpc/health/v1/health.proto",
@@ -14,6 +14,7 @@ const REFLECTION_SCHEMAS: [&str; 9] = [
     "nacre/events/v1/events.proto",
     "nacre/lock/v1/lock.proto",
     "nacre/naming/v1/naming.proto",
+    "nacre/site/v1/site.proto",
 ];
 
 /// Reflection schemas without generated types: the Nacos envelope has a zero-copy codec

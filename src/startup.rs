@@ -35,5 +35,6 @@ pub mod secret_file;
 mod serve;
 mod shared;
 mod shortages;
+mod sites;
 pub mod token_key;
 pub mod version;

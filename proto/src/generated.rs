@@ -75,4 +75,10 @@ pub mod nacre {
             include!(concat!(env!("OUT_DIR"), "/nacre.naming.v1.rs"));
         }
     }
+
+    pub mod site {
+        pub mod v1 {
+            include!(concat!(env!("OUT_DIR"), "/nacre.site.v1.rs"));
+        }
+    }
 }

@@ -1,5 +1,5 @@
-//! The typed API: `nacre.naming.v1`, `nacre.config.v1`, `nacre.events.v1`, `nacre.lock.v1`, and the
-//! details of its errors. The `.proto` files document each field.
+//! The typed API: `nacre.naming.v1`, `nacre.config.v1`, `nacre.events.v1`, `nacre.lock.v1`,
+//! `nacre.site.v1`, and the details of its errors. The `.proto` files document each field.
 
 pub mod status;
 
@@ -7,6 +7,7 @@ pub use crate::generated::nacre::config::v1 as config;
 pub use crate::generated::nacre::events::v1 as events;
 pub use crate::generated::nacre::lock::v1 as lock;
 pub use crate::generated::nacre::naming::v1 as naming;
+pub use crate::generated::nacre::site::v1 as site;
 
 use prost::encoding::{
     DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,

@@ -24,4 +24,5 @@ mod identity_names;
 pub mod local_admin;
 mod names;
 mod ownership;
+pub mod sites;
 pub mod typed_api;

@@ -43,6 +43,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
             ("instance", "List, enable and disable instances"),
             ("namespace", "List, create and delete namespaces"),
             ("sharing", "Share services and configs between namespaces"),
+            ("site", "Mirror the services and configs of other clusters"),
         ],
     ),
     (

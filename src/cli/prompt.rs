@@ -32,17 +32,22 @@ pub fn prompt_existing_password(account: &str) -> io::Result<String> {
     read_without_echo(&format!("Password of {account}: "))
 }
 
+/// Reads a small text file. The error names the file.
+pub fn read_text_file(path: &Path) -> Result<String, String> {
+    let named = |reason: String| format!("{}: {reason}", path.display());
+    let bytes = text::read_bounded(path).map_err(|error| named(error.to_string()))?;
+    Ok(text::decode(&bytes).map_err(named)?.text)
+}
+
 /// Reads the single line of a password or token file.
 ///
 /// # Errors
 /// The file cannot be read or does not have exactly one line. The message names the file.
 pub fn read_secret_file(path: &Path) -> Result<String, String> {
-    let named = |reason: String| format!("{}: {reason}", path.display());
-    let bytes = text::read_bounded(path).map_err(|error| named(error.to_string()))?;
-    let text = text::decode(&bytes).map_err(named)?.text;
+    let text = read_text_file(path)?;
     let line = text.trim_end_matches(['\r', '\n']);
     match line.is_empty() || line.contains(['\r', '\n']) {
-        true => Err(named("expected a single line".to_owned())),
+        true => Err(format!("{}: expected a single line", path.display())),
         false => Ok(line.to_owned()),
     }
 }

@@ -5,7 +5,7 @@ use crate::cli::command::{Command, NodeCommand};
 use crate::cli::context::{self, Resolved};
 use crate::cli::prompt;
 use nacre_api::local_admin::status;
-use nacre_api::local_admin::wire::Request;
+use nacre_api::local_admin::wire::{CommandError, Request};
 use nacre_node::hooks::format;
 use nacre_node::jobs::Deadline;
 use nacre_remote::args::{ConnectionArgs, RemoteCommand};
@@ -93,7 +93,12 @@ pub fn connect(tool: &NodeCommand, resolved: &Resolved) -> Result<Client, Error>
 
 pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
     // Only administrators may read the nodes, and only those of this release.
-    let nodes = || Cluster(client).send_to_all(&Request::Status).ok().map(summarize_nodes);
+    let nodes = || {
+        let results = Cluster(client).send_to_all(&Request::Status);
+        let skipped =
+            |error: &CommandError| note(&format!("the nodes were not checked: {}", error.text));
+        results.inspect_err(skipped).ok().map(summarize_nodes)
+    };
     into_exit_code(nacre_remote::status(client, json, nodes))
 }
 
@@ -136,7 +141,12 @@ fn build_context<'a>(
     Resolved { environment, .. }: &'a Resolved,
 ) -> Result<Context<'a>, Error> {
     let login = resolve_login(connection, needs_password, environment)?;
-    Ok(Context { environment, login, check_format: find_format_problems })
+    Ok(Context {
+        environment,
+        login,
+        check_format: find_format_problems,
+        read_text: prompt::read_text_file,
+    })
 }
 
 fn find_format_problems(config_type: &str, content: &str) -> Vec<String> {

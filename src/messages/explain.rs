@@ -2,6 +2,7 @@
 
 use crate::problems::{ClientProblem, NearMatch};
 use crate::sharing::Source;
+use crate::sites::MirrorStatus;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -48,6 +49,9 @@ pub struct ExplanationContext {
     pub matches: Vec<NearMatch>,
     /// The problems of the given client, or else those that concern this name.
     pub problems: Vec<ClientProblem>,
+    /// The mirrors that the name is in or links to, on the node that responds.
+    #[serde(default)]
+    pub mirrors: Vec<MirrorStatus>,
     /// Whether there are more clients than `clients` lists.
     pub has_more_clients: bool,
     /// The nodes that did not respond.

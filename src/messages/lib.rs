@@ -13,6 +13,7 @@ pub mod problems;
 #[cfg(test)]
 mod schemas;
 pub mod sharing;
+pub mod sites;
 pub mod tokens;
 
 /// The JSON schemas of all messages by name, which refer to each other as OpenAPI components.

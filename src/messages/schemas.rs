@@ -1,6 +1,6 @@
 //! Generates `schemas.json`. Only tests compile schemars, so a normal build does not pay for it.
 
-use crate::{admin, changes, explain, policies, problems, sharing, tokens};
+use crate::{admin, changes, explain, policies, problems, sharing, sites, tokens};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::Value;
 
@@ -21,6 +21,7 @@ fn generate() -> Value {
     responses.subschema_for::<sharing::LinkedNames>();
     responses.subschema_for::<sharing::ConfigSources>();
     responses.subschema_for::<sharing::ServiceSources>();
+    responses.subschema_for::<sites::Sites>();
     responses.subschema_for::<problems::ClientProblems>();
     responses.subschema_for::<explain::ConfigExplanation>();
     responses.subschema_for::<explain::ServiceExplanation>();
@@ -30,6 +31,8 @@ fn generate() -> Value {
     requests.subschema_for::<changes::DraftRequest>();
     requests.subschema_for::<sharing::ExportRequest>();
     requests.subschema_for::<sharing::LinkRequest>();
+    requests.subschema_for::<sites::SiteRequest>();
+    requests.subschema_for::<sites::MirrorRequest>();
     requests.subschema_for::<admin::Request>();
 
     // A type that occurs in both gets the schema of the request, which requires fewer fields.

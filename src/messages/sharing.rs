@@ -13,7 +13,11 @@ pub struct ExportRequest {
     pub pattern: String,
     #[serde(default)]
     pub comment: String,
+    #[serde(default)]
     pub consumers: Vec<String>,
+    /// The roles whose API tokens other sites may read the export with.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
     /// True by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count_in_rollouts: Option<bool>,
@@ -81,6 +85,8 @@ pub struct Export {
     #[serde(flatten)]
     pub rule: SharingRule,
     pub consumers: Vec<String>,
+    #[serde(default)]
+    pub roles: Vec<String>,
     /// Absent means true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count_in_rollouts: Option<bool>,
@@ -201,6 +207,9 @@ pub struct ServiceSource {
     #[serde(flatten)]
     pub source: Source,
     pub active: bool,
+    /// The source is a stale mirror, which is used only if no other instance is available.
+    #[serde(default)]
+    pub stale: bool,
     pub instance_count: usize,
     pub available_count: usize,
 }

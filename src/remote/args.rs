@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod sharing;
+pub mod site;
 
 use crate::change::args::{ChangeCommand, PolicyCommand, ProposalArgs, TokenCommand};
 use clap::builder::NonEmptyStringValueParser;
@@ -86,6 +87,17 @@ pub enum RemoteCommand {
         #[command(subcommand)]
         command: sharing::SharingCommand,
     },
+    /// Mirror the services and configs of other clusters
+    #[command(after_help = site::EXAMPLE)]
+    Site {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+        #[command(subcommand)]
+        command: site::SiteCommand,
+    },
     /// List the clients that do not get what they ask for, with the cause and its remedy; exit code
     /// 1 if there are any
     Problems {
@@ -152,6 +164,7 @@ impl RemoteCommand {
             | Self::Instance { options, .. } => &options.connection,
             Self::Namespace { connection, .. }
             | Self::Token { connection, .. }
+            | Self::Site { connection, .. }
             | Self::Problems { connection, .. }
             | Self::Role { connection, .. }
             | Self::Permission { connection, .. }
@@ -177,6 +190,9 @@ impl RemoteCommand {
             Self::Namespace { command, .. } => *command != NamespaceCommand::List,
             Self::Sharing { command, .. } => {
                 !matches!(command, SharingCommand::List | SharingCommand::Sources(_))
+            }
+            Self::Site { command, .. } => {
+                !matches!(command, site::SiteCommand::List | site::SiteCommand::Status { .. })
             }
             Self::Role { command, .. } => *command != access::RoleCommand::List,
             Self::Permission { command, .. } => {

@@ -111,6 +111,15 @@ fn opening(noun: &str, context: &ExplanationContext, verdict: String) -> Vec<Str
         lines.push(format!("  namespace {namespace_id} was never created"));
     }
     lines.extend(context.matches.iter().map(|found| format!("  {found}")));
+
+    for mirror in &context.mirrors {
+        lines.push(format!("  mirror {}: {mirror}", mirror.namespace_id));
+        let waiting = mirror.pending.iter().map(|it| (&it.action, &it.waits_for));
+        lines.extend(
+            waiting
+                .map(|(action, cause)| format!("  a {action} at the origin waits for a {cause}")),
+        );
+    }
     lines
 }
 

@@ -22,6 +22,7 @@ pub mod parallel;
 pub mod resolver;
 mod service;
 mod sharing;
+mod site;
 mod status;
 mod sync;
 pub mod variable;
@@ -44,6 +45,7 @@ pub struct Context<'a> {
     pub environment: &'a Environment,
     pub login: Auth,
     pub check_format: FormatCheck,
+    pub read_text: site::ReadText,
 }
 
 pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> {
@@ -76,6 +78,10 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         }
         RemoteCommand::Sharing { options, command } => {
             with_session(options, false, context, |session| sharing::run(session, command))?;
+        }
+        RemoteCommand::Site { json, connection, command } => {
+            let output = Output { json: *json };
+            return site::run(&connect(connection, context)?, output, command, context.read_text);
         }
         RemoteCommand::Instance { options, command } => {
             with_session(options, false, context, |session| {

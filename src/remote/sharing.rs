@@ -14,6 +14,7 @@ use nacre_messages::sharing::{
 };
 use nacre_messages::to_json;
 use nacre_shards::config::sharing::pattern;
+use nacre_shards::config::sharing::record::ROLE_PREFIX;
 use serde_json::{Value, json};
 
 const PATH: &str = "/v3/console/core/sharing";
@@ -21,7 +22,7 @@ const PATH: &str = "/v3/console/core/sharing";
 pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
     match command {
         SharingCommand::List => print_sharing_list(session),
-        SharingCommand::Export { record, to, ignore_in_rollouts, force } => {
+        SharingCommand::Export { record, to, to_role, ignore_in_rollouts, force } => {
             let (kind, pattern) = kind_and_pattern(&record.selector);
             let export = ExportRequest {
                 kind,
@@ -29,6 +30,7 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
                 pattern,
                 comment: record.comment.clone().unwrap_or_default(),
                 consumers: to.clone(),
+                roles: to_role.clone(),
                 count_in_rollouts: ignore_in_rollouts.then_some(false),
             };
             check_consumers(session, to)?;
@@ -61,7 +63,7 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
 }
 
 fn check_consumers(session: &Session, consumers: &[String]) -> Result<(), Error> {
-    let mut ids = consumers.iter().filter(|consumer| !consumer.contains('*'));
+    let mut ids = consumers.iter().filter(|it| !it.contains('*') && !it.starts_with(ROLE_PREFIX));
     ids.try_for_each(|id| namespace::check_referenced_namespace(session, id))
 }
 
@@ -143,6 +145,14 @@ fn check_dependents(
         let patterns = [(&new.group_name, &old.rule.group_name), (&new.pattern, &old.rule.pattern)];
         new.kind == old.rule.kind && patterns.iter().all(|(new, old)| new == old || *new == "*")
     });
+
+    let is_lost = |role: &&String| covering.is_none_or(|new| !new.roles.contains(role));
+    if let Some(role) = old.roles.iter().find(is_lost) {
+        return Err(Error::Input(format!(
+            "sites with the role {role} may mirror export {name}, and would lose their copies; use \
+             --force"
+        )));
+    }
     check_remaining_consumers(old, covering.map_or(&[], |new| &new.consumers))
 }
 
@@ -196,7 +206,9 @@ fn print_sharing_list(session: &Session) -> Result<(), Error> {
     let exports = all.exports.iter().map(|export| {
         let suffix =
             if export.count_in_rollouts == Some(false) { " (ignored in rollouts)" } else { "" };
-        let namespaces = format!("to {}{suffix}", export.consumers.join(","));
+        let roles = export.roles.iter().map(|role| format!("{ROLE_PREFIX}{role}"));
+        let consumers = Vec::from_iter(export.consumers.iter().cloned().chain(roles));
+        let namespaces = format!("to {}{suffix}", consumers.join(","));
         let dependents = Vec::from_iter(export.dependents.iter().map(namespaced_name));
         row("export", &export.rule, "", namespaces, dependents.join(","))
     });

@@ -13,6 +13,7 @@ use crate::startup::protocols::PortProtocols;
 use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
+use crate::startup::sites::Sites;
 use crate::startup::token_key::{self, TokenKeyFiles};
 use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
 use nacre_api::http_api::{self, LegacyApiSwitches, NodeInfo, Ports, consul, ops};
@@ -74,13 +75,14 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let protocols = PortProtocols::new(&settings, &tables, time.epoch)?;
     let config = protocols.add_metrics(metrics_config(&settings, (&limits, &key)));
     let config = kubernetes.add_metrics(webhook.add_metrics(config));
-    let config = config.with_source(ProblemMetrics::start(&tables));
+    let sites = Sites::new(&tables);
+    let config = sites.add_metrics(config.with_source(ProblemMetrics::start(&tables)));
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
     let saved_key = token_key::read_saved_key(&settings.data, &key.file_cipher());
     let policy = Arc::new(settings.auth.build_policy(saved_key));
     let shared = NodeContext {
-        info: Arc::new(new_node_info(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
+        info: Arc::new(new_node_info(&settings, Arc::clone(&metrics), &limits, &sites)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
         node: Arc::new(new_node_state(&settings, &protocols, &readiness).with_limits(limits)),
@@ -99,6 +101,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         webhook: webhook.queue(),
         halt: HaltSignal::default(),
         core_links,
+        sites,
     };
     let disk = durable::start_store_threads(&settings, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
@@ -282,9 +285,9 @@ fn wait_for_cores(
 
 fn new_node_info(
     settings: &Settings,
-    readiness: Readiness,
     metrics: Arc<Metrics>,
     limits: &Arc<RateLimits>,
+    sites: &Sites,
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
     let api = &settings.http_api;
@@ -296,7 +299,7 @@ fn new_node_info(
         switches: LegacyApiSwitches { client: api.client, admin: api.admin, console: api.console },
         trusted_proxies: api.trusted_proxies.clone(),
         bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
-        readiness,
+        readiness: metrics.config().readiness.clone(),
         members: metrics.config().members.clone(),
         transfers: LeaderTransferSlot::default(),
         metrics,
@@ -313,6 +316,7 @@ fn new_node_info(
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),
         cluster_id: Arc::default(),
+        sites: sites.replication(),
         rollouts: Default::default(),
         admin: Default::default(),
         database: settings.database.as_ref().map(|database| database.targets[0].platform.name()),

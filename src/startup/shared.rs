@@ -2,6 +2,7 @@
 
 use crate::settings::Settings;
 use crate::startup::consistency::HaltSignal;
+use crate::startup::sites::Sites;
 use nacre_api::http_api::NodeInfo;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
@@ -40,6 +41,7 @@ pub(super) struct NodeContext {
     pub webhook: Option<Arc<Queue>>,
     pub halt: HaltSignal,
     pub core_links: CoreLinks,
+    pub sites: Sites,
 }
 
 impl NodeContext {

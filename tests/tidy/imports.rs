@@ -61,6 +61,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "ownership",
             "denial",
             "admin_channel",
+            "sites",
             "changes",
             "console",
             "typed_api",

@@ -198,6 +198,7 @@ mod tests {
                 "nacre.events.v1.EventService",
                 "nacre.lock.v1.LockService",
                 "nacre.naming.v1.NamingService",
+                "nacre.site.v1.SiteService",
             ]
         );
     }

@@ -68,7 +68,9 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
         return Err(CallError::invalid("an API token cannot have the administrator's role"));
     }
     let identities = api.tables.identities().load_full();
-    if !names::role_exists(&identities, role) {
+    let rules = api.tables.sharing().rules();
+    let has_export = rules.exports().any(|export| export.roles().any(|other| other == role));
+    if !has_export && !names::role_exists(&identities, role) {
         return Err(CallError::invalid(names::describe_unknown_role(&identities, role)));
     }
     let (text, now) = (api_token::format_token(name, &rand::random()), api.authenticator.now());

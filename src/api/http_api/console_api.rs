@@ -66,6 +66,7 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
             explain::service::local_clients(api, name, address.as_deref()).await
         }
         NodeQuery::Admin(request) => admin::run_forwarded(api, request).await,
+        NodeQuery::Sites => Ok(super::namespace::sites::local_report(api)),
         NodeQuery::Rules => Ok(rules::local_rules(api)),
         NodeQuery::Plugins => Ok(plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {

@@ -2,6 +2,7 @@
 //! (`http-api.md` 4.3, 5, 7.1, 8). The default namespace always exists and cannot be changed.
 
 pub(super) mod sharing;
+pub(super) mod sites;
 
 use super::config::check_committed;
 use super::input::Input;
@@ -37,6 +38,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy_route(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
     handler!(|api, input| list_response(
+        api,
         input.version,
         &list_with_masked_counts(api, input).await?
     ))
@@ -107,7 +109,7 @@ async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
         let granted = api.authenticator.identities().load().permissions_of(&claims.user);
         all.retain(|(id, ..)| granted.may_read_namespace(id));
     }
-    Ok(list_response(input.version, &all))
+    Ok(list_response(api, input.version, &all))
 }
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
@@ -132,8 +134,17 @@ async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(namespace_exists(api, id).await?.into())
 }
 
-fn list_response(version: Version, all: &NamespaceList) -> Reply {
-    let all: Vec<Value> = all.iter().map(namespace_json).collect();
+fn list_response(api: &Api, version: Version, all: &NamespaceList) -> Reply {
+    let rules = api.tables.sharing().rules();
+    let row = |entry| {
+        let mut json = namespace_json(entry);
+        if let Some(mirror) = rules.mirror(&entry.0) {
+            json["mirrorOf"] = format!("{}/{}", mirror.site, mirror.source_namespace).into();
+        }
+        json
+    };
+
+    let all: Vec<Value> = all.iter().map(row).collect();
     let json = Value::from(all).to_string();
     match version {
         Version::V1 => response::rest_result(json.as_bytes()),
@@ -153,7 +164,7 @@ async fn get_or_list_v1(api: &Api, input: &Input<'_>) -> Outcome {
         let id = input.get("namespaceId").unwrap_or_default();
         return detail_response(&list_with_masked_counts(api, input).await?, id, input.version);
     }
-    Ok(list_response(input.version, &list_with_masked_counts(api, input).await?))
+    Ok(list_response(api, input.version, &list_with_masked_counts(api, input).await?))
 }
 
 /// Maps a blank ID to the default namespace, whose ID was the empty string in Nacos 1.x and 2.x.

@@ -61,5 +61,7 @@ pub struct NodeInfo {
     pub database: Option<&'static str>,
     /// The administration commands of the Raft core.
     pub admin: crate::admin_channel::AdminChannel,
+    /// `None` in a build without the feature `sites`.
+    pub sites: Option<Arc<dyn crate::sites::SiteReplication>>,
     pub rollouts: super::changes::controller::RolloutStatuses,
 }

@@ -23,6 +23,7 @@ pub static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         console_api::OPERATIONS,
         namespace::OPERATIONS,
         namespace::sharing::OPERATIONS,
+        namespace::sites::OPERATIONS,
         cluster::OPERATIONS,
         ops::OPERATIONS,
         loader::OPERATIONS,

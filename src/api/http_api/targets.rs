@@ -77,7 +77,12 @@ pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_
                 return Err(unexpected_result(&CallResult::InspectionReply(Box::new(inspected))));
             };
             let mut list = Vec::new();
+            let rules = api.tables.sharing().rules();
             for (service, hosts) in rows {
+                // Each site scrapes its own instances.
+                if scope == TargetScope::All && rules.mirror(service.namespace()).is_some() {
+                    continue;
+                }
                 match may_read_service(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
                     // Deny only if the whole namespace is unreadable, so that the status does not

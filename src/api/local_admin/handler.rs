@@ -51,6 +51,8 @@ pub struct AdminContext {
     pub locks: Rc<LockService>,
     /// `None` if the Kubernetes sync is disabled.
     pub confirm_deletions: Option<ConfirmDeletionsFn>,
+    /// `None` in a build without the feature `sites`.
+    pub sites: Option<Arc<dyn crate::sites::SiteReplication>>,
 }
 
 /// Resumes the paused deletions of the Kubernetes sync, and returns their number.

@@ -3,6 +3,7 @@
 use super::display::{self, plural};
 use super::handler::AdminHandler;
 use super::{expiry, labels};
+use nacre_messages::sites::MirrorStatus;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
@@ -17,6 +18,7 @@ use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::problems::Kind;
 use nacre_storage::raft;
 use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::fmt::Write;
 
@@ -91,6 +93,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "store": store,
         "database": database.map(|database| database.status().to_string()),
         "members": context.members.snapshot().iter().map(member_json).collect::<Vec<_>>(),
+        "mirrors": context.sites.as_ref().map(|it| it.statuses().to_vec()).unwrap_or_default(),
         "limits": limits,
     })
 }
@@ -268,6 +271,7 @@ pub fn format_text(status: &Value) -> String {
         lines.push(vec!["database".to_owned(), display::escape_line(database)]);
     }
     lines.extend(expiry::table_row(&status["expiry"]));
+    lines.extend(mirror_lines(status).map(Vec::from));
     lines.extend(member_lines(status));
     for core in status["cores"].as_array().into_iter().flatten() {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
@@ -314,10 +318,23 @@ pub fn format_nodes(nodes: &[Value]) -> String {
             field("configs"),
             display::cell_text(&status["store"]["state"]),
         ]);
-        let lines = warning_lines(status) + &near_limit_lines(status);
+        let mirrors = mirror_lines(status).map(|[name, state]| format!("{name}: {state}\n"));
+        let lines =
+            mirrors.collect::<String>() + &warning_lines(status) + &near_limit_lines(status);
         warnings.extend(lines.lines().map(|line| format!("{address}: {line}\n")));
     }
     display::align_columns(&rows) + &warnings
+}
+
+/// The name and the state of each mirror. An alert has the reason of a problem.
+fn mirror_lines(status: &Value) -> impl Iterator<Item = [String; 2]> {
+    let mirrors = Vec::<MirrorStatus>::deserialize(&status["mirrors"]).unwrap_or_default();
+    mirrors.into_iter().map(|mut mirror| {
+        if std::mem::take(&mut mirror.reason) == mirror.last_error {
+            mirror.last_error.clear();
+        }
+        [format!("mirror {}", mirror.namespace_id), display::escape_line(&mirror.to_string())]
+    })
 }
 
 fn warning_lines(status: &Value) -> String {

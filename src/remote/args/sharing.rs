@@ -8,13 +8,16 @@ pub enum SharingCommand {
     /// List the exports and links of a namespace, and the exports that it may link to
     #[command(visible_alias = "ls")]
     List,
-    /// Allow other namespaces to use services or configs. Replaces the export of this name
+    /// Allow other namespaces or sites to use services or configs. Replaces the export of this name
     Export {
         #[command(flatten)]
         record: SharingRecordArgs,
         /// IDs of the namespaces that may link to them, or patterns with one *, separated by commas
-        #[arg(long, value_name = "ID", value_delimiter = ',', required = true)]
+        #[arg(long, value_name = "ID", value_delimiter = ',', required_unless_present = "to_role")]
         to: Vec<String>,
+        /// Roles with whose API tokens other sites may mirror them, separated by commas
+        #[arg(long, value_name = "ROLE", value_delimiter = ',')]
+        to_role: Vec<String>,
         /// Do not select or judge these namespaces' clients in rollouts of the configs
         #[arg(long, conflicts_with = "service")]
         ignore_in_rollouts: bool,
@@ -55,7 +58,7 @@ pub enum SharingCommand {
 pub struct ConsumerArgs {
     /// Name of the export
     pub name: String,
-    /// IDs of namespaces, or patterns with one *, separated by commas
+    /// IDs of namespaces, patterns with one *, or role:ROLE for another site, separated by commas
     #[arg(value_name = "ID", value_delimiter = ',', required = true)]
     pub consumers: Vec<String>,
 }

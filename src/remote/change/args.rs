@@ -176,7 +176,7 @@ pub enum TokenCommand {
     },
 }
 
-fn parse_duration_seconds(text: &str) -> Result<u32, String> {
+pub(crate) fn parse_duration_seconds(text: &str) -> Result<u32, String> {
     let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
     let parse = |(unit, factor)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(factor);
     let seconds = units.into_iter().find_map(parse);

@@ -8,9 +8,12 @@ use super::problems::catalog::Namespaces;
 use super::problems::{self, concerns_client};
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
+use crate::http_api::namespace::sites::local_status;
 use nacre_messages::explain::{ExplanationContext, WatchingClient};
 use nacre_messages::problems::{ClientProblem, NearMatch};
+use nacre_messages::sites::MirrorStatus;
 use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::sharing::record::Kind as SharedKind;
 use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::message::inspection::diagnosis::Watcher;
 use nacre_shards::problems::Kind;
@@ -89,6 +92,27 @@ impl Subject<'_> {
         Ok(all)
     }
 
+    /// The mirrors that the name is in or links to, with only this name's pending change. Only
+    /// administrators get addresses and errors.
+    fn mirrors(self) -> Vec<MirrorStatus> {
+        let is_service = self.kind == ResourceKind::Naming;
+        let kind = if is_service { SharedKind::Service } else { SharedKind::Config };
+        let rules = self.api.tables.sharing().rules();
+        let claims = self.input.claims.as_ref();
+        let is_admin = claims.is_none_or(|it| self.api.authenticator.is_administrator(&it.user));
+
+        let names = std::iter::once(self.name).chain(rules.sources(kind, self.name));
+        let describe = |[namespace, group, name]: Parts<'_>| {
+            let mut status = local_status(self.api, namespace)?;
+            status.pending.retain(|it| !is_service && it.group_name == group && it.data_id == name);
+            if !is_admin {
+                (status.reason, status.last_error, status.server) = Default::default();
+            }
+            Some(status)
+        };
+        names.filter_map(describe).collect()
+    }
+
     async fn context(
         self,
         client: Option<&str>,
@@ -127,6 +151,7 @@ impl Subject<'_> {
             namespace_exists: namespaces.contains(namespace),
             matches,
             problems: problems.rows,
+            mirrors: self.mirrors(),
             has_more_clients: false,
             silent: problems.silent,
         })

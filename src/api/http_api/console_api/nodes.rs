@@ -74,6 +74,8 @@ pub enum NodeQuery {
     },
     /// An administration command that only reads.
     Admin(nacre_messages::admin::Request),
+    /// The states of the node's mirrors, and the readers of its exports.
+    Sites,
     Rules,
     Plugins,
     /// Applies and persists the limit rule for `point`, or the connection limit rule if `point` is

@@ -8,6 +8,7 @@ use crate::http_api::operation::prelude::*;
 use nacre_shards::config::sharing::record::{Kind, Side};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::result::CallError;
+pub(super) use records::{commit_sharing_command, user_name};
 
 /// The permission resource of these routes. Its prefix restricts them to administrators.
 const RESOURCE: &str = "console/sharing";

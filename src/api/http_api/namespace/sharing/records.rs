@@ -4,6 +4,7 @@ use super::namespace_param;
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, identity, unexpected_result};
 use crate::names;
+use bytes::Bytes;
 use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
 use nacre_messages::to_json;
 use nacre_node::jobs;
@@ -12,7 +13,7 @@ use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::{
     ConsumerChange, DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode,
-    Side,
+    ROLE_PREFIX, Side,
 };
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::durable::answer::CommandReply;
@@ -25,7 +26,7 @@ use std::collections::BTreeSet;
 
 type JsonResult = Result<Value, CallError>;
 
-fn user_name(input: &Input<'_>) -> String {
+pub fn user_name(input: &Input<'_>) -> String {
     input.claims.as_ref().map(|claims| claims.user.name.to_string()).unwrap_or_default()
 }
 
@@ -48,10 +49,13 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
 pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
     let body: ExportRequest = input.json_body()?;
     let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
-    let consumers: BTreeSet<_> = body.consumers.iter().flat_map(|it| names::split(it)).collect();
+    let namespaces = body.consumers.iter().flat_map(|it| names::split(it)).map(str::to_owned);
+    let roles = body.roles.iter().flat_map(|it| names::split(it));
+    let consumers: BTreeSet<_> =
+        namespaces.chain(roles.map(|it| [ROLE_PREFIX, it].concat())).collect();
     let export = Export {
         header,
-        consumers: consumers.into_iter().map(str::to_owned).collect(),
+        consumers: consumers.into_iter().collect(),
         rollouts_ignore_consumers: body.count_in_rollouts == Some(false),
     };
     commit_edit(api, input, Edit::PutExport { export }).await
@@ -123,7 +127,12 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     let revision = input.get("revision").map(str::parse).transpose();
     let revision =
         revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
-    match api.call_shard(Call::Propose(sharing::edit_command(revision, edit))).await? {
+    commit_sharing_command(api, sharing::edit_command(revision, edit)).await
+}
+
+/// Commits an edit of an export, link, site or mirror.
+pub async fn commit_sharing_command(api: &Api, command: Bytes) -> JsonResult {
+    match api.call_shard(Call::Propose(command)).await? {
         CallResult::Proposed(Ok(CommandReply::Done { .. })) => Ok(true.into()),
         CallResult::Proposed(Ok(CommandReply::Rejected(rejection))) => {
             let kind = match rejection.code {
@@ -181,7 +190,13 @@ fn export(rules: &RuleSet, export: &Export) -> message::Export {
     });
     message::Export {
         rule: rule(&export.header),
-        consumers: export.consumers.clone(),
+        consumers: export
+            .consumers
+            .iter()
+            .filter(|it| !it.starts_with(ROLE_PREFIX))
+            .cloned()
+            .collect(),
+        roles: export.roles().map(str::to_owned).collect(),
         count_in_rollouts: Some(!export.rollouts_ignore_consumers),
         dependents: dependents.collect(),
     }

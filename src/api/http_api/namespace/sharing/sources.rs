@@ -118,11 +118,15 @@ fn service_json(rules: &RuleSet, key: &ServiceKey, found: &ServiceSources) -> Va
     let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
     let (link, included) =
         (rules.find_link(Kind::Service, key.parts()), selection.included_sources().len());
-    let sources = selection.sources.iter().enumerate().map(|(at, source)| message::ServiceSource {
-        source: to_source(source.key.parts()),
-        active: at < included && source.copy.is_some(),
-        instance_count: source.hosts().len(),
-        available_count: available(source.hosts()),
+    let sources = selection.sources.iter().enumerate().map(|(at, source)| {
+        let hosts = source.any_copy().map_or(&[][..], |copy| &copy.hosts);
+        message::ServiceSource {
+            source: to_source(source.key.parts()),
+            active: at < included && source.copy.is_some(),
+            stale: source.is_stale(),
+            instance_count: hosts.len(),
+            available_count: available(hosts),
+        }
     });
     let without_own = &selection.sources[..selection.sources_needed(std::iter::empty())];
     let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());

@@ -1,0 +1,252 @@
+//! Adds, changes and deletes sites and mirrors. The origin is contacted first, so that a mistake
+//! changes nothing.
+
+use super::{dependent_links, local_status};
+use crate::http_api::input::Input;
+use crate::http_api::namespace::sharing::{commit_sharing_command, user_name};
+use crate::http_api::{Api, CallError};
+use crate::names;
+use crate::sites::Origin;
+use nacre_messages::sites::{MirrorRequest, SiteRequest};
+use nacre_proto::code::Code;
+use nacre_runtime::executor;
+use nacre_shards::auth::api_token::TEXT_PREFIX;
+use nacre_shards::config::sharing::sites::{
+    ClusterName, DEFAULT_QUOTA_BYTES, Mirror, Site, SiteEdit, SiteToken,
+};
+use nacre_shards::durable::sites::edit_command;
+use nacre_shards::message::result::ErrorKind;
+use nacre_shards::validate::read::check_ready;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+type JsonResult = Result<Value, CallError>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// Resumes the config changes that are paused.
+    Confirm,
+    /// Ends the delay of the pending config changes.
+    Release,
+}
+
+fn not_found(text: String) -> CallError {
+    CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
+}
+
+fn conflict(text: String) -> CallError {
+    CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text)
+}
+
+fn check_store(api: &Api) -> Result<(), CallError> {
+    match api.info.database {
+        Some(_) => Err(CallError::invalid("sites require the embedded store, not a database")),
+        None => check_ready(&api.tables),
+    }
+}
+
+fn find_mirror(api: &Api, namespace: &str) -> Result<Arc<Mirror>, CallError> {
+    check_store(api)?;
+    let rules = api.tables.sharing().rules();
+    let known = rules.sites.mirrors.keys().map(String::as_str);
+    let mirror = rules.mirror(namespace).cloned();
+    mirror.ok_or_else(|| not_found(names::describe_unknown("mirror", namespace, known)))
+}
+
+/// Contacts all servers of a site at once. Those that are not in `known` must respond, and so must
+/// at least one.
+async fn probe(api: &Api, site: &Site, known: &[String]) -> Result<Origin, CallError> {
+    let sites = api.info.sites.as_ref().ok_or_else(|| CallError::invalid("sites are disabled"))?;
+    let own_id = api.info.cluster_id.get().map(ToString::to_string).unwrap_or_default();
+    let start =
+        |server: &String| executor::spawn(sites.probe(site.clone(), server, own_id.clone()));
+    let probes: Vec<_> = site.servers.iter().map(start).collect();
+
+    let mut result = Err("the site has no servers".to_owned());
+    for (server, probe) in site.servers.iter().zip(probes) {
+        result = match (probe.await, result) {
+            (Err(error), _) if !known.contains(server) => return Err(CallError::invalid(error)),
+            (Ok(new), Ok(Origin { cluster_id, .. })) if new.cluster_id != cluster_id => {
+                let text =
+                    format!("{server} belongs to another cluster than the servers before it");
+                return Err(CallError::invalid(text));
+            }
+            (_, Ok(first)) => Ok(first),
+            (new, Err(_)) => new,
+        };
+    }
+    result.map_err(CallError::invalid)
+}
+
+pub async fn put_site(api: &Api, input: &Input<'_>) -> JsonResult {
+    check_store(api)?;
+    let name = input.required("name")?.trim();
+    // The parser's error may quote the token.
+    let body: SiteRequest = input.json_body().map_err(|_| {
+        CallError::invalid("invalid body: expected JSON with servers (a list), ca and token")
+    })?;
+    let old = api.tables.sharing().rules().sites.sites.get(name).cloned();
+    let known = old.as_ref().map_or(&[][..], |old| &old.servers);
+    let old_ca = old.as_ref().map_or("", |old| &old.ca);
+
+    let servers = match &body.servers {
+        Some(all) => all.iter().flat_map(|it| names::split(it)).map(str::to_owned).collect(),
+        None => known.to_vec(),
+    };
+    let ca = body.ca.map_or(old_ca.to_owned(), |ca| ca.trim().to_owned());
+    if ca.contains("PRIVATE KEY") {
+        return Err(CallError::invalid("invalid CA: expected certificates, without a private key"));
+    }
+
+    // The stored token must never be sent to a server that it was not given for.
+    let is_same_origin = ca == old_ca && servers.iter().all(|it| known.contains(it));
+    let token = match (body.token.as_deref().map(str::trim), &old) {
+        (Some(token), _) if token.starts_with(TEXT_PREFIX) => SiteToken(token.to_owned()),
+        (None, Some(old)) if is_same_origin => old.token.clone(),
+        (None, _) => return Err(CallError::invalid("a token is required for a new server or CA")),
+        (Some(_), _) => {
+            return Err(CallError::invalid(format!(
+                "invalid token: expected an API token of the origin, which starts with {TEXT_PREFIX}"
+            )));
+        }
+    };
+
+    let site = Site {
+        name: name.to_owned(),
+        servers,
+        ca,
+        token,
+        user: user_name(input),
+        modified_ms: api.authenticator.now().unix_ms,
+        revision: old.as_ref().map_or(0, |old| old.revision),
+    };
+    site.validate().map_err(CallError::invalid)?;
+    probe(api, &site, known).await?;
+
+    commit_sharing_command(api, edit_command(&SiteEdit::PutSite { site })).await
+}
+
+pub async fn delete_site(api: &Api, input: &Input<'_>) -> JsonResult {
+    check_store(api)?;
+    let name = input.required("name")?.trim().to_owned();
+    commit_sharing_command(api, edit_command(&SiteEdit::DeleteSite { name })).await
+}
+
+/// Returns a new mirror with the default options, if its origin exports something to it.
+async fn new_mirror(api: &Api, namespace: &str, body: &MirrorRequest) -> Result<Mirror, CallError> {
+    let all = Arc::clone(&api.tables.sharing().rules().sites);
+    let unknown = || names::describe_unknown("site", &body.site, all.sites.keys().map(|it| &**it));
+    let site = all.sites.get(&body.site).ok_or_else(|| not_found(unknown()))?;
+
+    // Clients can use a namespace that was never created.
+    let usage = api.tables.budget().usage().get(namespace);
+    if usage.instances > 0 || usage.configs > 0 {
+        let text = format!("namespace {namespace} is in use: a mirror needs a new namespace");
+        return Err(conflict(text));
+    }
+
+    let source = body.source_namespace_id.trim();
+    let Origin { cluster_id, role, namespaces } = probe(api, site, &site.servers).await?;
+    if !namespaces.iter().any(|it| it == source) {
+        let hint = match &*namespaces.join(", ") {
+            "" => format!("create an export there with --to-role {role}"),
+            others => format!("it has exports in {others:.400}"),
+        };
+        return Err(CallError::invalid(format!(
+            "site {} exports nothing in namespace {source} to role {role}; {hint}",
+            site.name
+        )));
+    }
+
+    Ok(Mirror {
+        namespace: namespace.to_owned(),
+        site: site.name.clone(),
+        source_namespace: source.to_owned(),
+        consumers: Vec::new(),
+        delay_seconds: 0,
+        cluster_names: Vec::new(),
+        quota_bytes: DEFAULT_QUOTA_BYTES,
+        origin_cluster_id: cluster_id,
+        confirmations: 0,
+        releases: 0,
+        user: String::new(),
+        modified_ms: 0,
+        revision: 0,
+    })
+}
+
+async fn commit_mirror(api: &Api, input: &Input<'_>, mirror: Mirror) -> JsonResult {
+    let modified_ms = api.authenticator.now().unix_ms;
+    let mirror = Mirror { user: user_name(input), modified_ms, ..mirror };
+    mirror.validate().map_err(CallError::invalid)?;
+    commit_sharing_command(api, edit_command(&SiteEdit::PutMirror { mirror })).await
+}
+
+pub async fn put_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
+    check_store(api)?;
+    let namespace = input.required("namespaceId")?.trim();
+    let body: MirrorRequest = input.json_body()?;
+
+    let old = api.tables.sharing().rules().mirror(namespace).cloned();
+    let mut mirror = match old {
+        Some(old) => Mirror::clone(&old),
+        None => new_mirror(api, namespace, &body).await?,
+    };
+
+    mirror.site = body.site;
+    mirror.source_namespace = body.source_namespace_id.trim().to_owned();
+    mirror.delay_seconds = body.delay_seconds.unwrap_or(mirror.delay_seconds);
+    mirror.quota_bytes = body.quota_bytes.unwrap_or(mirror.quota_bytes);
+    if let Some(consumers) = body.consumers {
+        let distinct: BTreeSet<_> = consumers.iter().flat_map(|it| names::split(it)).collect();
+        mirror.consumers = distinct.into_iter().map(str::to_owned).collect();
+    }
+    if let Some(names) = body.cluster_names {
+        let names = names.into_iter().map(|(remote, local)| ClusterName { remote, local });
+        mirror.cluster_names = names.collect();
+    }
+
+    commit_mirror(api, input, mirror).await
+}
+
+pub async fn delete_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
+    let namespace = find_mirror(api, input.required("namespaceId")?.trim())?.namespace.clone();
+
+    let links = dependent_links(&api.tables.sharing().rules(), &namespace).join(", ");
+    if !links.is_empty() && input.flag("force")? != Some(true) {
+        return Err(conflict(format!(
+            "these links use mirror {namespace} and would lose their source: {links:.400}; \
+             delete them first, or use force"
+        )));
+    }
+
+    let (user, at_ms) = (user_name(input), api.authenticator.now().unix_ms);
+    let edit = SiteEdit::DeleteMirror { namespace, user, at_ms };
+    commit_sharing_command(api, edit_command(&edit)).await
+}
+
+/// Records an operator's decision on the config changes that are pending now.
+pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonResult {
+    let mut mirror = Mirror::clone(&*find_mirror(api, input.required("namespaceId")?.trim())?);
+    let namespace = mirror.namespace.clone();
+
+    let status = local_status(api, &namespace);
+    let status = status.filter(|it| !matches!(&*it.state, "connecting" | "stale"));
+    let status = status.ok_or_else(|| {
+        conflict(format!("mirror {namespace} cannot read its origin, so its changes are unknown"))
+    })?;
+    if input.get("listing").is_some_and(|listing| listing != status.listing) {
+        return Err(conflict("the origin's configs have changed: review them again".to_owned()));
+    }
+
+    match decision {
+        Decision::Confirm if status.state == "paused" => {
+            mirror.confirmations += 1;
+            mirror.origin_cluster_id = status.origin_cluster_id;
+        }
+        Decision::Confirm => return Err(conflict(format!("mirror {namespace} is not paused"))),
+        Decision::Release => mirror.releases += 1,
+    }
+    commit_mirror(api, input, mirror).await
+}

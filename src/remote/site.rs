@@ -1,0 +1,229 @@
+//! `nacre site`: manages other sites, and the mirrors of their exports.
+
+use crate::args::site::{MirrorArgs, SiteArgs, SiteCommand};
+use crate::client::Client;
+use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::http::{Method, Pair};
+use crate::output::{Output, format_time, pluralize, table};
+use nacre_messages::sites::{Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites};
+use nacre_messages::to_json;
+use nacre_runtime::escape;
+use serde_json::{Value, json};
+use std::path::Path;
+
+const PATH: &str = "/v3/console/core";
+
+/// Reads a text file in any encoding that editors save. The error names the file.
+pub type ReadText = fn(&Path) -> Result<String, String>;
+
+pub fn run(
+    client: &Client,
+    output: Output,
+    command: &SiteCommand,
+    read_text: ReadText,
+) -> Result<u8, Error> {
+    let (noun, name, result) = match command {
+        SiteCommand::List => return print_list(client, output).map(|()| SUCCESS),
+        SiteCommand::Status { mirror } => return print_status(client, output, mirror.as_deref()),
+        SiteCommand::Add(args) => {
+            put(client, "site", ("name", &args.name), &to_json(&site_request(args, read_text)?))?;
+            ("site", args.name.clone(), "saved")
+        }
+        SiteCommand::Remove { name } => {
+            send(client, Method::Delete, "site", &[("name", name)])?;
+            ("site", name.clone(), "deleted")
+        }
+        SiteCommand::Mirror(args) => {
+            let (site, source) = &args.source;
+            let local = args.local.clone().unwrap_or_else(|| format!("{site}-{source}"));
+            put(client, "mirror", ("namespaceId", &local), &to_json(&mirror_request(args)?))?;
+            ("mirror", local, "saved")
+        }
+        SiteCommand::Unmirror { mirror, force } => {
+            let pairs = [("namespaceId", &**mirror), ("force", &force.to_string())];
+            send(client, Method::Delete, "mirror", &pairs)?;
+            ("mirror", mirror.clone(), "deleted")
+        }
+        SiteCommand::Confirm { mirror } => {
+            send(client, Method::Post, "mirror/confirm", &[("namespaceId", mirror)])?;
+            ("mirror", mirror.clone(), "resumed")
+        }
+        SiteCommand::Release { mirror } => {
+            send(client, Method::Post, "mirror/release", &[("namespaceId", mirror)])?;
+            ("the delayed configs of mirror", mirror.clone(), "released")
+        }
+    };
+
+    let json = json!({ "name": name, "result": result });
+    output.print(&json, || format!("{result} {noun} {name}\n")).map(|()| SUCCESS)
+}
+
+fn put(client: &Client, route: &str, name: Pair<'_>, body: &Value) -> Result<(), Error> {
+    let (path, body) = (format!("{PATH}/{route}"), body.to_string());
+    let result = client.call(|http| http.send_json(Method::Put, &path, &[name], &body));
+    result
+        .map(drop)
+        .map_err(|error| error.context(format_args!("failed to save {route} {}", name.1)))
+}
+
+fn send(client: &Client, method: Method, route: &str, pairs: &[Pair<'_>]) -> Result<(), Error> {
+    client.call(|http| http.json(method, &format!("{PATH}/{route}"), pairs, &[])).map(drop)
+}
+
+fn site_request(args: &SiteArgs, read_text: ReadText) -> Result<SiteRequest, Error> {
+    let read = |path: &Path| match read_text(path)?.trim() {
+        "" => Err(format!("{}: the file is empty", path.display())),
+        text => Ok(text.to_owned()),
+    };
+
+    Ok(SiteRequest {
+        servers: args.origin.clone(),
+        ca: args.origin_ca_file.as_deref().map(read).transpose().map_err(Error::Input)?,
+        token: args.origin_token_file.as_deref().map(read).transpose().map_err(Error::Input)?,
+    })
+}
+
+fn mirror_request(args: &MirrorArgs) -> Result<MirrorRequest, Error> {
+    let parse_pair = |text: &String| {
+        let invalid =
+            || Error::Input(format!("invalid cluster names '{text}': expected REMOTE=LOCAL"));
+        let (remote, local) = text.split_once('=').ok_or_else(invalid)?;
+        Ok((remote.trim().to_owned(), local.trim().to_owned()))
+    };
+    let parse_all = |all: &Vec<String>| {
+        all.iter().filter(|it| !it.is_empty()).map(parse_pair).collect::<Result<_, Error>>()
+    };
+
+    Ok(MirrorRequest {
+        site: args.source.0.clone(),
+        source_namespace_id: args.source.1.clone(),
+        consumers: args.to.clone(),
+        delay_seconds: args.delay,
+        cluster_names: args.rename_cluster.as_ref().map(parse_all).transpose()?,
+        quota_bytes: args.quota_mib.map(|mib| u64::from(mib) << 20),
+    })
+}
+
+fn fetch(client: &Client) -> Result<Sites, Error> {
+    let found = client.get_if_supported(&format!("{PATH}/sites"), &[])?;
+    found.ok_or_else(|| Error::Request("the server does not support sites".to_owned()))
+}
+
+fn silent_lines(all: &Sites) -> String {
+    all.silent.iter().map(|node| format!("node {node} did not respond\n")).collect()
+}
+
+fn print_list(client: &Client, output: Output) -> Result<(), Error> {
+    let all = fetch(client)?;
+    let sites = all.sites.iter().map(|it| {
+        let trust = if it.has_ca { "own CA" } else { "system" };
+        [it.name.clone(), it.servers.join(","), trust.to_owned()]
+    });
+    let mirrors = all.mirrors.iter().map(|it| {
+        let worst = it.nodes.iter().find(|node| node.state != "current").or(it.nodes.first());
+        [
+            it.namespace_id.clone(),
+            format!("{}/{}", it.site, it.source_namespace_id),
+            worst.map_or("connecting".to_owned(), |node| node.state.clone()),
+            format!("{} s", it.delay_seconds),
+            it.consumers.join(","),
+            it.links.join(","),
+        ]
+    });
+    let readers = all.readers.iter().cloned().map(|it| {
+        [it.namespace_id, it.role, it.token, it.address, it.node, format_time(it.since_time)]
+    });
+
+    let mut parts = Vec::new();
+    if !all.sites.is_empty() {
+        parts.push(table(["SITE", "SERVERS", "TRUST"], sites));
+    }
+    if !all.mirrors.is_empty() {
+        parts.push(table(["MIRROR", "ORIGIN", "STATE", "DELAY", "CONSUMERS", "USED BY"], mirrors));
+    }
+    if !all.readers.is_empty() {
+        let header = ["EXPORTED", "ROLE", "TOKEN", "READER", "NODE", "SINCE (UTC)"];
+        parts.push(table(header, readers));
+    }
+    if parts.is_empty() {
+        parts.push("There are no other sites, and none reads this cluster's exports.\n".to_owned());
+    }
+    output.print(&to_json(&all), || parts.join("\n") + &silent_lines(&all))
+}
+
+/// Exits with 1 unless each mirror is current on every node.
+fn print_status(client: &Client, output: Output, only: Option<&str>) -> Result<u8, Error> {
+    let mut all = fetch(client)?;
+    all.mirrors.retain(|it| only.is_none_or(|id| id == it.namespace_id));
+    if let Some(id) = only.filter(|_| all.mirrors.is_empty()) {
+        return Err(Error::NotFound(format!("mirror {id} does not exist; see nacre site list")));
+    }
+
+    let json = json!({ "mirrors": all.mirrors, "silent": all.silent });
+    output.print(&json, || match &all.mirrors[..] {
+        [] => "There are no mirrors.\n".to_owned(),
+        mirrors => {
+            Vec::from_iter(mirrors.iter().map(format_mirror)).join("\n") + &silent_lines(&all)
+        }
+    })?;
+
+    let is_current =
+        |it: &Mirror| !it.nodes.is_empty() && it.nodes.iter().all(|it| it.state == "current");
+    Ok(if all.silent.is_empty() && all.mirrors.iter().all(is_current) {
+        SUCCESS
+    } else {
+        EXIT_NEGATIVE
+    })
+}
+
+fn format_mirror(mirror: &Mirror) -> String {
+    let Mirror { namespace_id, site, source_namespace_id, nodes, .. } = mirror;
+    let rows = nodes.iter().map(|it| {
+        [
+            it.node.clone(),
+            it.state.clone(),
+            it.age_ms.map(|age_ms| format!("{} s", age_ms / 1_000)).unwrap_or_default(),
+            it.server.clone(),
+            it.service_count.to_string(),
+            it.instance_count.to_string(),
+            it.config_count.to_string(),
+            format!("{} KiB", (it.instance_bytes + it.config_bytes).div_ceil(1_024)),
+        ]
+    });
+    let header = ["NODE", "STATE", "AGE", "READS", "SERVICES", "INSTANCES", "CONFIGS", "SIZE"];
+    let mut text = format!("Mirror {namespace_id} of {site}/{source_namespace_id}\n");
+    text += &table(header, rows);
+
+    let mut notes = Vec::new();
+    for status in nodes {
+        let node =
+            if status.node.is_empty() { String::new() } else { format!(" on {}", status.node) };
+        if !status.reason.is_empty() && status.reason != status.last_error {
+            notes.push(format!("{}: {}", status.state, status.reason));
+        }
+        if !status.last_error.is_empty() {
+            let time = format_time(status.last_error_time);
+            notes.push(format!("last error{node}, at {time} UTC: {}", status.last_error));
+        }
+    }
+    let distinct = notes.iter().enumerate().filter(|(at, note)| !notes[..*at].contains(note));
+    text.extend(distinct.map(|(_, note)| format!("{}\n", escape::one_line(note))));
+
+    if let Some(status) = nodes.first().filter(|it| it.pending_count > 0) {
+        text += &format!("\n{}\n", pluralize(status.pending_count, "pending config"));
+        text += &table(
+            ["GROUP", "DATA ID", "ACTION", "WAITS FOR"],
+            status.pending.iter().map(pending_row),
+        );
+    }
+    text
+}
+
+fn pending_row(pending: &PendingConfig) -> [String; 4] {
+    let PendingConfig { group_name, data_id, action, waits_for, remaining_ms } = pending.clone();
+    let waits_for = match remaining_ms.div_ceil(1_000) {
+        0 => waits_for,
+        seconds => format!("{waits_for}, {seconds} s more"),
+    };
+    [group_name, data_id, action, waits_for]
+}

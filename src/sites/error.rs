@@ -1,0 +1,41 @@
+//! Why a mirror cannot read its origin.
+
+use nacre_transport::grpc::Status;
+use nacre_transport::outbound::grpc::CallError;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MirrorError {
+    /// The server cannot be reached, or cannot serve now.
+    #[error("{0:.400}")]
+    Unavailable(String),
+    #[error("the origin rejected the token: {0:.400}")]
+    Denied(String),
+    /// The exports exceed a limit or a quota.
+    #[error("{0:.400}")]
+    TooLarge(String),
+    /// The origin sent something invalid, or a digest did not match.
+    #[error("invalid response: {0:.400}")]
+    Protocol(String),
+}
+
+impl From<CallError> for MirrorError {
+    fn from(error: CallError) -> Self {
+        let CallError::Status { code, message } = error else {
+            return match error {
+                CallError::TooLarge(_) => Self::TooLarge(error.to_string()),
+                _ => Self::Unavailable(error.to_string()),
+            };
+        };
+
+        let is = |status: Status| code == status as u8;
+        if is(Status::Unauthenticated) || is(Status::PermissionDenied) {
+            Self::Denied(message)
+        } else if is(Status::ResourceExhausted) {
+            Self::TooLarge(message)
+        } else if is(Status::Unimplemented) {
+            Self::Unavailable("the server does not support sites: expected nacre 0.3".to_owned())
+        } else {
+            Self::Unavailable(message)
+        }
+    }
+}

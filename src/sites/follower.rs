@@ -1,0 +1,219 @@
+//! Decides what one mirror holds, from the messages of its origin. No I/O.
+
+mod configs;
+mod services;
+
+use crate::error::MirrorError;
+use crate::limits::STALE_MS;
+use configs::{ConfigPlan, Listing};
+pub use configs::{ConfigWrite, WriteOutcome};
+use nacre_messages::sites::MirrorStatus;
+use nacre_proto::typed::site::{Checkpoint, ExportedConfig, Exports, WatchExportsResponse};
+use nacre_shards::config::rules::Limits;
+use nacre_shards::config::sharing::record::PER_NAMESPACE_MAX;
+use nacre_shards::config::sharing::sites::Mirror;
+use nacre_shards::config::table::Tables;
+use nacre_shards::time::Now;
+use services::ServiceCopies;
+use std::sync::Arc;
+
+/// What the current stream has delivered.
+#[derive(Debug, Default)]
+struct Stream {
+    server: String,
+    exports: Exports,
+    /// May be incomplete between checkpoints.
+    configs: Listing,
+    has_matched: bool,
+}
+
+/// One mirror on one node.
+#[derive(Debug)]
+pub struct Follower {
+    tables: Arc<Tables>,
+    mirror: Arc<Mirror>,
+    services: ServiceCopies,
+    configs: ConfigPlan,
+    stream: Option<Stream>,
+    started_ms: u64,
+    matched_ms: Option<u64>,
+    /// At the last match, the origin had no export for this mirror.
+    is_unexported: bool,
+    /// The text and the Unix time of the most recent error.
+    last_error: (String, u64),
+}
+
+impl Follower {
+    pub fn new(tables: Arc<Tables>, mirror: Arc<Mirror>, now: Now) -> Self {
+        Self {
+            services: ServiceCopies::new(Arc::clone(&tables)),
+            configs: ConfigPlan::default(),
+            tables,
+            mirror,
+            stream: None,
+            started_ms: now.tick_ms,
+            matched_ms: None,
+            is_unexported: false,
+            last_error: (String::new(), 0),
+        }
+    }
+
+    pub fn mirror(&self) -> &Arc<Mirror> {
+        &self.mirror
+    }
+
+    /// Applies the current record of the same mirror, and ticks. New cluster names need a new stream.
+    pub fn set_mirror(&mut self, new: Arc<Mirror>, now: Now) {
+        // The decision is about what the operator saw, so it must not cover changes found later.
+        if new.confirmations != self.mirror.confirmations {
+            self.configs.confirm();
+        }
+        if new.releases != self.mirror.releases {
+            self.configs.release();
+        }
+        if new.cluster_names != self.mirror.cluster_names {
+            self.services.forget_fingerprints();
+        }
+
+        self.mirror = new;
+        self.tick(now);
+    }
+
+    pub fn begin_stream(&mut self, server: &str) {
+        self.services.begin_listing();
+        self.stream = Some(Stream { server: server.to_owned(), ..Stream::default() });
+    }
+
+    /// Keeps all copies, because the end of a stream says nothing about them.
+    pub fn end_stream(&mut self) {
+        self.stream = None;
+    }
+
+    /// Removes the instances of a mirror that was deleted.
+    pub fn clear(&mut self) {
+        self.end_stream();
+        self.services.clear();
+    }
+
+    /// Records an error for the status. Returns false if it repeats the previous one.
+    pub fn record_error(&mut self, text: String, now: Now) -> bool {
+        let is_new = self.last_error.0 != text;
+        self.last_error = (text, now.unix_ms);
+        is_new
+    }
+
+    /// Applies a message of the current stream. After an error, the stream must end.
+    pub fn receive(&mut self, message: WatchExportsResponse, now: Now) -> Result<(), MirrorError> {
+        let Some(stream) = &mut self.stream else { return Ok(()) };
+        let namespace = &self.mirror.namespace;
+
+        self.services.apply(&self.mirror, &message.services, &message.removed_services)?;
+        stream.configs.apply(namespace, &message.configs, &message.removed_configs, now.tick_ms)?;
+
+        if let Some(exports) = message.exports {
+            if exports.services.len() + exports.configs.len() > PER_NAMESPACE_MAX {
+                return Err(MirrorError::Protocol("too many exports".to_owned()));
+            }
+            stream.exports = exports;
+        }
+        message.checkpoint.map_or(Ok(()), |checkpoint| self.on_checkpoint(checkpoint, now))
+    }
+
+    fn on_checkpoint(&mut self, checkpoint: Checkpoint, now: Now) -> Result<(), MirrorError> {
+        let Some(stream) = &mut self.stream else { return Ok(()) };
+
+        self.services.end_listing(&checkpoint, &stream.exports.services)?;
+        if stream.configs.digest != checkpoint.configs_digest {
+            return Err(MirrorError::Protocol("the digest of the configs differs".to_owned()));
+        }
+
+        stream.has_matched = true;
+        self.matched_ms = Some(now.tick_ms);
+        self.is_unexported = stream.exports == Exports::default();
+        self.configs.set_listing(&stream.configs, &stream.exports.configs, checkpoint.cluster_id);
+        self.tick(now);
+        Ok(())
+    }
+
+    fn is_stale(&self, now: Now) -> bool {
+        now.tick_ms.saturating_sub(self.matched_ms.unwrap_or(self.started_ms)) >= STALE_MS
+    }
+
+    /// Follows the time and the local configs. Call it several times a second.
+    pub fn tick(&mut self, now: Now) {
+        self.services.set_stale(self.is_stale(now));
+        self.configs.compare(&self.tables, &self.mirror.namespace, now.tick_ms);
+    }
+
+    /// The config changes to write now, for at most one batch. Only the leader writes them.
+    pub fn due_writes(&self, now: Now) -> Vec<ConfigWrite> {
+        match self.stream.as_ref().is_some_and(|stream| stream.has_matched) {
+            true => self.configs.due_writes(&self.mirror, now.tick_ms),
+            false => Vec::new(),
+        }
+    }
+
+    /// Builds the batch from what the origin has just returned for `writes`, and keeps in `writes`
+    /// only those that are part of it. `None` if none is.
+    pub fn build_batch(
+        &mut self,
+        writes: &mut Vec<ConfigWrite>,
+        configs: &[ExportedConfig],
+        limits: Limits,
+        now: Now,
+    ) -> Option<bytes::Bytes> {
+        self.configs.build_batch((&self.tables, &self.mirror), writes, configs, limits, now)
+    }
+
+    pub fn finish_batch(&mut self, writes: &[ConfigWrite], outcome: &WriteOutcome, now: Now) {
+        self.configs.finish_batch(writes, outcome, now.tick_ms);
+        self.tick(now);
+    }
+
+    /// Whether copies of services were replaced since the last call. The cores must then be woken.
+    pub fn take_services_changed(&mut self) -> bool {
+        self.services.take_changed()
+    }
+
+    fn state(&self, now: Now) -> (&'static str, String) {
+        let Mirror { site, source_namespace, .. } = &*self.mirror;
+        let problem = match &*self.last_error.0 {
+            "" => format!("waiting for site {site}"),
+            error => error.to_owned(),
+        };
+
+        if self.is_stale(now) {
+            ("stale", problem)
+        } else if self.matched_ms.is_none() {
+            ("connecting", problem)
+        } else if let Some(reason) = self.configs.pause_reason(&self.mirror) {
+            ("paused", reason)
+        } else if self.is_unexported {
+            ("failing", format!("site {site} exports nothing in namespace {source_namespace}"))
+        } else if let Some(reason) = self.configs.failure(&self.mirror) {
+            ("failing", reason)
+        } else {
+            ("current", String::new())
+        }
+    }
+
+    pub fn status(&self, now: Now) -> MirrorStatus {
+        let (state, reason) = self.state(now);
+        let mut status = MirrorStatus {
+            namespace_id: self.mirror.namespace.clone(),
+            site: self.mirror.site.clone(),
+            source_namespace_id: self.mirror.source_namespace.clone(),
+            state: state.to_owned(),
+            reason,
+            age_ms: self.matched_ms.map(|at_ms| now.tick_ms.saturating_sub(at_ms)),
+            server: self.stream.as_ref().map(|it| it.server.clone()).unwrap_or_default(),
+            last_error: self.last_error.0.clone(),
+            last_error_time: self.last_error.1,
+            ..MirrorStatus::default()
+        };
+
+        self.services.describe(&mut status);
+        self.configs.describe(&self.mirror, now.tick_ms, &mut status);
+        status
+    }
+}

@@ -1,0 +1,229 @@
+//! The mirrored services of one mirror, which it publishes as copies in the sharing table.
+
+use crate::error::MirrorError;
+use crate::wire;
+use nacre_messages::sites::MirrorStatus;
+use nacre_proto::typed::site::{Checkpoint, ExportedService, Name};
+use nacre_shards::budget::usage::{Amount, Ledger};
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::sites::Mirror;
+use nacre_shards::config::table::Tables;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::naming::host::Host;
+use nacre_shards::naming::sources::{Provenance, SourceCopy};
+use nacre_shards::naming::view::ServiceMetadata;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The memory of a service's records, besides its name and its instances.
+const SERVICE_BYTES: usize = 512;
+
+#[derive(Debug)]
+struct Held {
+    copy: Arc<SourceCopy>,
+    /// `None` if the copy must be rebuilt even though the origin's service is unchanged.
+    fingerprint: Option<u64>,
+}
+
+#[derive(Debug)]
+pub struct ServiceCopies {
+    tables: Arc<Tables>,
+    held: BTreeMap<ServiceKey, Held>,
+    /// The services of earlier streams that the current one has not listed.
+    unlisted: BTreeSet<ServiceKey>,
+    /// The sum of the fingerprints of the listed services.
+    digest: u64,
+    /// Why the current stream's first skipped service did not fit.
+    overflow: Option<String>,
+    total: Amount,
+    ledger: Ledger,
+    provenance: Provenance,
+    /// The copies that are not yet in the table.
+    changes: Vec<(ServiceKey, Option<Arc<SourceCopy>>)>,
+    is_changed: bool,
+}
+
+fn footprint(copy: &SourceCopy) -> Amount {
+    let instance_bytes = (SERVICE_BYTES + copy.key.text().len()) as i64;
+    let hosts = copy.hosts.iter().map(|host| host.footprint(&copy.key));
+    Amount { instance_bytes, ..Amount::default() } + hosts.sum()
+}
+
+fn service_key(mirror: &Mirror, name: Option<&Name>) -> Result<ServiceKey, MirrorError> {
+    let key = name.and_then(|it| ServiceKey::new(&mirror.namespace, &it.group, &it.name).ok());
+    key.ok_or_else(|| MirrorError::Protocol("a service has an invalid name".to_owned()))
+}
+
+impl ServiceCopies {
+    pub fn new(tables: Arc<Tables>) -> Self {
+        Self {
+            ledger: Ledger::new(Arc::clone(tables.budget().usage())),
+            tables,
+            held: BTreeMap::new(),
+            unlisted: BTreeSet::new(),
+            digest: 0,
+            overflow: None,
+            total: Amount::default(),
+            provenance: Provenance::Mirror,
+            changes: Vec::new(),
+            is_changed: false,
+        }
+    }
+
+    pub fn begin_listing(&mut self) {
+        self.unlisted = self.held.keys().cloned().collect();
+        self.digest = 0;
+        self.overflow = None;
+    }
+
+    pub fn forget_fingerprints(&mut self) {
+        self.held.values_mut().for_each(|held| held.fingerprint = None);
+    }
+
+    pub fn apply(
+        &mut self,
+        mirror: &Mirror,
+        services: &[ExportedService],
+        removed: &[Name],
+    ) -> Result<(), MirrorError> {
+        let mut apply_all = || {
+            for name in removed {
+                self.remove(&service_key(mirror, Some(name))?);
+            }
+            services.iter().try_for_each(|service| self.put(mirror, service))
+        };
+
+        let result = apply_all();
+        self.publish();
+        result
+    }
+
+    /// Takes a service's fingerprint out of the digest, before it is replaced or removed.
+    fn unlist(&mut self, key: &ServiceKey) {
+        if !self.unlisted.remove(key) {
+            let listed = self.held.get(key).and_then(|held| held.fingerprint);
+            self.digest = self.digest.wrapping_sub(listed.unwrap_or(0));
+        }
+    }
+
+    fn put(&mut self, mirror: &Mirror, service: &ExportedService) -> Result<(), MirrorError> {
+        let key = service_key(mirror, service.name.as_ref())?;
+        let every_name = [wire::name("*", "*")];
+        if service.instances.is_empty()
+            || !wire::is_covered(&every_name, Kind::Service, key.group(), key.service())
+        {
+            let text = format!("service {} is empty or reserved", key.grouped());
+            return Err(MirrorError::Protocol(text));
+        }
+
+        self.unlist(&key);
+        self.digest = self.digest.wrapping_add(service.fingerprint);
+        let old = self.held.get(&key);
+        if old.is_some_and(|old| old.fingerprint == Some(service.fingerprint)) {
+            return Ok(());
+        }
+
+        let hosts = service.instances.iter().map(|it| wire::import_instance(mirror, &key, it));
+        let copy = Arc::new(SourceCopy {
+            hosts: hosts.collect::<Result<Vec<Host>, _>>()?.into(),
+            key: key.clone(),
+            metadata: service.protect_threshold.map(|it| ServiceMetadata { protect_threshold: it }),
+            paced_until_ms: 0,
+            provenance: self.provenance,
+        });
+
+        // Skip what does not fit, and fail only at the checkpoint: its removals may make room.
+        let growth = footprint(&copy) - old.map(|old| footprint(&old.copy)).unwrap_or_default();
+        if let Err(text) = self.check_growth(mirror, growth) {
+            self.overflow.get_or_insert(text);
+            return Ok(());
+        }
+
+        self.account(&key, growth);
+        self.changes.push((key.clone(), Some(Arc::clone(&copy))));
+        self.held.insert(key, Held { copy, fingerprint: Some(service.fingerprint) });
+        Ok(())
+    }
+
+    fn check_growth(&self, mirror: &Mirror, growth: Amount) -> Result<(), String> {
+        let (bytes, quota) = ((self.total + growth).instance_bytes, mirror.quota_bytes);
+        if growth.instance_bytes > 0 && bytes.unsigned_abs() > quota {
+            return Err(format!("the instances exceed the mirror's quota of {quota} bytes"));
+        }
+
+        let budget = self.tables.budget();
+        let checked = budget.check_growth(&mirror.namespace, growth, Default::default());
+        checked.map_err(|rejection| budget.count_rejection(rejection).message().to_owned())
+    }
+
+    fn account(&mut self, key: &ServiceKey, growth: Amount) {
+        self.total = self.total + growth;
+        self.ledger.add(key.namespace(), growth);
+    }
+
+    fn remove(&mut self, key: &ServiceKey) {
+        self.unlist(key);
+        if let Some(old) = self.held.remove(key) {
+            self.account(key, -footprint(&old.copy));
+            self.changes.push((key.clone(), None));
+        }
+    }
+
+    /// Compares the digest, and removes what a complete listing no longer has.
+    pub fn end_listing(
+        &mut self,
+        checkpoint: &Checkpoint,
+        patterns: &[Name],
+    ) -> Result<(), MirrorError> {
+        if self.overflow.is_none() && self.digest != checkpoint.services_digest {
+            return Err(MirrorError::Protocol("the digest of the services differs".to_owned()));
+        }
+
+        let may_return = |key: &ServiceKey| {
+            checkpoint.is_settling
+                && wire::is_covered(patterns, Kind::Service, key.group(), key.service())
+        };
+        let gone: Vec<_> = self.unlisted.iter().filter(|key| !may_return(key)).cloned().collect();
+        gone.iter().for_each(|key| self.remove(key));
+        self.publish();
+
+        self.overflow.take().map_or(Ok(()), |text| Err(MirrorError::TooLarge(text)))
+    }
+
+    pub fn set_stale(&mut self, is_stale: bool) {
+        let provenance = if is_stale { Provenance::StaleMirror } else { Provenance::Mirror };
+        if std::mem::replace(&mut self.provenance, provenance) == provenance {
+            return;
+        }
+
+        for (key, held) in &mut self.held {
+            held.copy = Arc::new(SourceCopy { provenance, ..SourceCopy::clone(&held.copy) });
+            self.changes.push((key.clone(), Some(Arc::clone(&held.copy))));
+        }
+        self.publish();
+    }
+
+    fn publish(&mut self) {
+        if !self.changes.is_empty() {
+            self.tables.sharing().set_copies(&std::mem::take(&mut self.changes));
+            self.ledger.flush();
+            self.is_changed = true;
+        }
+    }
+
+    pub fn clear(&mut self) {
+        let all: Vec<_> = self.held.keys().cloned().collect();
+        all.iter().for_each(|key| self.remove(key));
+        self.publish();
+    }
+
+    pub fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.is_changed)
+    }
+
+    pub fn describe(&self, status: &mut MirrorStatus) {
+        status.service_count = self.held.len();
+        status.instance_count = self.total.instances.unsigned_abs() as usize;
+        status.instance_bytes = self.total.instance_bytes.unsigned_abs();
+    }
+}

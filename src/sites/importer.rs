@@ -1,0 +1,284 @@
+//! Runs a node's mirrors: one task and one connection for each.
+
+use crate::client::{Connection, Server};
+use crate::error::MirrorError;
+use crate::follower::{Follower, WriteOutcome};
+use crate::limits::{POLL_INTERVAL, RECONNECT_DELAY_MAX, RELIST_DELAY, SEND_TIMEOUT};
+use crate::state::SiteState;
+use crate::wire;
+use bytes::Bytes;
+use futures_lite::future;
+use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::members::{MemberStatus, Members};
+use nacre_proto::code::Code;
+use nacre_proto::typed::site::{ReadConfigsRequest, ReadConfigsResponse, WatchExportsRequest};
+use nacre_runtime::channels::CoreWaker;
+use nacre_runtime::clock::Epoch;
+use nacre_runtime::executor::{self, Task, sleep, tick, with_timeout, yield_if_slice_ended};
+use nacre_shards::config::rules::Limits;
+use nacre_shards::config::sharing::sites::{Mirror, Site};
+use nacre_shards::config::table::Tables;
+use nacre_shards::durable::answer::{CommandReply, CommitError};
+use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
+use nacre_shards::time::Now;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+const ALERT: &str = "mirrors";
+
+/// The first pause between two connections. It doubles after each round over all servers.
+const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(100);
+
+/// Keeps this node's mirrors current. Run it on one core.
+pub struct Importer {
+    pub state: Arc<SiteState>,
+    pub tables: Arc<Tables>,
+    pub shard_client: ShardClient,
+    pub members: Members,
+    pub is_standalone: bool,
+    pub core_wakers: Arc<[Arc<CoreWaker>]>,
+    /// The limits of this node's config writes.
+    pub limits: Limits,
+    pub epoch: Epoch,
+}
+
+struct RunningMirror {
+    follower: Rc<RefCell<Follower>>,
+    site: Arc<Site>,
+    /// Cancelled on drop.
+    _task: Task<()>,
+}
+
+impl Importer {
+    /// Starts and stops mirrors as their records change, and reports their states. Never returns.
+    pub async fn run(self) {
+        let this = Rc::new(self);
+        let mut running = BTreeMap::new();
+        loop {
+            tick(POLL_INTERVAL).await;
+            let had_mirrors = !running.is_empty();
+            this.follow_records(&mut running);
+            if had_mirrors || !running.is_empty() {
+                this.report(&running);
+            }
+        }
+    }
+
+    fn now(&self) -> Now {
+        Now { tick_ms: self.epoch.elapsed_ms(), unix_ms: self.epoch.unix_ms() }
+    }
+
+    fn follow_records(self: &Rc<Self>, running: &mut BTreeMap<String, RunningMirror>) {
+        let all = Arc::clone(&self.tables.sharing().load().rules.sites);
+        let mut earlier = std::mem::take(running);
+
+        for (namespace, mirror) in &all.mirrors {
+            let Some(site) = all.sites.get(&mirror.site) else { continue };
+            let entry = match earlier.remove(namespace) {
+                Some(entry) => self.update(entry, site, mirror),
+                None => self.start(self.new_follower(mirror), site),
+            };
+            running.insert(namespace.clone(), entry);
+        }
+
+        for entry in earlier.into_values() {
+            self.change(&entry.follower, |follower, _| follower.clear());
+        }
+    }
+
+    fn new_follower(&self, mirror: &Arc<Mirror>) -> Rc<RefCell<Follower>> {
+        let follower = Follower::new(Arc::clone(&self.tables), Arc::clone(mirror), self.now());
+        Rc::new(RefCell::new(follower))
+    }
+
+    fn update(
+        self: &Rc<Self>,
+        entry: RunningMirror,
+        site: &Arc<Site>,
+        new: &Arc<Mirror>,
+    ) -> RunningMirror {
+        let old = Arc::clone(entry.follower.borrow().mirror());
+        if old.description() != new.description() {
+            // The mirror was deleted, and its name reused.
+            self.change(&entry.follower, |follower, _| follower.clear());
+            return self.start(self.new_follower(new), site);
+        }
+
+        self.change(&entry.follower, |follower, now| follower.set_mirror(Arc::clone(new), now));
+        let is_same = entry.site == *site
+            && (&old.cluster_names, old.quota_bytes) == (&new.cluster_names, new.quota_bytes);
+        if is_same { entry } else { self.start(Rc::clone(&entry.follower), site) }
+    }
+
+    fn start(self: &Rc<Self>, follower: Rc<RefCell<Follower>>, site: &Arc<Site>) -> RunningMirror {
+        follower.borrow_mut().end_stream();
+
+        let (this, shared, own_site) = (Rc::clone(self), Rc::clone(&follower), Arc::clone(site));
+        let _task = executor::spawn(async move { this.stay_connected(&shared, &own_site).await });
+        RunningMirror { follower, site: Arc::clone(site), _task }
+    }
+
+    /// Calls `change`, and wakes the cores if it has replaced copies of services.
+    fn change<T>(
+        &self,
+        follower: &RefCell<Follower>,
+        change: impl FnOnce(&mut Follower, Now) -> T,
+    ) -> T {
+        let mut follower = follower.borrow_mut();
+        let result = change(&mut follower, self.now());
+        if follower.take_services_changed() {
+            self.core_wakers.iter().for_each(|core| core.wake());
+        }
+        result
+    }
+
+    fn report(&self, running: &BTreeMap<String, RunningMirror>) {
+        let statuses: Vec<_> =
+            running.values().map(|it| it.follower.borrow().status(self.now())).collect();
+
+        let problems = statuses.iter().filter(|it| it.state != "current");
+        let problems =
+            problems.map(|it| format!("{} is {}: {}", it.namespace_id, it.state, it.reason));
+        let alert = Vec::from_iter(problems).join(". ");
+        self.members.set_alert(ALERT, (!alert.is_empty()).then_some(alert));
+
+        self.state.set_statuses(statuses);
+    }
+
+    /// Reads from one server after the other. It starts at a random one, to spread the nodes.
+    async fn stay_connected(&self, follower: &RefCell<Follower>, site: &Site) {
+        let servers = site.servers.iter().cycle().skip(rand::random_range(0..=site.servers.len()));
+        let mut failures = 0;
+
+        for address in servers {
+            let started_ms = self.epoch.elapsed_ms();
+            let (name, error) = match Server::parse(address) {
+                Ok(server) => (server.authority(), self.read_server(follower, site, &server).await),
+                Err(text) => (site.name.clone(), MirrorError::Unavailable(text)),
+            };
+            follower.borrow_mut().end_stream();
+            self.state.count_mirror_error(&error);
+            self.record_error(follower, format!("{name}: {error}"), failures < site.servers.len());
+
+            let lasted = Duration::from_millis(self.epoch.elapsed_ms() - started_ms);
+            failures = if lasted > RELIST_DELAY { 0 } else { failures + 1 };
+            let rounds = (failures / site.servers.len()).min(8) as u32;
+            sleep(match error {
+                MirrorError::TooLarge(_) | MirrorError::Protocol(_) if failures > 1 => RELIST_DELAY,
+                _ => (RECONNECT_DELAY_MIN * 2_u32.pow(rounds)).min(RECONNECT_DELAY_MAX),
+            })
+            .await;
+        }
+    }
+
+    fn record_error(&self, follower: &RefCell<Follower>, error: String, may_log: bool) {
+        let mut follower = follower.borrow_mut();
+        if follower.record_error(error.clone(), self.now()) && may_log {
+            let mirror = &follower.mirror().namespace;
+            tracing::warn!(target: "nacre::sites", %mirror, %error, "failed to update a mirror");
+        }
+    }
+
+    /// Follows one server's stream until it fails.
+    async fn read_server(
+        &self,
+        follower: &RefCell<Follower>,
+        site: &Site,
+        server: &Server,
+    ) -> MirrorError {
+        let namespace = follower.borrow().mirror().source_namespace.clone();
+        let follow = async |connection: &Connection| {
+            let request = WatchExportsRequest { namespace: namespace.clone() };
+            let mut stream = connection.open(wire::WATCH_EXPORTS, &request).await?;
+            follower.borrow_mut().begin_stream(&server.authority());
+
+            let receive = async {
+                loop {
+                    let message = connection.next(&mut stream).await?;
+                    self.change(follower, |follower, now| follower.receive(message, now))?;
+                    yield_if_slice_ended().await;
+                }
+            };
+            future::or(receive, self.write_configs(follower, connection, &namespace)).await
+        };
+
+        let Err(error) = server.with_connection(site, follow).await;
+        error
+    }
+
+    fn is_leader(&self) -> bool {
+        let members = self.members.snapshot();
+        let leads = members.iter().any(|it| it.status == MemberStatus::Local && it.is_leader);
+        self.tables.is_ready() && (self.is_standalone || leads)
+    }
+
+    /// While this node is the leader, copies the configs that are due.
+    async fn write_configs(
+        &self,
+        follower: &RefCell<Follower>,
+        connection: &Connection,
+        namespace: &str,
+    ) -> Result<Infallible, MirrorError> {
+        loop {
+            let mut writes = match self.is_leader() {
+                true => follower.borrow().due_writes(self.now()),
+                false => Vec::new(),
+            };
+            if writes.is_empty() {
+                tick(POLL_INTERVAL).await;
+                continue;
+            }
+
+            let names =
+                writes.iter().map(|it| wire::name(it.key.name().group, it.key.name().data_id));
+            let request =
+                ReadConfigsRequest { namespace: namespace.to_owned(), names: names.collect() };
+            let response: ReadConfigsResponse =
+                connection.call(wire::READ_CONFIGS, &request).await?;
+            if response.configs.is_empty() {
+                return Err(MirrorError::Protocol("no configs were returned".to_owned()));
+            }
+
+            let batch = self.change(follower, |follower, now| {
+                follower.build_batch(&mut writes, &response.configs, self.limits, now)
+            });
+            if let Some(batch) = batch {
+                let outcome = self.commit(follower, batch).await;
+                self.change(follower, |follower, now| {
+                    follower.finish_batch(&writes, &outcome, now)
+                });
+            }
+        }
+    }
+
+    async fn commit(&self, follower: &RefCell<Follower>, batch: Bytes) -> WriteOutcome {
+        let result = with_timeout(SEND_TIMEOUT, self.shard_client.call(Call::Propose(batch))).await;
+        let (text, is_final) = match result {
+            Some(CallResult::Proposed(Ok(CommandReply::Rejected(it)))) => {
+                (it.text.into_owned(), it.code != Code::ResourceConflict)
+            }
+            Some(CallResult::Proposed(Ok(_))) => return WriteOutcome::Done,
+            Some(CallResult::Proposed(Err(error))) => {
+                let is_temporary = matches!(
+                    error,
+                    CommitError::Starting
+                        | CommitError::Full
+                        | CommitError::NoLeader
+                        | CommitError::Stopping
+                        | CommitError::Unknown
+                );
+                (error.message().to_owned(), !is_temporary)
+            }
+            _ => ("the node is busy".to_owned(), false),
+        };
+
+        self.state.count_failed_write();
+        self.record_error(follower, format!("cannot store configs: {text}"), true);
+        if is_final { WriteOutcome::Rejected(text) } else { WriteOutcome::Failed }
+    }
+}
