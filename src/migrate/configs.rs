@@ -327,7 +327,7 @@ impl Server {
             });
         match listed {
             Err(error) if error.is_retryable() => Err(error),
-            _ => Ok(found),
+            _ => self.without_site_mirrors(found),
         }
     }
 

@@ -21,6 +21,13 @@ const METRICS: Paths<'static> =
 const CLUSTER_LOAD: Paths<'static> =
     Paths { v1: "/v2/core/loader/cluster", v3: "/v3/admin/core/loader/cluster" };
 
+const NAMESPACE_LIST: Paths<'_> =
+    Paths { v1: "/v1/console/namespaces", v3: "/v3/admin/core/namespace/list" };
+
+fn is_site_mirror(namespace: &Value) -> bool {
+    namespace["mirrorOf"].is_string()
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApiVersion {
     /// 1.x and 2.x: `/v1`.
@@ -142,7 +149,7 @@ impl Server {
             .into_iter()
             .flatten()
             .filter(|(id, names)| *id != AI_CLIENTS_NAMESPACE && is_used(names));
-        Ok(used.map(|(id, _)| id.clone()).collect())
+        self.without_site_mirrors(used.map(|(id, _)| id.clone()).collect())
     }
 
     pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
@@ -207,9 +214,7 @@ impl Server {
     }
 
     pub fn list_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
-        const PATHS: Paths<'_> =
-            Paths { v1: "/v1/console/namespaces", v3: "/v3/admin/core/namespace/list" };
-        let all = self.get(PATHS, &[])?;
+        let all = self.get(NAMESPACE_LIST, &[])?;
         let parse = |value: &Value| {
             let id = string(value, &["namespace"]);
             Namespace {
@@ -219,7 +224,27 @@ impl Server {
                 configs: value["configCount"].as_u64().unwrap_or(0),
             }
         };
-        Ok(all.as_array().into_iter().flatten().map(parse).collect())
+        Ok(all
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|it| !is_site_mirror(it))
+            .map(parse)
+            .collect())
+    }
+
+    /// Removes nacre's mirrors of other sites, whose data is not this cluster's to copy.
+    pub(crate) fn without_site_mirrors(
+        &self,
+        mut ids: BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, HttpError> {
+        if self.is_nacre() && !ids.is_empty() {
+            let all = self.get(NAMESPACE_LIST, &[])?;
+            for mirror in all.as_array().into_iter().flatten().filter(|it| is_site_mirror(it)) {
+                ids.remove(&string(mirror, &["namespace"]));
+            }
+        }
+        Ok(ids)
     }
 
     pub fn create_namespace(&self, namespace: &Namespace) -> Result<(), HttpError> {
