@@ -33,3 +33,6 @@ export function formatTime(unixMs: number): string {
   const at = new Date(unixMs);
   return `${at.getFullYear()}-${pad(at.getMonth() + 1)}-${pad(at.getDate())} ${formatClock(unixMs)}`;
 }
+
+/** The items of a typed list, separated by white space, commas or semicolons. */
+export const splitList = (text: string): string[] => text.split(/[\s,;，；、]+/).filter(Boolean);

@@ -18,6 +18,7 @@ export type Section =
   | "compare"
   | "namespaces"
   | "sharing"
+  | "sites"
   | "cluster"
   | "limits"
   | "users"

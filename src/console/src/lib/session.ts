@@ -1,7 +1,7 @@
 // The current user and their permissions. They only decide what is displayed: the server
 // authorizes every request.
 
-import { ME_URL, api, send } from "./api";
+import { ME_URL, api, orIfForbidden, send } from "./api";
 import { matchesPattern } from "./pattern";
 import type { ResourceKey } from "./router";
 import { Store, useStore } from "./store";
@@ -53,14 +53,21 @@ function mayCoverKind(resource: string, kind: Module) {
   return RESOURCE_KINDS[kind].startsWith(prefix);
 }
 
-function withHelpers(me: MeResponse) {
+/** A row of the namespace list. `mirrorOf` is the origin of a mirror, as `site/namespace`. */
+interface ListedNamespace {
+  namespace: string;
+  mirrorOf?: string;
+}
+
+function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
+  const mirrorOf = (id: string) => mirrors.find(({ namespace }) => namespace === id)?.mirrorOf;
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
   // Other users cannot tell a missing namespace from one that they may not read.
   const isMissing = (id: string) => me.administrator && !find(id);
   const isEnabled = (kind: Module) =>
     kind === "ai" ? me.aiEnabled : me.functionMode !== (kind === "services" ? "config" : "naming");
   function writes(namespace: string, kind: Module, accepts: (resource: string) => boolean) {
-    if (!isEnabled(kind)) return false;
+    if (!isEnabled(kind) || mirrorOf(namespace)) return false;
     if (me.administrator) return true;
     const access = find(namespace);
     if (!access) return false;
@@ -72,6 +79,7 @@ function withHelpers(me: MeResponse) {
   return {
     ...me,
     isEnabled,
+    mirrorOf,
     namespaceName: (id: string) => find(id)?.name || id,
     /** The name with the ID, which is what clients must use. */
     namespaceTitle(id: string): string {
@@ -104,10 +112,11 @@ export const currentUser = new Store<Me | null>(null);
 export const viewingAs = new Store<string | null>(null);
 
 let lastResponse = "";
+let mirrors: ListedNamespace[] = [];
 
 function setUser(me: MeResponse): void {
-  const response = JSON.stringify(me);
-  if (response !== lastResponse) currentUser.set(withHelpers(me));
+  const response = JSON.stringify([me, mirrors]);
+  if (response !== lastResponse) currentUser.set(withHelpers(me, mirrors));
   lastResponse = response;
 }
 
@@ -118,8 +127,12 @@ export async function probeMe(): Promise<void> {
 
 export async function reloadMe(username = viewingAs.get()): Promise<void> {
   const before = viewingAs.get();
-  const me = await api.get<MeResponse>("console/nacre/me", { username });
+  const [me, listed] = await Promise.all([
+    api.get<MeResponse>("console/nacre/me", { username }),
+    api.get<ListedNamespace[]>("console/core/namespace/list").catch(orIfForbidden([])),
+  ]);
   if (viewingAs.get() !== before) return;
+  mirrors = listed.filter(({ mirrorOf }) => mirrorOf);
   viewingAs.set(username);
   setUser(me);
 }

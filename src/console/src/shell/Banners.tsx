@@ -18,6 +18,12 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
   const { writesRejected } = useStore(nodeAlerts);
   const viewed = useStore(viewingAs);
   const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
+  const origin = namespace && me.mirrorOf(namespace);
+  const openSites = me.administrator && (
+    <Button small href="#/sites">
+      {t.sections.sites}
+    </Button>
+  );
   return (
     <div class="banners">
       {since !== null && (
@@ -33,6 +39,7 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
         </Alert>
       )}
       {namespace && <UnknownNamespace namespace={namespace} section={section} />}
+      {origin && <Alert action={openSites}>{t.mirror(origin)}</Alert>}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
       {me.knownPasswords.length > 0 && (
         <Alert

@@ -5,6 +5,7 @@ import FileCog from "~icons/file-cog";
 import Gauge from "~icons/gauge";
 import GitCompare from "~icons/git-compare";
 import GitPullRequest from "~icons/git-pull-request";
+import Globe from "~icons/globe";
 import KeyRound from "~icons/key-round";
 import Layers from "~icons/layers";
 import LayoutDashboard from "~icons/layout-dashboard";
@@ -45,6 +46,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   compare: { icon: GitCompare, module: "configs" },
   namespaces: { icon: Layers, url: "#/namespaces" },
   sharing: { icon: Share, adminOnly: true },
+  sites: { icon: Globe, url: "#/sites", adminOnly: true },
   cluster: { icon: Server, url: "#/node", adminOnly: true },
   limits: { icon: Gauge, url: "#/limits", adminOnly: true },
   users: { icon: Users, url: "#/people", adminOnly: true },
@@ -58,7 +60,17 @@ export const GROUPS: { title: string; sections: Section[] }[] = [
   { title: t.discovery, sections: ["services", "dependencies", "ai"] },
   {
     title: t.administration,
-    sections: ["namespaces", "sharing", "cluster", "limits", "locks", "users", "roles", "tokens"],
+    sections: [
+      "namespaces",
+      "sharing",
+      "sites",
+      "cluster",
+      "limits",
+      "locks",
+      "users",
+      "roles",
+      "tokens",
+    ],
   },
 ];
 

@@ -318,7 +318,7 @@ async function tokens({ page, server, dialog, open, see, click, fill, submit, ch
   await open("#/tokens");
   await click("Create token");
   await fill("Name", "deploy");
-  await dialog.getByLabel("Role").selectOption("ann");
+  await fill("Role", "ann");
   await click("Create");
   const authorization = `Bearer ${await dialog.locator("code").innerText()}`;
   const status = async () =>

@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 import KeyRound from "~icons/key-round";
 import Plus from "~icons/plus";
 import { api } from "@/lib/api";
@@ -41,6 +41,7 @@ function TokenDialog({ roles, close }: { roles: Role[]; close: () => void }) {
   const [role, setRole] = useState("");
   const [ttlSeconds, setTtlSeconds] = useState(String(30 * DAY_SECONDS));
   const [token, setToken] = useState<string>();
+  const listId = useId();
   async function submit() {
     setToken(
       (await api.post<CreatedApiToken>(PATH, { name: name.trim(), role, ttlSeconds })).token,
@@ -68,21 +69,23 @@ function TokenDialog({ roles, close }: { roles: Role[]; close: () => void }) {
       </Dialog>
     );
   const selected = roles.find((each) => each.name === role);
-  const options = [
-    { value: "", label: t.selectRole, disabled: true },
-    ...roles.map(({ name }) => ({ value: name, label: name })),
-  ];
   return (
     <FormDialog title={t.createToken} submitLabel={common.create} onSubmit={submit} onClose={close}>
       <TextField required label={common.name} value={name} onChange={setName} />
-      <SelectField
+      <TextField
         required
         label={t.role}
-        options={options}
+        list={listId}
         value={role}
         onChange={setRole}
         hint={selected ? <PermissionList permissions={selected.permissions} /> : t.tokenRoleHint}
       />
+      {/* Only suggestions: a role may also exist in an export alone. */}
+      <datalist id={listId}>
+        {roles.map(({ name }) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
       <SelectField
         label={t.lifetime}
         options={LIFETIMES}

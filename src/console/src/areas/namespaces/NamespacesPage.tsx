@@ -37,6 +37,7 @@ interface Namespace {
   configCount: number;
   /** 0 for the default namespace. */
   type: number;
+  mirrorOf?: string;
 }
 
 const nameOf = (each: Namespace) => each.namespaceShowName || each.namespace;
@@ -153,7 +154,8 @@ export function NamespacesPage({ query }: PageProps) {
       );
   const firstList = me.isEnabled("configs") ? "configs" : "services";
   const actions = (each: Namespace) =>
-    each.type !== 0 && (
+    each.type !== 0 &&
+    !each.mirrorOf && (
       <>
         <Button
           small
@@ -202,6 +204,11 @@ export function NamespacesPage({ query }: PageProps) {
                     <span class="row">
                       <a href={listUrl(each.namespace, firstList)}>{nameOf(each)}</a>
                       {each.type === 0 && <Badge>{t.isDefault}</Badge>}
+                      {each.mirrorOf && (
+                        <Badge tone="info" title={each.mirrorOf}>
+                          {t.mirror}
+                        </Badge>
+                      )}
                       {me.isProtected(each.namespace) && (
                         <Badge tone="warning">{common.protected}</Badge>
                       )}

@@ -53,7 +53,7 @@ function actionsColumn<T extends Rule>(
   return { header: common.actions, kind: "actions", cell };
 }
 
-function Namespaces({ ids }: { ids: string[] }) {
+export function Namespaces({ ids }: { ids: string[] }) {
   const me = useMe();
   const all = [...new Set(ids)];
   if (all.length === 0) return <>—</>;
@@ -108,7 +108,10 @@ const covers = (link: Link, offer: Rule) =>
   );
 
 function Records({ namespace, exports, links, offers }: Sharing & { namespace: string }) {
-  const kind = useMe().isEnabled("services") ? "service" : "config";
+  const me = useMe();
+  const kind = me.isEnabled("services") ? "service" : "config";
+  // The exports of a mirror follow from its consumers, and it has no links.
+  const isWritable = !me.mirrorOf(namespace);
   // No default pattern: sharing everything must be typed.
   const blank: Rule = {
     namespaceId: namespace,
@@ -131,9 +134,11 @@ function Records({ namespace, exports, links, offers }: Sharing & { namespace: s
         flush
         title={t.exports}
         actions={
-          <Button small icon={Plus} onClick={createExport}>
-            {t.createExport}
-          </Button>
+          isWritable && (
+            <Button small icon={Plus} onClick={createExport}>
+              {t.createExport}
+            </Button>
+          )
         }
       >
         <Table<Export>
@@ -144,39 +149,45 @@ function Records({ namespace, exports, links, offers }: Sharing & { namespace: s
           columns={[
             ...ruleColumns,
             { header: t.consumers, cell: (row) => <Namespaces ids={row.consumers} /> },
+            exports.some(({ roles }) => roles?.length) && {
+              header: t.otherSites,
+              cell: ({ roles }) => <span class="name">{roles?.join(", ") || "—"}</span>,
+            },
             {
               header: t.usedBy,
               cell: (row) => <Namespaces ids={row.dependents.map((link) => link.namespaceId)} />,
             },
-            actionsColumn(editExport, deleteExport),
+            isWritable && actionsColumn<Export>(editExport, deleteExport),
           ]}
         />
       </Card>
-      <Card
-        flush
-        title={t.links}
-        actions={
-          offers.length > 0 && (
-            <Button small icon={Plus} onClick={() => createLink(blank, "")}>
-              {t.createLink}
-            </Button>
-          )
-        }
-      >
-        <Table<Link>
-          label={t.links}
-          rows={links}
-          rowKey={rowKey}
-          empty={<Empty title={t.noLinks}>{offers.length === 0 && t.noOffers}</Empty>}
-          columns={[
-            ...ruleColumns,
-            { header: t.sources, width: "20%", cell: (link) => <LinkSources {...link} /> },
-            { header: t.mode, cell: behaviourOf },
-            actionsColumn<Link>((link) => editLink(link, offers), deleteLink),
-          ]}
-        />
-      </Card>
-      {offers.length > 0 && (
+      {isWritable && (
+        <Card
+          flush
+          title={t.links}
+          actions={
+            offers.length > 0 && (
+              <Button small icon={Plus} onClick={() => createLink(blank, "")}>
+                {t.createLink}
+              </Button>
+            )
+          }
+        >
+          <Table<Link>
+            label={t.links}
+            rows={links}
+            rowKey={rowKey}
+            empty={<Empty title={t.noLinks}>{offers.length === 0 && t.noOffers}</Empty>}
+            columns={[
+              ...ruleColumns,
+              { header: t.sources, width: "20%", cell: (link) => <LinkSources {...link} /> },
+              { header: t.mode, cell: behaviourOf },
+              actionsColumn<Link>((link) => editLink(link, offers), deleteLink),
+            ]}
+          />
+        </Card>
+      )}
+      {isWritable && offers.length > 0 && (
         <Card flush title={t.offers}>
           <Table
             label={t.offers}

@@ -50,7 +50,19 @@ function SourcesCard<T extends ConfigSource | ServiceSource>({
             kind: "name",
             cell: (source) => <SourceLink source={source} name={name} urlOf={urlOf} />,
           },
-          { header: common.status, cell: ({ active }) => <ActiveBadge active={active} /> },
+          {
+            header: common.status,
+            cell: (source) => (
+              <span class="row">
+                <ActiveBadge active={source.active} />
+                {"stale" in source && source.stale && (
+                  <Badge tone="warning" title={t.staleHint}>
+                    {t.stale}
+                  </Badge>
+                )}
+              </span>
+            ),
+          },
           detail,
         ]}
       />

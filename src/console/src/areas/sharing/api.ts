@@ -26,7 +26,9 @@ export type Kind = keyof typeof KIND_PATHS;
 /** What the forms of exports and links have in common. `revision` is 0 for a new record. */
 export type Rule = Omit<SharingRule, "user" | "modifyTime">;
 
-export type ExportForm = Rule & Pick<Export, "consumers" | "countInRollouts" | "dependents">;
+export type ExportForm = Rule &
+  Pick<Export, "consumers" | "countInRollouts" | "dependents"> &
+  Partial<Pick<Export, "roles">>;
 export type LinkForm = Rule & { sources: Source[] } & Partial<Omit<Link, "sources">>;
 
 export type Sources = ConfigSources | ServiceSources;

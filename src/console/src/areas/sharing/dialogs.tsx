@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import ArrowUp from "~icons/arrow-up";
 import Plus from "~icons/plus";
 import X from "~icons/x";
+import { splitList } from "@/lib/format";
 import type { Export, Link, Source } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import { useMe } from "@/lib/session";
@@ -111,32 +112,24 @@ function Dependents({ dependents, consumers }: Pick<Export, "dependents" | "cons
   );
 }
 
-function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void }) {
+const LostRoles = ({ roles }: { roles: string[] }) =>
+  roles.length > 0 ? <Alert tone="warning">{t.rolesLose(roles.join(", "))}</Alert> : null;
+
+/** The consumers of an export or a mirror, and the fields that edit them. */
+export function useConsumers(opened: Pick<Export, "namespaceId" | "consumers">, hint: string) {
   const me = useMe();
-  const [rule, setRule] = useState<Rule>(opened);
-  const [ids, setIds] = useState(opened.consumers.filter((each) => !isPattern(each)));
+  const openedIds = opened.consumers.filter((each) => !isPattern(each));
+  const [ids, setIds] = useState(openedIds);
   const [patterns, setPatterns] = useState(opened.consumers.filter(isPattern).join(", "));
-  const consumers = [...ids, ...patterns.split(/[\s,;，；、]+/).filter(Boolean)];
-  const [counts, setCounts] = useState(opened.countInRollouts ?? true);
   const others = me.namespaces
     .map(({ namespace }) => namespace)
-    .filter((id) => id !== opened.namespaceId);
-  return (
-    <FormDialog
-      wide
-      title={opened.revision ? t.editExport : t.createExport}
-      danger={opened.dependents.some((link) => !allows(consumers, link.namespaceId))}
-      submitDisabled={consumers.length === 0}
-      onSubmit={() =>
-        save("export", rule, { consumers, countInRollouts: counts ? undefined : false })
-      }
-      onClose={close}
-    >
-      <RuleFields rule={rule} onChange={setRule} />
+    .filter((id) => id !== opened.namespaceId && !me.mirrorOf(id));
+  const fields = (
+    <>
       <Choices
         legend={t.consumers}
-        hint={t.consumersHint}
-        options={[...new Set([...opened.consumers, ...others])].filter((id) => !isPattern(id))}
+        hint={hint}
+        options={[...new Set([...openedIds, ...others])]}
         labelOf={me.namespaceName}
         value={ids}
         onChange={setIds}
@@ -148,7 +141,41 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
         value={patterns}
         onChange={setPatterns}
       />
+    </>
+  );
+  const consumers = [...ids, ...splitList(patterns)];
+  return [consumers, fields] as const;
+}
+
+function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void }) {
+  const [rule, setRule] = useState<Rule>(opened);
+  const [consumers, consumerFields] = useConsumers(opened, t.consumersHint);
+  const [roleText, setRoleText] = useState(opened.roles?.join(", ") ?? "");
+  const [counts, setCounts] = useState(opened.countInRollouts ?? true);
+  const roles = splitList(roleText);
+  const lostRoles = opened.roles?.filter((role) => !roles.includes(role)) ?? [];
+  const isLinkLost = opened.dependents.some((link) => !allows(consumers, link.namespaceId));
+  // Defaults are omitted, because nodes of an earlier release reject these fields.
+  const submit = () =>
+    save("export", rule, {
+      consumers,
+      roles: roles.length > 0 ? roles : undefined,
+      countInRollouts: counts ? undefined : false,
+    });
+  return (
+    <FormDialog
+      wide
+      title={opened.revision ? t.editExport : t.createExport}
+      danger={isLinkLost || lostRoles.length > 0}
+      submitDisabled={consumers.length + roles.length === 0}
+      onSubmit={submit}
+      onClose={close}
+    >
+      <RuleFields rule={rule} onChange={setRule} />
+      {consumerFields}
+      <TextField mono label={t.roles} hint={t.rolesHint} value={roleText} onChange={setRoleText} />
       <Checkbox label={t.countInRollouts} checked={counts} onChange={setCounts} />
+      <LostRoles roles={lostRoles} />
       {opened.revision > 0 && <Dependents dependents={opened.dependents} consumers={consumers} />}
     </FormDialog>
   );
@@ -325,13 +352,18 @@ export async function editExport(record: ExportForm): Promise<void> {
 }
 
 export async function deleteExport(record: Export): Promise<void> {
-  const { name, dependents } = await reread(record);
+  const { name, dependents, roles = [] } = await reread(record);
   void confirm({
     title: t.deleteExport(name),
-    reach: <Dependents dependents={dependents} consumers={[]} />,
+    reach: (
+      <>
+        <LostRoles roles={roles} />
+        <Dependents dependents={dependents} consumers={[]} />
+      </>
+    ),
     action: common.delete,
     danger: true,
-    typeToConfirm: dependents.length > 0 ? name : undefined,
+    typeToConfirm: dependents.length + roles.length > 0 ? name : undefined,
     run: () => deleteRule("export", record).finally(refreshAll),
   });
 }

@@ -31,8 +31,14 @@ export const t = defineTexts(
     countInRollouts: "Rollouts select and watch the clients of these namespaces",
     consumersHint:
       "Once such a namespace has a link, its readers can read everything that matches, including secrets.",
+    roles: "Roles of other sites",
+    rolesHint:
+      "Separated by commas. A site with an API token of such a role can mirror everything that matches, including secrets.",
+    otherSites: "Other sites",
+    rolesLose: (roles: string) =>
+      `The mirrors of other sites immediately lose what they read through this export as ${roles}.`,
     usedBy: "Used by",
-    noDependents: "No link uses this export.",
+    noDependents: "No link in this cluster uses this export.",
     dependentsReach: (n: number) =>
       `This export is used by ${plural(n, "link")}. Their clients immediately lose whatever is no longer exported.`,
     losesAccess: "Loses this export",
@@ -85,6 +91,9 @@ export const t = defineTexts(
     viewAll: (n: number) => `View all ${n}`,
     active: "In use",
     standby: "Standby",
+    stale: "Stale",
+    staleHint:
+      "This mirror is out of sync. It is used only if no other source has an available instance.",
     noSource: "No source exports this name",
     servedFrom: (names: string) => `Served from ${names}`,
     sharedWith: (n: number) => `Source of ${plural(n, "linked name")}`,
@@ -132,8 +141,12 @@ export const t = defineTexts(
     consumerPatternsHint: "含一个 * 的 ID，例如 dev-*，以逗号分隔。也会匹配以后创建的命名空间。",
     countInRollouts: "分批发布时选取并观察这些命名空间的客户端",
     consumersHint: "这些命名空间建立引用后，其有读权限的用户即可读取所有匹配的内容，包括敏感值。",
+    roles: "其他站点的角色",
+    rolesHint: "以逗号分隔。持有这些角色的 API 令牌的站点可以镜像所有匹配的内容，包括敏感值。",
+    otherSites: "其他站点",
+    rolesLose: (roles) => `其他站点的镜像将立即失去以 ${roles} 角色通过此开放规则读取的内容。`,
     usedBy: "使用方",
-    noDependents: "没有引用在使用此开放规则。",
+    noDependents: "本集群中没有引用在使用此开放规则。",
     dependentsReach: (n) => `有 ${n} 个引用在使用此开放规则。其客户端将立即失去不再开放的内容。`,
     losesAccess: "将失去此开放规则",
     offers: "开放给此命名空间的资源",
@@ -180,6 +193,8 @@ export const t = defineTexts(
     viewAll: (n) => `查看全部 ${n} 个`,
     active: "使用中",
     standby: "备用",
+    stale: "已过期",
+    staleHint: "此镜像未与源站点同步，仅在其他来源都没有可用实例时使用。",
     noSource: "没有来源开放此名称",
     servedFrom: (names) => `来自 ${names}`,
     sharedWith: (n) => `被 ${n} 处引用`,

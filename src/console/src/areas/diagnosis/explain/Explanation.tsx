@@ -27,6 +27,7 @@ import {
 import { keyOfPage } from "../../configs/api";
 import { isAddress } from "../../configs/edit/form";
 import { UnreachableNodes } from "../../naming/status";
+import { MirrorLine } from "../../sites/status";
 import { POLL_MS, type ResourceType, URLS } from "../api";
 import { Match, ProblemTable } from "../Problems";
 import { t as problemTexts } from "../texts";
@@ -154,6 +155,9 @@ export function ExplanationPage<T extends Explanation>({
                     <Alert tone="danger">{t.withheldHint}</Alert>
                   )}
                   {summary(explanation, client)}
+                  {explanation.mirrors?.map((status) => (
+                    <MirrorLine key={status.namespaceId} status={status} />
+                  ))}
                   {!explanation.namespaceExists && <p>{t.noNamespace(key.namespace)}</p>}
                   {explanation.matches.map((match, index) => (
                     <Match key={index} match={match} type={type} />

@@ -1,0 +1,35 @@
+// The routes of sites and mirrors.
+
+import { api } from "@/lib/api";
+import type { MirrorRequest, MirrorStatus, SiteRequest, Sites } from "@/lib/messages";
+import { nullIfNotFound } from "../configs/api";
+
+const PATH = "console/core";
+
+/** `null` from a server without these routes. */
+export const getSites = (signal: AbortSignal) =>
+  api.get<Sites>(`${PATH}/sites`, {}, { signal }).catch(nullIfNotFound);
+
+export const putSite = (name: string, request: Partial<SiteRequest>) =>
+  api.json("PUT", `${PATH}/site`, { name }, request);
+
+export const deleteSite = (name: string) => api.delete(`${PATH}/site`, { name });
+
+export const putMirror = (namespaceId: string, request: Partial<MirrorRequest>) =>
+  api.json("PUT", `${PATH}/mirror`, { namespaceId }, request);
+
+export const deleteMirror = (namespaceId: string, force: boolean) =>
+  api.delete(`${PATH}/mirror`, { namespaceId, force });
+
+/** `confirm` resumes paused config changes, and `release` ends their delay. */
+export type PendingAction = "confirm" | "release";
+
+/** Fails if the origin's configurations have changed since `status` was read. */
+export const applyPending = (action: PendingAction, { namespaceId, listing }: MirrorStatus) =>
+  api.post(`${PATH}/mirror/${action}`, undefined, { query: { namespaceId, listing } });
+
+export const originOf = (mirror: Pick<MirrorStatus, "site" | "sourceNamespaceId">) =>
+  `${mirror.site}/${mirror.sourceNamespaceId}`;
+
+/** A mirror lists its links as `namespace/name`. */
+export const namespaceOfLink = (link: string) => link.slice(0, link.indexOf("/"));

@@ -1,0 +1,68 @@
+// The state of a mirror on one node.
+
+import { formatDuration } from "@/lib/format";
+import type { MirrorStatus } from "@/lib/messages";
+import { common } from "@/lib/texts";
+import { Alert, Badge, Name, Table, type Tone } from "@/ui";
+import { t as configTexts } from "../configs/texts";
+import { originOf } from "./api";
+import { t } from "./texts";
+
+export const TONES: Record<MirrorStatus["state"], Tone> = {
+  connecting: "info",
+  current: "success",
+  stale: "danger",
+  paused: "warning",
+  failing: "danger",
+};
+
+export const StateBadge = ({ state }: Pick<MirrorStatus, "state">) => (
+  <Badge dot tone={TONES[state]}>
+    {t.states[state] ?? state}
+  </Badge>
+);
+
+export const formatAge = ({ ageMs }: MirrorStatus) =>
+  ageMs === null ? t.never : common.ago(formatDuration(ageMs));
+
+/** For the explanation of a name that is in a mirror, or links to one. */
+export function MirrorLine({ status }: { status: MirrorStatus }) {
+  const { namespaceId, state, reason } = status;
+  const text = t.explanation(namespaceId, originOf(status), t.states[state], formatAge(status));
+  if (state === "current") return <p>{text}</p>;
+  return (
+    <Alert tone="warning" title={text}>
+      {reason}
+    </Alert>
+  );
+}
+
+export function PendingTable({ namespaceId, pending, pendingCount }: MirrorStatus) {
+  return (
+    <>
+      <Table
+        label={t.pendingOf(namespaceId)}
+        rows={pending}
+        rowKey={({ groupName, dataId }) => `${groupName}/${dataId}`}
+        columns={[
+          { header: "Data ID", kind: "name", cell: ({ dataId }) => <Name>{dataId}</Name> },
+          { header: common.group, cell: ({ groupName }) => <Name>{groupName}</Name> },
+          {
+            header: t.change,
+            cell: ({ action }) => (
+              <Badge tone={action === "delete" ? "danger" : "info"}>{t.actions[action]}</Badge>
+            ),
+          },
+          {
+            header: t.waitsFor,
+            cell: ({ waitsFor, remainingMs }) =>
+              waitsFor === "delay" ? t.delayLeft(formatDuration(remainingMs)) : t.waits[waitsFor],
+          },
+        ]}
+      />
+      {pendingCount > pending.length && (
+        <p class="pagination muted">{configTexts.showing(pending.length, pendingCount)}</p>
+      )}
+    </>
+  );
+}
