@@ -187,8 +187,10 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let deadline = Instant::now() + WAIT;
     let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
-    // This cluster has no certificates or tokens; `wire::tls_operations` checks their series.
-    empty.extend(alerts::series_selectors().into_iter().filter(|it| !it.contains("_expiry_")));
+    // This cluster has no certificates, tokens or mirrors; `wire::tls_operations` and `cli::sites`
+    // check their series.
+    let is_exported = |it: &String| !it.contains("_expiry_") && !it.starts_with("nacre_mirror_");
+    empty.extend(alerts::series_selectors().into_iter().filter(is_exported));
     // The nodes share the backup directory, but each retains its own backups.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {

@@ -207,3 +207,26 @@ groups:
         annotations:
           summary: "An API token of {{ $labels.job }} expires within 7 days."
           runbook: docs/monitoring.md#nacreapitokenexpiring
+  - name: nacre-sites
+    rules:
+      - alert: NacreMirrorStale
+        expr: max without (state) (nacre_mirror_state{state="stale"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} on {{ $labels.instance }} cannot read its origin."
+          runbook: docs/monitoring.md#nacremirrorstale
+      - alert: NacreMirrorPaused
+        expr: max by (job, mirror) (nacre_mirror_state{state="paused"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} of {{ $labels.job }} waits for a confirmation."
+          runbook: docs/monitoring.md#nacremirrorpaused
+      - alert: NacreMirrorFailing
+        expr: max by (job, mirror) (nacre_mirror_state{state="failing"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} of {{ $labels.job }} lacks exports or cannot store configs."
+          runbook: docs/monitoring.md#nacremirrorfailing

@@ -441,3 +441,45 @@ tests:
             exp_annotations:
               summary: "An API token of nacre expires within 7 days."
               runbook: docs/monitoring.md#nacreapitokenexpiring
+  - name: "NacreMirrorStale: fires when the state lasts"
+    interval: 1m
+    input_series:
+      - series: 'nacre_mirror_state{job="nacre",instance="a",mirror="m",state="stale"}'
+        values: 0 1x10
+    alert_rule_test:
+      - {alertname: NacreMirrorStale, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreMirrorStale
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a, mirror: m}
+            exp_annotations:
+              summary: "The mirror m on a cannot read its origin."
+              runbook: docs/monitoring.md#nacremirrorstale
+  - name: "NacreMirrorPaused: fires when the state lasts"
+    interval: 1m
+    input_series:
+      - series: 'nacre_mirror_state{job="nacre",instance="a",mirror="m",state="paused"}'
+        values: 0 1x10
+    alert_rule_test:
+      - {alertname: NacreMirrorPaused, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreMirrorPaused
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, mirror: m}
+            exp_annotations:
+              summary: "The mirror m of nacre waits for a confirmation."
+              runbook: docs/monitoring.md#nacremirrorpaused
+  - name: "NacreMirrorFailing: fires when the state lasts"
+    interval: 1m
+    input_series:
+      - series: 'nacre_mirror_state{job="nacre",instance="a",mirror="m",state="failing"}'
+        values: 0 1x10
+    alert_rule_test:
+      - {alertname: NacreMirrorFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreMirrorFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, mirror: m}
+            exp_annotations:
+              summary: "The mirror m of nacre lacks exports or cannot store configs."
+              runbook: docs/monitoring.md#nacremirrorfailing
