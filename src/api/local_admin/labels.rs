@@ -29,6 +29,7 @@ pub fn table_label(name: &str) -> &str {
         "change" => "change or policy record",
         "apitoken" => "API token",
         "sharing" => "export or link record",
+        "site" => "site or mirror record",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,
