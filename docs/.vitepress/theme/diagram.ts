@@ -1,5 +1,8 @@
 import { useData } from "vitepress";
-import { defineComponent, h, onMounted, ref, useId, watch } from "vue";
+import { defineComponent, h, onMounted, ref, watch } from "vue";
+
+// Mermaid removes any element that has the ID of the diagram that it draws.
+let drawings = 0;
 
 /** Draws a Mermaid diagram in the browser, in the colours of the current theme. */
 export const MermaidDiagram = defineComponent({
@@ -7,7 +10,6 @@ export const MermaidDiagram = defineComponent({
 
   setup(props) {
     const { isDark } = useData();
-    const id = useId();
     const svg = ref("");
 
     async function draw(): Promise<void> {
@@ -15,8 +17,9 @@ export const MermaidDiagram = defineComponent({
 
       const { default: mermaid } = await import("mermaid");
       const theme = isDark.value ? "dark" : "neutral";
-      mermaid.initialize({ startOnLoad: false, theme });
-      svg.value = (await mermaid.render(`diagram-${id}-${theme}`, props.source)).svg;
+      const sequence = { mirrorActors: false, width: 100, actorMargin: 20, diagramMarginX: 0 };
+      mermaid.initialize({ startOnLoad: false, theme, sequence });
+      svg.value = (await mermaid.render(`diagram-${drawings++}`, props.source)).svg;
     }
 
     onMounted(draw);
