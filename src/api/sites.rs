@@ -3,6 +3,7 @@
 use futures_lite::future::BoxedLocal;
 use nacre_messages::sites::{ExportReader, MirrorStatus};
 use nacre_shards::config::sharing::sites::Site;
+use nacre_shards::config::table::Tables;
 use std::sync::Arc;
 
 /// Another site, as one of its servers describes it.
@@ -21,6 +22,9 @@ pub trait SiteReplication: std::fmt::Debug + Send + Sync {
 
     /// The streams that this node serves to other sites, without their `node`.
     fn readers(&self) -> Vec<ExportReader>;
+
+    /// Encodes a mirror's first services after the group and name `after`, for a starting node.
+    fn read_mirror_page(&self, tables: &Tables, namespace: &str, after: &[String; 2]) -> Vec<u8>;
 
     /// Contacts one server with the CA and token of `site`. `own_id` is this cluster's ID. The
     /// error is a message for the operator.

@@ -77,6 +77,8 @@ fn remove_consumers(session: &Session, args: &ConsumerArgs, force: bool) -> Resu
     let mut remaining = old.map(|old| old.consumers.clone()).unwrap_or_default();
     remaining.retain(|consumer| !args.consumers.contains(consumer));
     if let Some(old) = old.filter(|_| !force) {
+        let is_removed = |role: &str| args.consumers.contains(&format!("{ROLE_PREFIX}{role}"));
+        check_remaining_roles(old, |role| !is_removed(role))?;
         check_remaining_consumers(old, &remaining)?;
     }
 
@@ -146,14 +148,19 @@ fn check_dependents(
         new.kind == old.rule.kind && patterns.iter().all(|(new, old)| new == old || *new == "*")
     });
 
-    let is_lost = |role: &&String| covering.is_none_or(|new| !new.roles.contains(role));
-    if let Some(role) = old.roles.iter().find(is_lost) {
-        return Err(Error::Input(format!(
-            "sites with the role {role} may mirror export {name}, and would lose their copies; use \
-             --force"
-        )));
-    }
+    check_remaining_roles(old, |role| {
+        covering.is_some_and(|it| it.roles.iter().any(|it| it == role))
+    })?;
     check_remaining_consumers(old, covering.map_or(&[], |new| &new.consumers))
+}
+
+/// Fails if a role of `old` does not remain, because the mirrors of its site would be emptied.
+fn check_remaining_roles(old: &Export, remains: impl Fn(&str) -> bool) -> Result<(), Error> {
+    let Some(role) = old.roles.iter().find(|role| !remains(role)) else { return Ok(()) };
+    Err(Error::Input(format!(
+        "sites with the role {role} may mirror export {}, and would lose their copies; use --force",
+        old.rule.name
+    )))
 }
 
 /// Fails if a link that uses `old` is in a namespace that `consumers` does not allow.

@@ -75,10 +75,11 @@ fn site_request(args: &SiteArgs, read_text: ReadText) -> Result<SiteRequest, Err
         "" => Err(format!("{}: the file is empty", path.display())),
         text => Ok(text.to_owned()),
     };
+    let read_ca = |path: &Path| read(path).map_err(|error| format!("expected a PEM file: {error}"));
 
     Ok(SiteRequest {
         servers: args.origin.clone(),
-        ca: args.origin_ca_file.as_deref().map(read).transpose().map_err(Error::Input)?,
+        ca: args.origin_ca_file.as_deref().map(read_ca).transpose().map_err(Error::Input)?,
         token: args.origin_token_file.as_deref().map(read).transpose().map_err(Error::Input)?,
     })
 }

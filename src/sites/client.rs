@@ -14,6 +14,7 @@ use nacre_transport::outbound::grpc::{
     CallError, Client, ClientOptions, ConnectionDriver, Responses,
 };
 use nacre_transport::outbound::{Endpoint, Socket, TrustRoots, authority};
+use std::io::ErrorKind;
 use std::pin::pin;
 use std::rc::Rc;
 
@@ -111,6 +112,9 @@ impl Server {
         let Some(trust) = trust else { return Ok(Client::handshake(socket, options).await?) };
 
         let stream = trust.connect_h2(&self.host, socket).await.map_err(|error| {
+            if error.kind() != ErrorKind::InvalidData {
+                return unavailable(format!("the connection ended in the TLS handshake: {error}"));
+            }
             unavailable(format!(
                 "the TLS handshake failed: {error}; check the CA, the names in the origin's \
                  certificate, and that its gRPC port uses TLS"

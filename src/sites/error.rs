@@ -23,6 +23,9 @@ impl From<CallError> for MirrorError {
         let CallError::Status { code, message } = error else {
             return match error {
                 CallError::TooLarge(_) => Self::TooLarge(error.to_string()),
+                CallError::Io(_) | CallError::Http2(_) => {
+                    Self::Unavailable(format!("the connection ended ({error})"))
+                }
                 _ => Self::Unavailable(error.to_string()),
             };
         };

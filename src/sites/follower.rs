@@ -5,14 +5,18 @@ mod services;
 
 use crate::error::MirrorError;
 use crate::limits::STALE_MS;
+use bytes::Bytes;
 use configs::{ConfigPlan, Listing};
 pub use configs::{ConfigWrite, WriteOutcome};
 use nacre_messages::sites::MirrorStatus;
-use nacre_proto::typed::site::{Checkpoint, ExportedConfig, Exports, WatchExportsResponse};
+use nacre_proto::typed::site::{
+    Checkpoint, ExportedConfig, ExportedService, Exports, WatchExportsResponse,
+};
 use nacre_shards::config::rules::Limits;
 use nacre_shards::config::sharing::record::PER_NAMESPACE_MAX;
-use nacre_shards::config::sharing::sites::Mirror;
+use nacre_shards::config::sharing::sites::{Mirror, SiteEdit};
 use nacre_shards::config::table::Tables;
+use nacre_shards::durable::sites::edit_command;
 use nacre_shards::time::Now;
 use services::ServiceCopies;
 use std::sync::Arc;
@@ -89,6 +93,16 @@ impl Follower {
         self.stream = None;
     }
 
+    /// Whether this node has had no complete listing of the origin since it started.
+    pub fn needs_peer_copies(&self) -> bool {
+        self.matched_ms.is_none()
+    }
+
+    /// Adds the services that another node of this site holds, until the origin has been read.
+    pub fn add_peer_copies(&mut self, services: &[ExportedService]) -> Result<(), MirrorError> {
+        if self.needs_peer_copies() { self.services.adopt(&self.mirror, services) } else { Ok(()) }
+    }
+
     /// Removes the instances of a mirror that was deleted.
     pub fn clear(&mut self) {
         self.end_stream();
@@ -141,7 +155,7 @@ impl Follower {
 
     /// Follows the time and the local configs. Call it several times a second.
     pub fn tick(&mut self, now: Now) {
-        self.services.set_stale(self.is_stale(now));
+        self.services.set_stale(self.matched_ms.is_none() || self.is_stale(now));
         self.configs.compare(&self.tables, &self.mirror.namespace, now.tick_ms);
     }
 
@@ -153,6 +167,18 @@ impl Follower {
         }
     }
 
+    /// The command that stores the start or the end of a mass deletion, so that a restart does not
+    /// forget it. The leader commits it before any config.
+    pub fn due_record(&self) -> Option<Bytes> {
+        self.stream.as_ref().filter(|stream| stream.has_matched)?;
+
+        let holds_deletions = self.configs.held_count(&self.mirror) > 0;
+        (holds_deletions != self.mirror.holds_deletions).then(|| {
+            let mirror = Mirror { holds_deletions, ..Mirror::clone(&self.mirror) };
+            edit_command(&SiteEdit::PutMirror { mirror })
+        })
+    }
+
     /// Builds the batch from what the origin has just returned for `writes`, and keeps in `writes`
     /// only those that are part of it. `None` if none is.
     pub fn build_batch(
@@ -161,7 +187,7 @@ impl Follower {
         configs: &[ExportedConfig],
         limits: Limits,
         now: Now,
-    ) -> Option<bytes::Bytes> {
+    ) -> Option<Bytes> {
         self.configs.build_batch((&self.tables, &self.mirror), writes, configs, limits, now)
     }
 

@@ -5,13 +5,17 @@ use crate::error::MirrorError;
 use crate::follower::{Follower, WriteOutcome};
 use crate::limits::{POLL_INTERVAL, RECONNECT_DELAY_MAX, RELIST_DELAY, SEND_TIMEOUT};
 use crate::state::SiteState;
-use crate::wire;
+use crate::{peers, wire};
 use bytes::Bytes;
 use futures_lite::future;
+use nacre_api::http_api::Api;
 use nacre_node::reactor::shard_client::ShardClient;
-use nacre_node::telemetry::members::{MemberStatus, Members};
+use nacre_node::telemetry::members::{Member, MemberStatus, Members};
 use nacre_proto::code::Code;
-use nacre_proto::typed::site::{ReadConfigsRequest, ReadConfigsResponse, WatchExportsRequest};
+use nacre_proto::standard::Message;
+use nacre_proto::typed::site::{
+    ReadConfigsRequest, ReadConfigsResponse, WatchExportsRequest, WatchExportsResponse,
+};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{self, Task, sleep, tick, with_timeout, yield_if_slice_ended};
@@ -23,7 +27,7 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 use nacre_shards::time::Now;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -40,6 +44,8 @@ pub struct Importer {
     pub tables: Arc<Tables>,
     pub shard_client: ShardClient,
     pub members: Members,
+    /// Reaches the other nodes of this cluster.
+    pub api: Api,
     pub is_standalone: bool,
     pub core_wakers: Arc<[Arc<CoreWaker>]>,
     /// The limits of this node's config writes.
@@ -119,7 +125,10 @@ impl Importer {
         follower.borrow_mut().end_stream();
 
         let (this, shared, own_site) = (Rc::clone(self), Rc::clone(&follower), Arc::clone(site));
-        let _task = executor::spawn(async move { this.stay_connected(&shared, &own_site).await });
+        let _task = executor::spawn(async move {
+            future::zip(this.copy_from_peers(&shared), this.stay_connected(&shared, &own_site))
+                .await;
+        });
         RunningMirror { follower, site: Arc::clone(site), _task }
     }
 
@@ -148,6 +157,41 @@ impl Importer {
         self.members.set_alert(ALERT, (!alert.is_empty()).then_some(alert));
 
         self.state.set_statuses(statuses);
+    }
+
+    /// Until the origin has been read, takes the copies of each other node once.
+    async fn copy_from_peers(&self, follower: &RefCell<Follower>) {
+        let mut copied = BTreeSet::new();
+        while !self.is_standalone && follower.borrow().needs_peer_copies() {
+            for member in self.members.snapshot().iter() {
+                if member.status == MemberStatus::Up
+                    && !copied.contains(&member.node)
+                    && self.copy_from_peer(follower, member).await.is_some()
+                {
+                    copied.insert(member.node);
+                }
+            }
+            tick(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns `None` if the peer must be asked again.
+    async fn copy_from_peer(&self, follower: &RefCell<Follower>, member: &Member) -> Option<()> {
+        let namespace = follower.borrow().mirror().namespace.clone();
+        let mut position = Some(Default::default());
+
+        while let Some(after) = position.filter(|_| follower.borrow().needs_peer_copies()) {
+            let bytes =
+                self.api.fetch_mirror_page(member.clone(), namespace.clone(), after).await?;
+            let page = WatchExportsResponse::decode(&*bytes).ok()?;
+            position = peers::next_position(&page);
+
+            if let Err(error) = self.change(follower, |it, _| it.add_peer_copies(&page.services)) {
+                self.record_error(follower, format!("{}: {error}", member.address), true);
+                break;
+            }
+        }
+        Some(())
     }
 
     /// Reads from one server after the other. It starts at a random one, to spread the nodes.
@@ -225,6 +269,14 @@ impl Importer {
         namespace: &str,
     ) -> Result<Infallible, MirrorError> {
         loop {
+            let record = follower.borrow().due_record().filter(|_| self.is_leader());
+            if let Some(record) = record {
+                // The follower sees the changed record at the next poll.
+                self.commit(follower, record).await;
+                sleep(2 * POLL_INTERVAL).await;
+                continue;
+            }
+
             let mut writes = match self.is_leader() {
                 true => follower.borrow().due_writes(self.now()),
                 false => Vec::new(),

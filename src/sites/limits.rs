@@ -45,6 +45,9 @@ pub const MESSAGE_BYTES: usize = 32 << 10;
 /// Maximum encoded size of one service, which is always sent whole.
 pub const SERVICE_BYTES_MAX: usize = 8 << 20;
 
+/// A larger service is not passed to a starting node, because it would not fit in a node query.
+pub const PEER_SERVICE_BYTES_MAX: usize = 4 << 20;
+
 /// Maximum size of a message that an importer accepts. The largest config must fit.
 pub const RESPONSE_BYTES_MAX: usize = 32 << 20;
 

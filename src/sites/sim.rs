@@ -7,7 +7,7 @@ mod scenarios;
 use crate::follower::{Follower, WriteOutcome};
 use crate::limits::{SERVICE_BYTES_MAX, STALE_MS};
 use crate::publisher::{Grant, OriginNode, Publisher};
-use crate::wire;
+use crate::{peers, wire};
 use nacre_messages::sites::MirrorStatus;
 use nacre_proto::standard::Message;
 use nacre_shards::config::rules::ConfigSettings;
@@ -148,6 +148,10 @@ impl World {
     /// Lets the leader write one batch.
     fn write_configs(&mut self, at: usize) {
         let (now, leader) = (self.now, self.sites[at].leader);
+        if let Some(record) = self.follower(at, leader).due_record() {
+            self.sites[at].commit(record, now);
+        }
+
         let mut writes = self.follower(at, leader).due_writes(now);
         let Some(stream) = &self.sites[at].nodes[leader].stream else { return };
 
@@ -184,6 +188,17 @@ impl World {
 
     fn restart(&mut self, at: usize, node: usize) {
         self.sites[at].restart(node, self.now);
+        let page =
+            peers::read_page(&self.sites[at].nodes[1 - node].tables, MIRROR, &Default::default());
+        if self.follower(at, node).add_peer_copies(&page.services).is_ok() {
+            self.sites[at].nodes[node].run(self.now);
+            assert_eq!(
+                self.mirrored_ports(at, node),
+                self.mirrored_ports(at, 1 - node),
+                "F4: a restart"
+            );
+        }
+
         for reader in 0..2 {
             let stream = &self.sites[1 - at].nodes[reader].stream;
             if stream.as_ref().is_some_and(|it| it.origin_node == node) {
@@ -198,6 +213,7 @@ impl World {
         site.log.truncate(log_len);
         site.model = model;
         site.cluster_id += "'";
+        site.restart(1, self.now);
         (0..2).for_each(|node| self.restart(at, node));
     }
 
@@ -206,6 +222,7 @@ impl World {
         if status.state == "paused" {
             self.sites[at].edit_mirror(self.now, |mirror| {
                 mirror.confirmations += 1;
+                mirror.holds_deletions = false;
                 mirror.origin_cluster_id = status.origin_cluster_id;
             });
         }
@@ -284,7 +301,7 @@ impl World {
             // F1: own instances are always served. A stale mirror only replaces them.
             let site = &mut self.sites[at];
             let mut expected = site.model.ports.get(&name).cloned().unwrap_or_default();
-            if status.state != "stale" || expected.is_empty() {
+            if !matches!(&*status.state, "stale" | "connecting") || expected.is_empty() {
                 expected.extend(mirrored);
             }
             assert_eq!(site.nodes[node].ports(PROD, &name, self.now), expected, "F1: {name}");

@@ -3,13 +3,14 @@
 use crate::client::{Connection, Server};
 use crate::error::MirrorError;
 use crate::limits::{STREAMS_MAX, STREAMS_PER_TOKEN_MAX};
-use crate::wire;
+use crate::{peers, wire};
 use arc_swap::ArcSwap;
 use event_listener::{Event, EventListener};
 use futures_lite::future::BoxedLocal;
 use nacre_api::sites::{Origin, SiteReplication};
 use nacre_messages::sites::{ExportReader, MirrorStatus};
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
+use nacre_proto::standard::Message;
 use nacre_proto::typed::site::{GetOriginRequest, GetOriginResponse};
 use nacre_shards::config::sharing::sites::Site;
 use nacre_shards::config::table::Tables;
@@ -131,6 +132,10 @@ impl SiteReplication for SiteState {
 
     fn readers(&self) -> Vec<ExportReader> {
         self.readers.load().iter().map(|reader| ExportReader::clone(reader)).collect()
+    }
+
+    fn read_mirror_page(&self, tables: &Tables, namespace: &str, after: &[String; 2]) -> Vec<u8> {
+        peers::read_page(tables, namespace, after).encode_to_vec()
     }
 
     fn probe(

@@ -84,7 +84,7 @@ pub(super) async fn run_core(
     ai::serve_grpc(&reactor_state, &api);
     #[cfg(feature = "xds")]
     register_xds(&reactor_state, &shared, core);
-    shared.sites.serve(&reactor_state, &shared, core);
+    shared.sites.serve(&reactor_state, &api, &shared, core);
     passwords::spawn_baseline_task(&state.authenticator, reactor_state.replica.as_ref());
     dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());

@@ -1,6 +1,7 @@
 //! Starts the exports to other sites and the mirrors, if the build has the feature.
 
 use crate::startup::shared::NodeContext;
+use nacre_api::http_api::Api;
 use nacre_api::sites::SiteReplication;
 use nacre_node::reactor::turn::Reactor;
 use nacre_node::telemetry::metrics::MetricsConfig;
@@ -25,7 +26,7 @@ impl Sites {
     }
 
     /// Serves this cluster's exports on a core. The first core also runs the mirrors.
-    pub fn serve(&self, reactor: &Reactor, shared: &NodeContext, core: usize) {
+    pub fn serve(&self, reactor: &Reactor, api: &Api, shared: &NodeContext, core: usize) {
         let state = &reactor.core_state;
         let origin = nacre_sites::OriginService {
             state: Arc::clone(&self.0),
@@ -46,6 +47,7 @@ impl Sites {
                 tables: Arc::clone(&shared.tables),
                 shard_client: state.shard_client.for_component("mirror"),
                 members: shared.info.members.clone(),
+                api: api.clone(),
                 is_standalone: shared.settings.cluster.is_none(),
                 core_wakers: Arc::clone(&shared.core_wakers),
                 limits: shared.info.config.limits(),
@@ -71,5 +73,5 @@ impl Sites {
         None
     }
 
-    pub fn serve(&self, _: &Reactor, _: &NodeContext, _: usize) {}
+    pub fn serve(&self, _: &Reactor, _: &Api, _: &NodeContext, _: usize) {}
 }

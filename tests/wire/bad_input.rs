@@ -254,7 +254,7 @@ fn ignores_query(path: &str, method: &str) -> bool {
         || ends(&["/serverlist", "/openapi.json", "/login", "/names", "/announcement", "/guide"])
         || ends(&["/readiness", "/liveness", "/nacre/me", "/nacre/troubles", "/nacre/clients"])
         || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks", "/nacre/alerts"])
-        || ends(&["/change/attention", "/nacre/problems"])
+        || ends(&["/change/attention", "/nacre/problems", "/core/sites"])
         || path.starts_with("/actuator")
         || method == "GET"
             && (ends(&["/switches", "/v1/console/namespaces", "/client/list", "/v1/cs/health"])

@@ -22,6 +22,7 @@ use super::changes::local_survey;
 use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
+use super::namespace::sites;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
 pub(super) use delivery::{WatchKind, delivery_status};
 use nacre_proto::text::Pairs;
@@ -66,7 +67,8 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
             explain::service::local_clients(api, name, address.as_deref()).await
         }
         NodeQuery::Admin(request) => admin::run_forwarded(api, request).await,
-        NodeQuery::Sites => Ok(super::namespace::sites::local_report(api)),
+        NodeQuery::Sites => Ok(sites::local_report(api)),
+        NodeQuery::MirrorPage { namespace, after } => Ok(sites::local_page(api, namespace, after)),
         NodeQuery::Rules => Ok(rules::local_rules(api)),
         NodeQuery::Plugins => Ok(plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {

@@ -219,13 +219,14 @@ fn describe_site_edit(edit: SiteEdit) -> ChangeDescription {
         SiteEdit::DeleteSite { name } => ("site.delete", format!("site/{name}"), String::new()),
         SiteEdit::PutMirror { mirror } => {
             let detail = format!(
-                "origin={}/{} origin_cluster={} consumers={} delay_seconds={} confirmations={} \
-                 releases={}",
+                "origin={}/{} origin_cluster={} consumers={} delay_seconds={} holds_deletions={} \
+                 confirmations={} releases={}",
                 mirror.site,
                 mirror.source_namespace,
                 mirror.origin_cluster_id,
                 mirror.consumers.join(","),
                 mirror.delay_seconds,
+                mirror.holds_deletions,
                 mirror.confirmations,
                 mirror.releases
             );

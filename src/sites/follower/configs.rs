@@ -100,7 +100,7 @@ struct Pending {
     changed_ms: TickMs,
     /// No export covers the name any longer, so the copy goes at once.
     is_withdrawn: bool,
-    /// The config is part of a mass deletion.
+    /// This node has seen the config go in a mass deletion.
     is_held: bool,
     is_released: bool,
     retry_ms: u64,
@@ -108,6 +108,12 @@ struct Pending {
     is_suspect: bool,
     /// Why it was rejected alone.
     rejection: Option<String>,
+}
+
+impl Pending {
+    fn is_held_in(&self, mirror: &Mirror) -> bool {
+        self.is_held || mirror.holds_deletions && self.target.is_none() && !self.is_withdrawn
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -237,7 +243,7 @@ impl ConfigPlan {
         let remaining_ms = u64::try_from(pending.changed_ms + delay_ms - TickMs::from(now_ms));
 
         match remaining_ms {
-            _ if pending.is_held || self.has_other_origin(mirror) => Wait::Confirmation,
+            _ if pending.is_held_in(mirror) || self.has_other_origin(mirror) => Wait::Confirmation,
             _ if pending.is_withdrawn || pending.is_released => Wait::Write,
             Ok(remaining_ms @ 1..) => Wait::Delay { remaining_ms },
             _ => Wait::Write,
@@ -331,8 +337,13 @@ impl ConfigPlan {
         }
     }
 
+    /// The number of deletions that wait for a confirmation.
+    pub fn held_count(&self, mirror: &Mirror) -> usize {
+        self.pending.values().filter(|it| it.is_held_in(mirror)).count()
+    }
+
     pub fn pause_reason(&self, mirror: &Mirror) -> Option<String> {
-        let cause = match self.pending.values().filter(|it| it.is_held).count() {
+        let cause = match self.held_count(mirror) {
             _ if self.has_other_origin(mirror) => {
                 "configs are not copied, because the origin was restored or replaced".to_owned()
             }

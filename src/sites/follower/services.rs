@@ -6,6 +6,7 @@ use nacre_messages::sites::MirrorStatus;
 use nacre_proto::typed::site::{Checkpoint, ExportedService, Name};
 use nacre_shards::budget::usage::{Amount, Ledger};
 use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::rules::is_ai_registry_name;
 use nacre_shards::config::sharing::sites::Mirror;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::ServiceKey;
@@ -64,7 +65,7 @@ impl ServiceCopies {
             digest: 0,
             overflow: None,
             total: Amount::default(),
-            provenance: Provenance::Mirror,
+            provenance: Provenance::StaleMirror,
             changes: Vec::new(),
             is_changed: false,
         }
@@ -108,40 +109,78 @@ impl ServiceCopies {
 
     fn put(&mut self, mirror: &Mirror, service: &ExportedService) -> Result<(), MirrorError> {
         let key = service_key(mirror, service.name.as_ref())?;
-        let every_name = [wire::name("*", "*")];
+        self.unlist(&key);
+        self.digest = self.digest.wrapping_add(service.fingerprint);
+
+        let fingerprint = Some(service.fingerprint);
+        if self.held.get(&key).is_some_and(|old| old.fingerprint == fingerprint) {
+            return Ok(());
+        }
+
+        // Skip what does not fit, and fail only at the checkpoint: its removals may make room.
+        let copy = self.build_copy(mirror, key, service)?;
+        if let Err(text) = self.store(mirror, Held { copy, fingerprint }) {
+            self.overflow.get_or_insert(text);
+        }
+        Ok(())
+    }
+
+    /// Adds a peer's copies of the services that this node lacks, as if from an earlier stream.
+    pub fn adopt(
+        &mut self,
+        mirror: &Mirror,
+        services: &[ExportedService],
+    ) -> Result<(), MirrorError> {
+        // The peer has already renamed the clusters.
+        let mirror = &Mirror { cluster_names: Vec::new(), ..mirror.clone() };
+        let result = services.iter().try_for_each(|service| {
+            let key = service_key(mirror, service.name.as_ref())?;
+            if !self.held.contains_key(&key) {
+                let copy = self.build_copy(mirror, key.clone(), service)?;
+                self.store(mirror, Held { copy, fingerprint: None })
+                    .map_err(MirrorError::TooLarge)?;
+                self.unlisted.insert(key);
+            }
+            Ok(())
+        });
+
+        self.publish();
+        result
+    }
+
+    fn build_copy(
+        &self,
+        mirror: &Mirror,
+        key: ServiceKey,
+        service: &ExportedService,
+    ) -> Result<Arc<SourceCopy>, MirrorError> {
         if service.instances.is_empty()
-            || !wire::is_covered(&every_name, Kind::Service, key.group(), key.service())
+            || is_ai_registry_name(Kind::Service, key.group(), key.service())
         {
             let text = format!("service {} is empty or reserved", key.grouped());
             return Err(MirrorError::Protocol(text));
         }
 
-        self.unlist(&key);
-        self.digest = self.digest.wrapping_add(service.fingerprint);
-        let old = self.held.get(&key);
-        if old.is_some_and(|old| old.fingerprint == Some(service.fingerprint)) {
-            return Ok(());
-        }
-
         let hosts = service.instances.iter().map(|it| wire::import_instance(mirror, &key, it));
-        let copy = Arc::new(SourceCopy {
+        Ok(Arc::new(SourceCopy {
             hosts: hosts.collect::<Result<Vec<Host>, _>>()?.into(),
-            key: key.clone(),
             metadata: service.protect_threshold.map(|it| ServiceMetadata { protect_threshold: it }),
             paced_until_ms: 0,
             provenance: self.provenance,
-        });
+            key,
+        }))
+    }
 
-        // Skip what does not fit, and fail only at the checkpoint: its removals may make room.
-        let growth = footprint(&copy) - old.map(|old| footprint(&old.copy)).unwrap_or_default();
-        if let Err(text) = self.check_growth(mirror, growth) {
-            self.overflow.get_or_insert(text);
-            return Ok(());
-        }
+    /// Fails, and keeps the old copy, if the new one exceeds a quota.
+    fn store(&mut self, mirror: &Mirror, new: Held) -> Result<(), String> {
+        let key = new.copy.key.clone();
+        let old = self.held.get(&key).map(|old| footprint(&old.copy));
+        let growth = footprint(&new.copy) - old.unwrap_or_default();
+        self.check_growth(mirror, growth)?;
 
         self.account(&key, growth);
-        self.changes.push((key.clone(), Some(Arc::clone(&copy))));
-        self.held.insert(key, Held { copy, fingerprint: Some(service.fingerprint) });
+        self.changes.push((key.clone(), Some(Arc::clone(&new.copy))));
+        self.held.insert(key, new);
         Ok(())
     }
 

@@ -89,6 +89,40 @@ fn a_mass_deletion_waits_for_a_confirmation() {
 }
 
 #[test]
+fn held_deletions_outlast_restarts_until_the_origin_is_repaired() {
+    let mut world = world_with_configs(DELETIONS_MAX + 3, 0);
+    let names: Vec<_> = (0..DELETIONS_MAX + 2).map(|at| format!("c{at}")).collect();
+    for name in &names {
+        world.sites[1].set_config(name, None, world.now);
+        world.settle(1);
+    }
+
+    (0..2).for_each(|node| world.restart(0, node));
+    world.settle(3);
+    assert_eq!((config_count(&world), &*world.status(0, 1).state), (3, "paused"));
+
+    names.iter().for_each(|name| world.sites[1].set_config(name, Some("1"), world.now));
+    world.settle(3);
+    assert_eq!(world.status(0, 1).state, "current");
+    assert!(!world.follower(0, 1).mirror().holds_deletions);
+}
+
+#[test]
+fn a_restarted_node_takes_the_copies_of_its_peer() {
+    let mut world = world_with_configs(0, 0);
+    ["s", "t"].into_iter().for_each(|name| world.sites[1].set_instance(name, 1, true, world.now));
+    world.settle(1);
+
+    world.restart(0, 0);
+    world.advance(STALE_MS);
+    assert_eq!(ports(&mut world, PROD, "s"), [1]);
+
+    world.sites[1].set_instance("s", 1, false, world.now);
+    world.settle(1);
+    assert_eq!([ports(&mut world, PROD, "s"), ports(&mut world, PROD, "t")], [vec![], vec![1]]);
+}
+
+#[test]
 fn removing_the_exports_empties_the_mirror_at_once() {
     let mut world = world_with_configs(DELETIONS_MAX + 1, 600);
     world.sites[1].set_instance("s", 1, true, world.now);

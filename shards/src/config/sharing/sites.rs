@@ -48,6 +48,8 @@ encoded! {
         /// PEM certificates; empty for the system trust store.
         pub ca: String,
         pub token: SiteToken,
+        /// The token's role at the site, which determines what the mirrors hold.
+        pub role: String,
         pub user: String,
         pub modified_ms: u64,
         pub revision: u64,
@@ -74,6 +76,8 @@ encoded! {
         pub quota_bytes: u64,
         /// The cluster whose configs are copied. Those of another one wait for a confirmation.
         pub origin_cluster_id: String,
+        /// The leader has seen a mass deletion, so all deletions wait for a confirmation.
+        pub holds_deletions: bool,
         /// How often an operator has confirmed the paused config changes.
         pub confirmations: u64,
         /// How often an operator has ended the delay of the pending config changes.

@@ -155,9 +155,9 @@ fn a_mirror_and_its_exports_load_from_the_records() {
 
 #[test]
 fn commands_and_records_keep_their_encoding_and_need_version_7() {
-    let site = b"\x01\x01s\x01\x16https://localhost:8848\x03pem\x09nacre_t_1\x03ann\x07";
+    let site = b"\x01\x01s\x01\x16https://localhost:8848\x03pem\x09nacre_t_1\x01r\x03ann\x07";
     let stored = b"\x03\x01m\x01s\x04prod\x01\x06public\x00\x01\x02sh\x02bj\x80\x80\x80\x80\x01\
-        \x011\x00\x00\x03ann\x07";
+        \x011\x00\x00\x00\x03ann\x07";
     let put_mirror = SiteEdit::PutMirror { mirror: mirror("m", "s", &[PUBLIC]) };
     for (edit, encoded) in [
         (put_site("s"), [&site[..], b"\x00"].concat()),

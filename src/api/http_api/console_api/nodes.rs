@@ -76,6 +76,11 @@ pub enum NodeQuery {
     Admin(nacre_messages::admin::Request),
     /// The states of the node's mirrors, and the readers of its exports.
     Sites,
+    /// A page of a mirror's services, in hexadecimal; see [`Api::fetch_mirror_page`].
+    MirrorPage {
+        namespace: String,
+        after: [String; 2],
+    },
     Rules,
     Plugins,
     /// Applies and persists the limit rule for `point`, or the connection limit rule if `point` is

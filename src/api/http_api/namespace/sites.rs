@@ -2,14 +2,16 @@
 
 mod edits;
 
-use crate::http_api::console_api::nodes::{NodeQuery, query_nodes};
+use crate::http_api::console_api::nodes::{NodeQuery, query_node, query_nodes};
 use crate::http_api::input::Input;
 use crate::http_api::operation::AuthRequirement::UserManagement;
 use crate::http_api::operation::prelude::*;
 use crate::http_api::{Api, CallError};
 use edits::Decision;
+use futures_lite::future::BoxedLocal;
 use nacre_messages::sites::{self as message, ExportReader, MirrorStatus};
 use nacre_messages::to_json;
+use nacre_node::telemetry::members::Member;
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::config::sharing::sites::{Mirror, Site};
 use nacre_shards::validate::read::check_ready;
@@ -73,6 +75,27 @@ struct NodeReport {
 pub(in crate::http_api) fn local_report(api: &Api) -> Value {
     let Some(sites) = &api.info.sites else { return Value::Null };
     json!({ "mirrors": *sites.statuses(), "readers": sites.readers() })
+}
+
+pub(in crate::http_api) fn local_page(api: &Api, namespace: &str, after: &[String; 2]) -> Value {
+    let page = api.info.sites.as_ref().map(|it| it.read_mirror_page(&api.tables, namespace, after));
+    page.map(hex::encode).into()
+}
+
+impl Api {
+    /// Asks another node for [`crate::sites::SiteReplication::read_mirror_page`]. `None` if it
+    /// does not respond.
+    pub fn fetch_mirror_page(
+        &self,
+        member: Member,
+        namespace: String,
+        after: [String; 2],
+    ) -> BoxedLocal<Option<Vec<u8>>> {
+        let (api, query) = (self.clone(), NodeQuery::MirrorPage { namespace, after });
+        Box::pin(
+            async move { hex::decode(query_node(&api, &member, &query).await?.as_str()?).ok() },
+        )
+    }
 }
 
 /// This node's status of a mirror; `None` if the namespace is none, or the mirror is just starting.

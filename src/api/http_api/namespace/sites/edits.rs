@@ -79,6 +79,19 @@ async fn probe(api: &Api, site: &Site, known: &[String]) -> Result<Origin, CallE
     result.map_err(CallError::invalid)
 }
 
+/// Another role has other exports, so its token would replace everything in the site's mirrors.
+fn check_same_role(api: &Api, site: &Site, role: &str) -> Result<(), CallError> {
+    let rules = api.tables.sharing().rules();
+    if role == site.role || rules.sites.mirrors.values().all(|mirror| mirror.site != site.name) {
+        return Ok(());
+    }
+    Err(CallError::invalid(format!(
+        "the token has the role {role:.64}, but the site's mirrors were made with {}: expected a \
+         token of that role",
+        site.role
+    )))
+}
+
 pub async fn put_site(api: &Api, input: &Input<'_>) -> JsonResult {
     check_store(api)?;
     let name = input.required("name")?.trim();
@@ -112,17 +125,21 @@ pub async fn put_site(api: &Api, input: &Input<'_>) -> JsonResult {
         }
     };
 
-    let site = Site {
+    let mut site = Site {
         name: name.to_owned(),
         servers,
         ca,
         token,
+        role: old.as_ref().map(|old| old.role.clone()).unwrap_or_default(),
         user: user_name(input),
         modified_ms: api.authenticator.now().unix_ms,
         revision: old.as_ref().map_or(0, |old| old.revision),
     };
     site.validate().map_err(CallError::invalid)?;
-    probe(api, &site, known).await?;
+
+    let role = probe(api, &site, known).await?.role;
+    check_same_role(api, &site, &role)?;
+    site.role = role;
 
     commit_sharing_command(api, edit_command(&SiteEdit::PutSite { site })).await
 }
@@ -168,6 +185,7 @@ async fn new_mirror(api: &Api, namespace: &str, body: &MirrorRequest) -> Result<
         cluster_names: Vec::new(),
         quota_bytes: DEFAULT_QUOTA_BYTES,
         origin_cluster_id: cluster_id,
+        holds_deletions: false,
         confirmations: 0,
         releases: 0,
         user: String::new(),
@@ -243,6 +261,7 @@ pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonRes
     match decision {
         Decision::Confirm if status.state == "paused" => {
             mirror.confirmations += 1;
+            mirror.holds_deletions = false;
             mirror.origin_cluster_id = status.origin_cluster_id;
         }
         Decision::Confirm => return Err(conflict(format!("mirror {namespace} is not paused"))),
