@@ -81,6 +81,11 @@ fn console_manages_sharing() {
 }
 
 #[test]
+fn console_manages_sites_and_mirrors() {
+    run_browser_tests("sites");
+}
+
+#[test]
 fn console_shows_clients() {
     run_browser_tests("clients");
 }

@@ -471,6 +471,10 @@ export interface ConfigExplanation {
    * Similar names, if this one gives clients nothing.
    */
   matches: NearMatch[];
+  /**
+   * The mirrors that the name is in or links to, on the node that responds.
+   */
+  mirrors: MirrorStatus[];
   name: string;
   namespaceExists: boolean;
   namespaceId: string;
@@ -486,6 +490,77 @@ export interface ConfigExplanation {
    * The nodes that did not respond.
    */
   silent: string[];
+}
+/**
+ * The state of a mirror on one node.
+ */
+export interface MirrorStatus {
+  /**
+   * The time since the copy last matched the origin. Null if it never has on this node.
+   */
+  ageMs: number | null;
+  configBytes: number;
+  /**
+   * The configs that the origin exports.
+   */
+  configCount: number;
+  /**
+   * What the instances count against the quota.
+   */
+  instanceBytes: number;
+  instanceCount: number;
+  /**
+   * The most recent error, which may have ended; empty if there was none.
+   */
+  lastError: string;
+  lastErrorTime: number;
+  /**
+   * Identifies the origin's configs. A confirmation or release can be conditional on it.
+   */
+  listing: string;
+  namespaceId: string;
+  /**
+   * Empty on a standalone node.
+   */
+  node: string;
+  /**
+   * The origin's cluster ID; empty until the first match.
+   */
+  originClusterId: string;
+  /**
+   * The first 100 of them.
+   */
+  pending: PendingConfig[];
+  /**
+   * The number of config changes that the mirror does not have yet.
+   */
+  pendingCount: number;
+  /**
+   * Why the state is not `current`, and what to do; otherwise empty.
+   */
+  reason: string;
+  /**
+   * The origin's server that this node reads; empty while it is not connected.
+   */
+  server: string;
+  serviceCount: number;
+  site: string;
+  sourceNamespaceId: string;
+  /**
+   * `paused`: configs wait for a confirmation. `failing`: some configs cannot be stored, or
+   * the origin exports nothing. Services are current in both states.
+   */
+  state: "connecting" | "current" | "stale" | "paused" | "failing";
+}
+export interface PendingConfig {
+  action: "publish" | "delete";
+  dataId: string;
+  groupName: string;
+  /**
+   * The rest of the delay.
+   */
+  remainingMs: number;
+  waitsFor: "confirmation" | "delay" | "write";
 }
 /**
  * The namespace and group from which a linked name is served.
@@ -600,11 +675,29 @@ export interface Export {
   namespaceId: string;
   pattern: string;
   revision: number;
+  roles: string[];
   user: string;
+}
+/**
+ * A stream from this cluster to a node of another site.
+ */
+export interface ExportReader {
+  address: string;
+  namespaceId: string;
+  /**
+   * The node of this cluster that serves the stream; empty on a standalone node.
+   */
+  node: string;
+  role: string;
+  sinceTime: number;
+  /**
+   * The name of the API token.
+   */
+  token: string;
 }
 export interface ExportRequest {
   comment?: string;
-  consumers: string[];
+  consumers?: string[];
   /**
    * True by default.
    */
@@ -612,6 +705,10 @@ export interface ExportRequest {
   groupName: string;
   kind: "service" | "config";
   pattern: string;
+  /**
+   * The roles whose API tokens other sites may read the export with.
+   */
+  roles?: string[];
 }
 /**
  * A config before and after a change; null where it does not exist.
@@ -696,6 +793,55 @@ export interface LinkedName {
 export interface LinkedNames {
   pageItems: LinkedName[];
   totalCount: number;
+}
+export interface Mirror {
+  clusterNames: {
+    [k: string]: string;
+  };
+  consumers: string[];
+  delaySeconds: number;
+  /**
+   * The links that use the mirror, as `namespace/name`.
+   */
+  links: string[];
+  modifyTime: number;
+  namespaceId: string;
+  /**
+   * The state on each node. The node that responds is first.
+   */
+  nodes: MirrorStatus[];
+  quotaBytes: number;
+  site: string;
+  sourceNamespaceId: string;
+  user: string;
+}
+/**
+ * Creates a mirror, or changes the given fields of one.
+ */
+export interface MirrorRequest {
+  /**
+   * The local name of each of the origin's clusters that is renamed.
+   */
+  clusterNames?: {
+    [k: string]: string;
+  } | null;
+  /**
+   * The local namespaces that may link to the mirror.
+   */
+  consumers?: string[] | null;
+  /**
+   * How long a config change must have been in effect at the origin before it is copied.
+   */
+  delaySeconds?: number | null;
+  /**
+   * The maximum bytes of the mirror's instances, and again of its configs.
+   */
+  quotaBytes?: number | null;
+  site: string;
+  /**
+   * The namespace at that site.
+   */
+  sourceNamespaceId: string;
 }
 export interface Policy {
   approvals: number;
@@ -798,6 +944,10 @@ export interface ServiceExplanation {
    * Similar names, if this one gives clients nothing.
    */
   matches: NearMatch[];
+  /**
+   * The mirrors that the name is in or links to, on the node that responds.
+   */
+  mirrors: MirrorStatus[];
   name: string;
   namespaceExists: boolean;
   namespaceId: string;
@@ -827,6 +977,10 @@ export interface ServiceSource {
   groupName: string;
   instanceCount: number;
   namespaceId: string;
+  /**
+   * The source is a stale mirror, which is used only if no other instance is available.
+   */
+  stale: boolean;
 }
 export interface ServiceSources {
   activatedByDeletion: Source | null;
@@ -879,6 +1033,45 @@ export interface SharingRule {
   pattern: string;
   revision: number;
   user: string;
+}
+export interface Site {
+  /**
+   * False if the system trust store is used.
+   */
+  hasCa: boolean;
+  modifyTime: number;
+  name: string;
+  servers: string[];
+  user: string;
+}
+/**
+ * Adds a site, or changes the given fields of one. Has no `Debug`, because it holds a token.
+ */
+export interface SiteRequest {
+  /**
+   * The PEM certificates of the CAs to trust; empty for the system trust store.
+   */
+  ca?: string | null;
+  /**
+   * The site's nodes or load balancers, with their HTTP ports, such as `https://sh1:8848`.
+   */
+  servers?: string[] | null;
+  /**
+   * An API token of the site. Required with a new server or CA.
+   */
+  token?: string | null;
+}
+export interface Sites {
+  mirrors: Mirror[];
+  /**
+   * The nodes of other sites that read this cluster's exports now.
+   */
+  readers: ExportReader[];
+  /**
+   * The nodes of this cluster that did not respond.
+   */
+  silent: string[];
+  sites: Site[];
 }
 export interface WaitingChange {
   /**

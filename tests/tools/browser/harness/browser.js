@@ -191,8 +191,8 @@ function helpers(page, server) {
       });
     },
 
-    /** The helpers for another tab. It takes over the login of this one. */
-    newTab: async () => helpers(await page.context().newPage(), server),
+    /** The helpers for another tab. On the same server, it takes over the login of this one. */
+    newTab: async (target = server) => helpers(await page.context().newPage(), target),
   };
   return self;
 }

@@ -173,8 +173,8 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
     >
       <RuleFields rule={rule} onChange={setRule} />
       {consumerFields}
-      <TextField mono label={t.roles} hint={t.rolesHint} value={roleText} onChange={setRoleText} />
       <Checkbox label={t.countInRollouts} checked={counts} onChange={setCounts} />
+      <TextField mono label={t.roles} hint={t.rolesHint} value={roleText} onChange={setRoleText} />
       <LostRoles roles={lostRoles} />
       {opened.revision > 0 && <Dependents dependents={opened.dependents} consumers={consumers} />}
     </FormDialog>

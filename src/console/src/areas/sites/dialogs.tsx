@@ -111,7 +111,7 @@ function SiteDialog({ sites, existing, close }: DialogProps<Site>) {
         hint={existing ? t.keepTokenHint : t.tokenHint}
         {...bind("token")}
       />
-      <p class="muted">{t.siteIsChecked}</p>
+      <p class="muted small">{t.siteIsChecked}</p>
     </FormDialog>
   );
 }
