@@ -12,6 +12,7 @@ mod namespaces;
 mod reruns;
 mod services;
 mod sharing;
+mod sites;
 mod sources;
 mod startup;
 mod support;
