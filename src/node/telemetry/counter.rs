@@ -308,6 +308,9 @@ entries! {
     "nacre_accepts_postponed", "Times that an overloaded core postponed accepting connections" {
         AcceptsPostponed [] = engine.accepts_postponed
     }
+    "nacre_closes_postponed", "Times that a core postponed closing disconnected sockets" {
+        ClosesPostponed [] = engine.closes_postponed
+    }
     "nacre_quick_acks", "Immediate acknowledgements, by outcome" {
         QuickAcks ["outcome" = "asked"] = engine.quick_acks,
         QuickAcksRefused ["outcome" = "refused"] = engine.quick_acks_failed,

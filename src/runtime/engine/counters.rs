@@ -16,6 +16,8 @@ pub struct Counters {
     pub closed_backlog_full: u64,
     /// Connections reset by the peer. Included in `closed`.
     pub closed_reset: u64,
+    /// Batches of closes that left sockets for a later batch.
+    pub closes_postponed: u64,
     /// Graceful closes that timed out.
     pub linger_timeouts: u64,
     /// Chunks received, and their bytes.

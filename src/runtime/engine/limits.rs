@@ -36,6 +36,15 @@ pub const COMPLETION_BATCH: usize = 64;
 /// Completions handled per event-loop iteration, so that sockets cannot starve cross-core messages.
 pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 
+/// Sockets closed in one batch; an event-loop iteration has one, or two if no input is pending.
+/// A close costs the kernel several times as much as noticing the disconnect, so after a mass
+/// disconnect the closes wait, and the other clients' requests do not. At least one batch of
+/// accepts, so that closes keep up with them.
+pub const CLOSES_PER_BATCH_MAX: usize = ACCEPTS_IN_FLIGHT;
+
+/// Capacity kept after a burst by the queue of sockets that await their close (8 bytes each).
+pub const CLOSE_QUEUE_CAPACITY: usize = 512;
+
 /// Receive buffers per ring, a power of two. Buffers are returned within the batch that used them.
 /// If none is left, the receive fails with ENOBUFS and is queued to be re-armed.
 pub const RECEIVE_BUFFERS: u16 = 256;

@@ -3,7 +3,7 @@
 
 use super::Handler;
 use super::counters::Counters;
-use super::limits::LINGER_MS;
+use super::limits::{CLOSE_QUEUE_CAPACITY, CLOSES_PER_BATCH_MAX, LINGER_MS};
 use super::outbox::OutboxPool;
 use super::pacer::AcceptPacer;
 use super::table::{CloseCause, NO_OUTBOX, SlotTable, Socket, State};
@@ -28,6 +28,8 @@ pub struct SendQueues {
     pub(super) dirty: Vec<Socket>,
     /// Closing sockets that are ready for the next step of their close.
     pub(super) closing: Vec<Socket>,
+    /// Sockets in [`State::Closing`] that wait for their close, oldest first. Each keeps its slot.
+    close_queue: VecDeque<Socket>,
     pub(super) quick_acks: Vec<Socket>,
     pub(super) ended: Vec<(Socket, CloseCause)>,
     /// Closing sockets with their deadlines, earliest first.
@@ -45,6 +47,7 @@ impl SendQueues {
             outboxes: OutboxPool::new(),
             dirty: Vec::new(),
             closing: Vec::new(),
+            close_queue: VecDeque::new(),
             quick_acks: Vec::new(),
             ended: Vec::new(),
             lingering: VecDeque::new(),
@@ -162,6 +165,31 @@ impl SendQueues {
         }
     }
 
+    /// Queues the last step of a close, and frees the send buffers. No I/O may be pending.
+    pub(super) fn queue_close(&mut self, socket: Socket) {
+        let Some(entry) = self.table.get(socket) else { return };
+        entry.state = State::Closing;
+        let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
+        if outbox != NO_OUTBOX {
+            self.outboxes.release(outbox);
+        }
+
+        self.close_queue.push_back(socket);
+    }
+
+    /// Removes the next batch from the close queue. The caller must close each of its sockets.
+    pub(super) fn take_close_batch(&mut self) -> Vec<Socket> {
+        let count = self.close_queue.len().min(CLOSES_PER_BATCH_MAX);
+        let batch = self.close_queue.drain(..count).collect();
+
+        if self.close_queue.is_empty() {
+            self.close_queue.shrink_to(CLOSE_QUEUE_CAPACITY);
+        } else {
+            self.counters.closes_postponed += 1;
+        }
+        batch
+    }
+
     pub(super) fn reset_timed_out_closes(&mut self) {
         while let Some(&(at, socket)) = self.lingering.front() {
             if at > self.now_ms {
@@ -198,6 +226,7 @@ impl SendQueues {
     pub(super) fn has_work(&self) -> bool {
         !(self.dirty.is_empty()
             && self.closing.is_empty()
+            && self.close_queue.is_empty()
             && self.quick_acks.is_empty()
             && self.ended.is_empty())
     }

@@ -47,7 +47,7 @@ pub(super) enum State {
     Finished,
     /// Pending io_uring requests are being cancelled. The socket closes when all have completed.
     Cancelling,
-    /// The io_uring request that closes the socket is pending.
+    /// No I/O is pending. The socket waits for its batch of closes, or the kernel is closing it.
     Closing,
 }
 

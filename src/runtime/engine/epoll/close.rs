@@ -17,21 +17,27 @@ impl Engine {
                     // If this fails the peer is gone, which the next receive reports.
                     let _ = self.descriptor(socket).map(|fd| shutdown(fd, Shutdown::Write));
                 }
-                State::DrainingLast if drained => self.close(socket),
-                State::Cancelling => self.close(socket),
+                State::DrainingLast if drained => self.stop_io(socket),
+                State::Cancelling => self.stop_io(socket),
                 _ => {}
             }
         }
+
+        for socket in self.sends.take_close_batch() {
+            self.close(socket);
+        }
+    }
+
+    /// Ignores the socket's further events, and queues its close.
+    fn stop_io(&mut self, socket: Socket) {
+        let Some(entry) = self.sends.table.get(socket) else { return };
+        (entry.receiving, entry.sending) = (false, false);
+        self.sends.queue_close(socket);
     }
 
     fn close(&mut self, socket: Socket) {
         let Some(entry) = self.sends.table.get(socket) else { return };
-        (entry.receiving, entry.sending) = (false, false);
         let is_reset = entry.reset;
-        let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
-        if outbox != NO_OUTBOX {
-            self.sends.outboxes.release(outbox);
-        }
         if let Some(fd) = self.descriptors[socket.slot as usize].take()
             && is_reset
         {

@@ -1,9 +1,12 @@
-//! Tests how an overloaded core slows down its accepts.
+//! Tests how an overloaded core slows down its accepts and its closes.
 
 use super::*;
-use crate::engine::limits::{ACCEPTS_IN_FLIGHT, OVERLOADED_ACCEPT_INTERVAL_MS};
+use crate::engine::limits::{ACCEPTS_IN_FLIGHT, CLOSES_PER_BATCH_MAX, OVERLOADED_ACCEPT_INTERVAL_MS};
 
-on_both_engines!(overloaded_core_accepts_in_paced_batches_and_serves_its_clients);
+on_both_engines!(
+    overloaded_core_accepts_in_paced_batches_and_serves_its_clients,
+    mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close,
+);
 
 /// Runs turns with a stopped clock until the condition holds.
 fn run_at(harness: &mut Harness, now_ms: u64, condition: impl Fn(&Counters) -> bool) {
@@ -32,4 +35,34 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: IoApi) 
     assert_eq!(harness.engine.connection_count(), 2 * BATCH);
     harness.engine.set_accept_rate(AcceptRate::Full);
     run_at(&mut harness, 1_000, |counters| counters.accepted == 3 * BATCH);
+}
+
+fn mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close(kind: IoApi) {
+    const VANISHING: usize = 10 * CLOSES_PER_BATCH_MAX;
+    let mut harness = Harness::echo_server(kind);
+    let (mut survivor, _) = harness.connect_pair();
+    let vanishing: Vec<_> = (0..VANISHING).map(|_| harness.connect_pair().0).collect();
+
+    for stream in &vanishing {
+        stream.shutdown(std::net::Shutdown::Write).unwrap();
+    }
+    survivor.write_all(b"ping").unwrap();
+    run_at(&mut harness, 0, |it| it.closed == VANISHING as u64 && it.sent_bytes == 4);
+
+    assert_eq!(harness.recorder.live.len(), 1, "the handler knows of every disconnect");
+    assert!(harness.engine.occupied_slots() > VANISHING / 2, "most closes are still queued");
+    assert!(harness.engine.sends().counters().closes_postponed > 0);
+
+    // The queued closes keep the core awake, and a new client gets none of their slots.
+    let started = now();
+    harness.engine.wait(0, Some(TIMEOUT));
+    assert!(now().duration_since(started) < TIMEOUT, "the core slept with closes queued");
+    let (mut newcomer, socket) = harness.connect_pair();
+    harness.run_until("all closed", |engine, _| engine.occupied_slots() == 2);
+
+    for mut stream in vanishing {
+        assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0, "each peer receives FIN");
+    }
+    newcomer.write_all(b"new").unwrap();
+    harness.run_until("heard", |_, recorder| recorder.logs[&socket].bytes == b"new");
 }

@@ -25,6 +25,10 @@ impl Engine {
         }
         debug_assert!(self.sends.closing.is_empty(), "a step makes no steps");
         self.sends.closing = steps;
+
+        for socket in self.sends.take_close_batch() {
+            self.close(socket);
+        }
     }
 
     fn advance_close(&mut self, socket: Socket) {
@@ -64,8 +68,14 @@ impl Engine {
             }
             return;
         }
-        entry.state = State::Closing;
-        let outbox = std::mem::replace(&mut entry.outbox, NO_OUTBOX);
+        self.sends.queue_close(socket);
+    }
+
+    fn close(&mut self, socket: Socket) {
+        let (ring, index) = self.ring_and_local_slot(socket);
+        let Some(entry) = self.sends.table.get(socket) else { return };
+        let ring = &mut self.rings[ring];
+        let tag = |op| Tag::new(op, index, socket.generation);
         if entry.reset {
             let value = (&raw const LINGER_RESET).cast();
             let (level, name) = (libc::SOL_SOCKET as u32, libc::SO_LINGER as u32);
@@ -76,9 +86,6 @@ impl Engine {
         }
         // SAFETY: the request contains no pointers.
         unsafe { ring.push(Close::new(Fixed(index)).build(), tag(Op::Close)) };
-        if outbox != NO_OUTBOX {
-            self.sends.outboxes.release(outbox);
-        }
     }
 
     /// Retries an io_uring cancel that found no request, unless the request has since finished.
