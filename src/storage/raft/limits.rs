@@ -72,7 +72,8 @@ pub const LOG_BUFFER_BYTES: usize = 128 << 10;
 /// use a lower limit, so that they exercise releasing slots.
 pub const LOG_FREE_SLOTS_MAX: usize = if cfg!(test) { 1 } else { 8 };
 
-/// A storage thread runs its maintenance after being idle for this long.
+/// A storage thread runs its maintenance after being idle for this long, and from then on every
+/// [`MAINTENANCE_INTERVAL`].
 pub const STORAGE_IDLE: Duration = Duration::from_millis(100);
 
 /// Maximum unfinished jobs per storage thread. Further callers wait.

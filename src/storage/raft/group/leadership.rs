@@ -6,7 +6,7 @@ use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
 use crate::raft::network::PeerChannel;
 use crate::raft::runtime::spawn;
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, sleep, tick};
 use openraft::LogIdOptionExt;
 use openraft::async_runtime::WatchReceiver;
 use std::cell::Cell;
@@ -66,7 +66,7 @@ impl<M: Machine> Inner<M> {
         let timing = self.settings.timing;
         let (mut quorum_at, mut step_down_at) = (now(), now());
         loop {
-            sleep(timing.heartbeat).await;
+            tick(timing.heartbeat).await;
             let raft = self.raft.borrow().clone();
             if raft.is_none() && *self.state.borrow() == State::Stopped {
                 return;

@@ -1,7 +1,7 @@
 //! A storage thread, which receives jobs and sends one result for each.
 
 use crate::raft::error::StoreError;
-use crate::raft::limits::{STORAGE_IDLE, STORAGE_JOBS_MAX};
+use crate::raft::limits::{MAINTENANCE_INTERVAL, STORAGE_IDLE, STORAGE_JOBS_MAX};
 use crate::raft::runtime::WakerSet;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::now;
@@ -81,14 +81,20 @@ struct JobRunner<F> {
 
 impl<F: WorkerState> JobRunner<F> {
     fn run(mut self) {
+        let mut timeout = STORAGE_IDLE;
         loop {
-            match self.inbox.recv_timeout(STORAGE_IDLE) {
+            match self.inbox.recv_timeout(timeout) {
                 Ok((ticket, job)) => {
                     if !self.run_job(ticket, job) {
                         return;
                     }
+                    timeout = STORAGE_IDLE;
                 }
-                Err(RecvTimeoutError::Timeout) => self.maintain(true),
+                Err(RecvTimeoutError::Timeout) => {
+                    self.maintain(true);
+                    // Until the next job, only the free disk space can change.
+                    timeout = MAINTENANCE_INTERVAL;
+                }
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
