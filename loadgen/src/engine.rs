@@ -95,6 +95,11 @@ impl Engine {
         self.rings[ring].close(slot);
     }
 
+    /// Whether any socket has an operation that has not completed. Visits every socket.
+    pub fn has_pending_operations(&self) -> bool {
+        self.rings.iter().any(Ring::has_pending_operations)
+    }
+
     /// Submits the queued operations and waits up to `timeout` for completions.
     /// [`Engine::drain_events`] then returns the events.
     pub fn wait(&mut self, timeout: Duration) -> io::Result<()> {

@@ -212,6 +212,9 @@ pub(super) struct EchoArgs {
     /// Connections
     #[arg(long, default_value_t = 1_000)]
     connections: usize,
+    /// Round trips of each connection after it connects, included in the CPU per client
+    #[arg(long, default_value_t = 0)]
+    setup_round_trips: usize,
     /// Closed loop: requests in progress, over all connections
     #[arg(long, default_value_t = 1_000)]
     in_flight: usize,
@@ -240,6 +243,7 @@ impl EchoArgs {
             rate: self.rate.filter(|rate| *rate > 0),
             request_bytes: self.request_bytes.max(1),
             response_bytes: self.answer_bytes.max(1),
+            setup_round_trips: self.setup_round_trips,
             warmup: self.warmup,
             duration: self.duration,
         };

@@ -208,6 +208,10 @@ impl Ring {
         self.queue(at, Operation::Close, opcode::Close::new(Fixed(at)).build());
     }
 
+    pub(super) fn has_pending_operations(&self) -> bool {
+        self.slots.iter().any(|slot| slot.in_flight > 0)
+    }
+
     fn queue_receive(&mut self, at: u32) {
         let entry = opcode::RecvMulti::new(Fixed(at), buffers::GROUP_ID).build();
         self.queue(at, Operation::Receive, entry);

@@ -38,6 +38,8 @@ pub struct EchoPlan {
     /// Request and response sizes; both must be at least 1.
     pub request_bytes: usize,
     pub response_bytes: usize,
+    /// Round trips that each connection makes, one at a time, before it counts as connected.
+    pub setup_round_trips: usize,
     pub warmup: Duration,
     pub duration: Duration,
 }
@@ -45,6 +47,8 @@ pub struct EchoPlan {
 #[derive(Debug, Default)]
 struct EchoConnection {
     connected: bool,
+    /// Responses received before `connected` was set.
+    setup_responses: usize,
     sending: bool,
     dirty: bool,
     closed: bool,
@@ -64,6 +68,7 @@ impl EchoConnection {
 }
 
 struct EchoState {
+    setup_round_trips: usize,
     response_bytes: usize,
     conns: Vec<EchoConnection>,
     dirty: Vec<u32>,
@@ -92,14 +97,17 @@ struct EchoDriver {
 
 pub fn run(plan: &EchoPlan, target: &Target) -> io::Result<Report> {
     let mut echo = EchoDriver::new(plan)?;
+    let server = target.server.as_ref();
+    let unconnected = CostSnapshot::capture_at(server, echo.now_ns)?;
     echo.connect_all(target)?;
+    let connected = CostSnapshot::capture_at(server, echo.now_ns)?;
+
     echo.schedule.restart(echo.now_ns);
     if echo.load.closed_loop {
         for at in 0..plan.in_flight {
             echo.load.queue_request((at % plan.connections) as u32, echo.now_ns);
         }
     }
-    let server = target.server.as_ref();
     let begin_ns = echo.now_ns + plan.warmup.as_nanos() as u64;
     echo.load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     echo.load.latency.restart(begin_ns, plan.duration);
@@ -123,6 +131,12 @@ pub fn run(plan: &EchoPlan, target: &Target) -> io::Result<Report> {
     );
     let mut report = Report::new(&target.name, "echo", workload);
     let load = &echo.load;
+    connected.report_cpu_per_item(
+        &unconnected,
+        "whole_client",
+        plan.connections as u64,
+        &mut report,
+    );
     after.report_requests(&before, done, &load.latency, &mut report);
     report_conn_loss(load.lost, &load.reasons, &mut report);
     if load.in_flight > 0 {
@@ -135,6 +149,7 @@ pub fn run(plan: &EchoPlan, target: &Target) -> io::Result<Report> {
 impl EchoDriver {
     fn new(plan: &EchoPlan) -> io::Result<Self> {
         let load = EchoState {
+            setup_round_trips: plan.setup_round_trips,
             response_bytes: plan.response_bytes,
             conns: std::iter::repeat_with(EchoConnection::default).take(plan.connections).collect(),
             dirty: Vec::new(),
@@ -251,10 +266,7 @@ impl EchoState {
     fn on_event(&mut self, at: u32, event: SocketEvent<'_>, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         match event {
-            SocketEvent::Connected => {
-                conn.connected = true;
-                self.connected += 1;
-            }
+            SocketEvent::Connected => self.advance_setup(at, now_ns),
             SocketEvent::Sent(mut batch) => {
                 conn.sending = false;
                 batch.clear();
@@ -287,10 +299,24 @@ impl EchoState {
                 self.latency.record(now_ns, now_ns - started_ns);
             }
         }
-        if self.closed_loop {
+        if !conn.connected && responses > 0 {
+            conn.setup_responses += responses;
+            self.advance_setup(at, now_ns);
+        } else if self.closed_loop {
             (0..responses).for_each(|_| self.queue_request(at, now_ns));
         }
         Ok(())
+    }
+
+    /// Starts the next round trip of a connection's setup, or completes the setup.
+    fn advance_setup(&mut self, at: u32, now_ns: u64) {
+        let conn = &mut self.conns[at as usize];
+        if conn.setup_responses < self.setup_round_trips {
+            return self.queue_request(at, now_ns);
+        }
+
+        conn.connected = true;
+        self.connected += 1;
     }
 
     fn on_lost(&mut self, at: u32, reason: String) {

@@ -58,7 +58,11 @@ impl Plan {
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.run_on_threads("fleet", plan.describe_workload(), |target, report| {
-        phases::connect(plan.group_settings(), &plan.phase_settings(), target, report)?
-            .run_measurement(&plan.phase_settings(), target, report)
+        let settings = plan.phase_settings();
+        let mut fleet = phases::connect(plan.group_settings(), &settings, target, report)?;
+        fleet.run_measurement(&settings, target, report)?;
+
+        // After an exit, a kernel thread would close the sockets, possibly on the server's CPU.
+        fleet.drive.close_all_and_wait(plan.timeout)
     })
 }

@@ -18,6 +18,7 @@ const CORRECT_REQUESTS: u64 = 5;
 
 fn plan() -> EchoPlan {
     EchoPlan {
+        setup_round_trips: 0,
         connections: 3,
         in_flight: 7,
         rate: None,
@@ -91,6 +92,16 @@ fn open_loop_sends_only_scheduled_requests() {
     // 102 requests are due in 1.02 s. On a busy machine the run may end before the last are sent.
     let seen = requests.load(Ordering::Relaxed);
     assert!((1..=102).contains(&seen), "{seen}");
+}
+
+#[test]
+fn each_connection_makes_its_setup_round_trips() {
+    let (address, requests) = start_server(|requests, _| Some(requests as usize * RESPONSE_BYTES));
+    let unloaded = EchoPlan { in_flight: 0, ..plan() };
+    let report = run_echo(&EchoPlan { setup_round_trips: 4, ..unloaded }, address);
+
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(requests.load(Ordering::Relaxed), 3 * 4);
 }
 
 #[test]
