@@ -7,6 +7,7 @@ import re
 import secrets
 import shlex
 import shutil
+import signal
 import socket
 import ssl
 import subprocess
@@ -18,18 +19,27 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TextIO
 
 # The variable with the location of each other server.
 PEERS = {"Nacos": "NACOS_HOME", "r-nacos": "RNACOS", "etcd": "ETCD"}
 CPUS = sorted(os.sched_getaffinity(0))
 PORT = int(os.environ.get("PORT", "18848"))
-GRPC_PORT = PORT + 1000
+GRPC_OFFSET = 1000
+GRPC_PORT = PORT + GRPC_OFFSET
 START_SECONDS_MAX = 300
 RUN_SECONDS_MAX = 900
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 USER, PASSWORD = "bench", secrets.token_hex(12)
-# The sizes of a health check and of its response.
-ECHO_SIZES = "--request-bytes 102 --answer-bytes 111"
+CLUSTER_SECRET = secrets.token_hex(24)
+# The packages whose private members Nacos' Raft implementation uses.
+NACOS_OPENS = ["java.lang", "java.lang.reflect", "java.util"]
+# The method and the path below /nacos/v1 of each request of `Server.http_requests`.
+HTTP_REQUESTS = {
+    "heartbeat": ("PUT", "/ns/instance/beat?serviceName=DEFAULT_GROUP@@listed&ip=127.0.0.1&port=1"),
+    "list": ("GET", "/ns/instance/list?serviceName=listed"),
+    "config": ("GET", "/cs/configs?dataId=read&group=G"),
+}
 
 Figures = dict[str, float]
 
@@ -46,9 +56,19 @@ class Setup:
     cores: int = 1
     # The permissions of the clients' role. Unless 0, authentication and TLS are on.
     permissions: int = 0
+    # For the echo, the options that give the sizes of a request and of its response.
     settings: tuple[str, ...] = ()
     # Whether the certificate has an RSA-2048 key instead of a P-256 key.
     is_rsa: bool = False
+    # The nodes of a cluster share the cores.
+    nodes: int = 1
+
+    def ports(self) -> list[int]:
+        """The HTTP port of each node."""
+        return [PORT + 10 * node for node in range(self.nodes)]
+
+    def addresses(self) -> str:
+        return ",".join(f"127.0.0.1:{port}" for port in self.ports())
 
     def is_available(self) -> bool:
         return self.product not in PEERS or bool(os.environ.get(PEERS[self.product]))
@@ -88,30 +108,39 @@ def replace_with_rsa(directory: Path) -> None:
     shutil.copy(directory / "server.pem", directory / "authority.pem")
 
 
-def nacre_command(binary: Path, setup: Setup, data: Path) -> list[str]:
-    command = [str(binary), "--host", "127.0.0.1", "--port", str(PORT), "--data", f"{data}/nacre"]
+def nacre_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str]:
+    command = [str(binary), "--host", "127.0.0.1", "--port", str(port), "--data", f"{data}/nacre"]
     settings = ["nacos.deployment.type=server", *security_settings(setup, data), *setup.settings]
+    if setup.nodes > 1:
+        (data / "secret").write_text(CLUSTER_SECRET)
+        settings += [
+            f"nacos.member.list={setup.addresses()}",
+            "nacre.cluster.bootstrap=all",
+            f"nacre.cluster.secret.file={data}/secret",
+        ]
     return command + [f"-D{setting}" for setting in settings]
 
 
-def nacos_command(home: Path, setup: Setup, data: Path) -> list[str]:
-    """Standalone, with embedded storage and a copy of the distribution's settings."""
+def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
+    """With embedded storage and a copy of the distribution's settings."""
     shutil.copytree(home / "conf", data / "conf")
     settings = [
         "server.address=127.0.0.1",
-        f"server.port={PORT}",
+        f"server.port={port}",
         "nacos.core.auth.server.identity.key=bench",
-        f"nacos.core.auth.server.identity.value={secrets.token_hex(12)}",
+        f"nacos.core.auth.server.identity.value={CLUSTER_SECRET}",
         # nacre also caches verified tokens.
         "nacos.core.auth.plugin.nacos.token.cache.enable=true",
         *security_settings(setup, data),
     ]
     with open(data / "conf/application.properties", "a") as file:
         file.writelines(f"\n{setting}" for setting in settings)
+    cluster = ["-DembeddedStorage=true", f"-Dnacos.member.list={setup.addresses()}"]
     return [
         "java",
         *shlex.split(os.environ.get("JAVA_OPTS", "-Xms512m -Xmx2g")),
-        "-Dnacos.standalone=true",
+        *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in NACOS_OPENS),
+        *(cluster if setup.nodes > 1 else ["-Dnacos.standalone=true"]),
         f"-Dnacos.home={data}",
         f"-Duser.home={data}",
         "-Dnacos.server.ip=127.0.0.1",
@@ -138,12 +167,12 @@ def move_jit(process: subprocess.Popen[bytes], cpus: list[int]) -> None:
     raise RunError("the JVM has no compiler threads; see server.log")
 
 
-def rnacos_command(binary: Path, setup: Setup, data: Path) -> list[str]:
+def rnacos_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str]:
     return [
         "env",
         "RNACOS_SDK_HOST=127.0.0.1",
-        f"RNACOS_HTTP_PORT={PORT}",
-        f"RNACOS_HTTP_CONSOLE_PORT={PORT + 1}",
+        f"RNACOS_HTTP_PORT={port}",
+        f"RNACOS_HTTP_CONSOLE_PORT={port + 1}",
         f"RNACOS_DATA_DIR={data}/r-nacos",
         f"RNACOS_ENABLE_OPEN_API_AUTH={'true' if setup.permissions else 'false'}",
         f"RNACOS_INIT_ADMIN_USERNAME={USER}",
@@ -159,36 +188,40 @@ def rnacos_command(binary: Path, setup: Setup, data: Path) -> list[str]:
     ]
 
 
-def etcd_command(binary: Path, _: Setup, data: Path) -> list[str]:
-    client, peer = f"http://127.0.0.1:{GRPC_PORT}", f"http://127.0.0.1:{GRPC_PORT + 1}"
+def etcd_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str]:
+    client = f"http://127.0.0.1:{port + GRPC_OFFSET}"
+    peers = {it: f"http://127.0.0.1:{it + GRPC_OFFSET + 1}" for it in setup.ports()}
+    peer = peers[port]
     return [
         str(binary),
+        f"--name={port}",
         f"--data-dir={data}/etcd",
         f"--listen-client-urls={client}",
         f"--advertise-client-urls={client}",
         f"--listen-peer-urls={peer}",
         f"--initial-advertise-peer-urls={peer}",
-        f"--initial-cluster=default={peer}",
+        "--initial-cluster=" + ",".join(f"{name}={url}" for name, url in peers.items()),
     ]
 
 
-def echo_command(nacre: Path, _: Setup, __: Path) -> list[str]:
+def echo_command(nacre: Path, setup: Setup, _: Path, port: int) -> list[str]:
     """The socket engine of nacre without a protocol."""
     binary = str(nacre.with_name("bare_engine_echo"))
-    return [binary, f"127.0.0.1:{GRPC_PORT}", "--cores", str(CPUS[0]), *ECHO_SIZES.split()]
+    address = f"127.0.0.1:{port + GRPC_OFFSET}"
+    return [binary, address, "--cores", str(CPUS[0]), *setup.settings]
 
 
-# The command of each server, and the port and path of its readiness check, if it has one.
+# The command of each server, and the port offset and path of its readiness check, if it has one.
 PRODUCTS = {
-    "nacre": (nacre_command, PORT, "/nacos/v1/console/health/readiness"),
-    "Nacos": (nacos_command, PORT, "/nacos/v1/console/health/readiness"),
-    "r-nacos": (rnacos_command, PORT, "/health"),
-    "etcd": (etcd_command, GRPC_PORT, "/health"),
-    "echo": (echo_command, GRPC_PORT, ""),
+    "nacre": (nacre_command, 0, "/nacos/v1/console/health/readiness"),
+    "Nacos": (nacos_command, 0, "/nacos/v1/console/health/readiness"),
+    "r-nacos": (rnacos_command, 0, "/health"),
+    "etcd": (etcd_command, GRPC_OFFSET, "/health"),
+    "echo": (echo_command, GRPC_OFFSET, ""),
 }
 
 
-def http(port: int, path: str, **form: str) -> bytes:
+def http(port: int, path: str, /, **form: str) -> bytes:
     """Posts a form, or sends a GET without one."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     body = urllib.parse.urlencode(form).encode() or None
@@ -201,13 +234,15 @@ def is_listening(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_for(process: subprocess.Popen[bytes], port: int, path: str, **form: str) -> bytes:
+def wait_for(
+    process: subprocess.Popen[bytes], port: int, path: str, grpc: int = GRPC_PORT, /, **form: str
+) -> bytes:
     """Waits until a request succeeds and the gRPC port is open, and returns the response."""
     end, reason = time.monotonic() + START_SECONDS_MAX, "the gRPC port is closed"
     while process.poll() is None and time.monotonic() < end:
         try:
             response = http(port, path, **form) if path else b""
-            if is_listening(GRPC_PORT):
+            if is_listening(grpc):
                 return response
         except OSError as error:
             reason = f"{path.split('?')[0]}: {error}"
@@ -237,24 +272,54 @@ def create_user(process: subprocess.Popen[bytes], permissions: int) -> None:
     wait_for(process, PORT, f"/nacos/v1/ns/service/list?{query}")
 
 
+def read_result(out: Path) -> Figures:
+    """The figures of the generator's result file in `out`."""
+    file = next(out.glob("*.hlog"), None)
+    if file is None:
+        log = (out / "generator.log").read_text()
+        raise RunError(log.strip().split("\n")[-1] or "no result")
+    result = json.loads(file.read_text().splitlines()[0].removeprefix("#nacre-loadgen "))
+    if result["faults"]:
+        raise RunError("; ".join(result["faults"])[:300])
+    if result["figures"].get("requests_per_s") == 0:
+        raise RunError("no request completed during the measurement")
+    return dict(result["figures"])
+
+
+def metric(name: str) -> float:
+    """The sum of the series of one of nacre's metrics, on the first node."""
+    text = http(PORT, "/nacos/actuator/prometheus").decode()
+    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)))
+
+
+def wait_for_instances(count: int, generator: subprocess.Popen[str]) -> None:
+    """Waits until nacre has exactly `count` instances, while the generator runs."""
+    end = time.monotonic() + RUN_SECONDS_MAX
+    while (found := metric("nacre_instances")) != count:
+        if generator.poll() is not None or time.monotonic() > end:
+            raise RunError(f"the server has {found:.0f} instances instead of {count}")
+        time.sleep(0.25)
+
+
 @dataclass(frozen=True)
 class Server:
-    """A running server."""
+    """A running server or cluster. CPU time and memory are sums over its nodes."""
 
     setup: Setup
-    pid: int
+    pids: list[int]
     data: Path
     binaries: Path
 
     def memory_bytes(self, field: str) -> int:
-        status = Path(f"/proc/{self.pid}/status").read_text()
-        if not (found := re.search(rf"{field}:\s*(\d+) kB", status)):
+        status = "".join(Path(f"/proc/{pid}/status").read_text() for pid in self.pids)
+        found = re.findall(rf"{field}:\s*(\d+) kB", status)
+        if len(found) < len(self.pids):
             raise RunError("the server has exited; see server.log")
-        return int(found[1]) * 1024
+        return sum(map(int, found)) * 1024
 
     def cpu_seconds(self) -> float:
-        # The process' CPU-time clock, as clock_getcpuclockid(3) computes it.
-        return time.clock_gettime(~self.pid << 3 | 2)
+        # A process' CPU-time clock, as clock_getcpuclockid(3) computes it.
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
 
     def wait_until_idle(self) -> None:
         """Lets the server finish earlier work, such as removing the previous run's clients."""
@@ -265,7 +330,7 @@ class Server:
                 return
 
     def run(self, arguments: str, out: Path) -> Figures:
-        """Runs a scenario of the generator, `polls COUNT` or `handshakes COUNT`."""
+        """Runs a scenario of the generator, or one of the methods below."""
         self.wait_until_idle()
         resident = self.memory_bytes("VmRSS")
         match arguments.split():
@@ -273,39 +338,108 @@ class Server:
                 figures = self.polls(int(count))
             case ["handshakes", count]:
                 figures = self.handshakes(int(count))
+            case ["rest", seconds]:
+                figures = self.rest(float(seconds.removesuffix("s")))
+            case ["disconnects", count]:
+                figures = self.disconnects(int(count), out)
+            case ["http", request, "--duration", duration, "--warmup", warmup]:
+                self.http_requests(request, warmup)
+                figures = self.http_requests(request, duration)
             case words:
                 figures = self.generate(words, out)
+        if "server_resident_bytes" in figures:
+            figures["node_resident_bytes"] = figures["server_resident_bytes"] / len(self.pids)
         return figures | {"bytes_before": resident, "peak_bytes": self.memory_bytes("VmHWM")}
 
-    def generate(self, arguments: list[str], out: Path) -> Figures:
-        """Runs the generator, which writes its result file to `out`."""
+    @contextmanager
+    def generator(self, arguments: list[str], out: Path) -> Iterator[subprocess.Popen[str]]:
+        """Starts the generator, which writes its result file to `out`."""
         out.mkdir(parents=True, exist_ok=True)
         for earlier in out.glob("*.hlog"):
             earlier.unlink()
         cpus = self.setup.generator_cpus()
-        options = [f"--server-pid={self.pid}", f"--out={out}"]
+        options = [f"--server-pid={','.join(map(str, self.pids))}", f"--out={out}"]
         if self.setup.product == "echo":
-            options += [f"127.0.0.1:{GRPC_PORT}", *ECHO_SIZES.split()]
+            options += [f"127.0.0.1:{GRPC_PORT}", *self.setup.settings]
         else:
-            options += [f"--target={self.setup.product}=127.0.0.1:{PORT}"]
+            options += [f"--target={self.setup.product}={self.setup.addresses()}"]
             options += [f"--threads={len(cpus)}"]
         options += [f"--username={USER}"] if self.setup.permissions else []
         options += [f"--tls={self.data}/tls/authority.pem"] if self.setup.has_tls() else []
         command = [*taskset(cpus), str(self.binaries / "nacre-loadgen"), *arguments, *options]
         environment = os.environ | {"NACRE_LOADGEN_PASSWORD": PASSWORD}
-        done = subprocess.run(
-            command, env=environment, capture_output=True, text=True, timeout=RUN_SECONDS_MAX
-        )
-        (out / "generator.log").write_text(done.stdout + done.stderr)
-        file = next(out.glob("*.hlog"), None)
-        if file is None:
-            raise RunError(done.stderr.strip().split("\n")[-1] or "no result")
-        result = json.loads(file.read_text().splitlines()[0].removeprefix("#nacre-loadgen "))
-        if result["faults"]:
-            raise RunError("; ".join(result["faults"])[:300])
-        if result["figures"].get("requests_per_s") == 0:
-            raise RunError("no request completed during the measurement")
-        return dict(result["figures"])
+        with (
+            open(out / "generator.log", "w") as log,
+            subprocess.Popen(
+                command, env=environment, stdout=log, stderr=log, text=True
+            ) as process,
+        ):
+            try:
+                yield process
+            finally:
+                process.kill()
+
+    def generate(self, arguments: list[str], out: Path) -> Figures:
+        with self.generator(arguments, out) as process:
+            process.wait(RUN_SECONDS_MAX)
+        return read_result(out)
+
+    def rest(self, seconds: float) -> Figures:
+        """The CPU time of a node without clients, after the work of its start has ended."""
+        time.sleep(seconds / 2)
+        before = self.cpu_seconds()
+        time.sleep(seconds)
+        return {"node_cpu_ms_per_s": (self.cpu_seconds() - before) * 1e3 / seconds / len(self.pids)}
+
+    def disconnects(self, count: int, out: Path) -> Figures:
+        """Disconnects `count` clients at once, and measures the keepalives of 200 others.
+
+        Half of the others take over the slots of 100 placeholders that connected first. They thus
+        share a full io_uring with the vanishing clients, as long-lived clients would.
+        """
+        fleet = "fleet --keepalive 0s --change-every 0s --settle 0s --hold 60m --clients".split()
+        probe = "unary --request health-check --connections 200 --rate 1000 --warmup 1s".split()
+        with ExitStack() as stack:
+            placeholders = stack.enter_context(self.generator([*fleet, "100"], out / "first"))
+            wait_for_instances(100, placeholders)
+            vanishing = stack.enter_context(self.generator([*fleet, str(count)], out / "vanishing"))
+            wait_for_instances(100 + count, vanishing)
+            placeholders.kill()
+            wait_for_instances(count, vanishing)
+            self.wait_until_idle()
+
+            duration = f"--duration={5 + count // 20_000}s"
+            staying = stack.enter_context(self.generator([*probe, duration], out))
+            time.sleep(2)
+            vanishing.send_signal(signal.SIGINT)
+            vanished_at = time.monotonic()
+            wait_for_instances(0, staying)
+            removal_seconds = time.monotonic() - vanished_at
+            staying.wait(RUN_SECONDS_MAX)
+        return read_result(out) | {"removal_s": removal_seconds}
+
+    def http_requests(self, request: str, duration: str) -> Figures:
+        """Sends one of `HTTP_REQUESTS` with h2load, on 64 HTTP/1.1 connections."""
+        http(PORT, "/nacos/v1/cs/configs", dataId="read", group="G", content="x" * 1024)
+        # Instances without heartbeats must outlast the run.
+        lasting = {f"preserved.{it}.timeout": "900000" for it in ["heart.beat", "ip.delete"]}
+        for port in range(1, 11):
+            form = {"ip": "127.0.0.1", "port": str(port), "metadata": json.dumps(lasting)}
+            http(PORT, "/nacos/v1/ns/instance", serviceName="listed", **form)
+        # Nacos applies both with a delay.
+        time.sleep(1)
+
+        method, path = HTTP_REQUESTS[request]
+        command = [*taskset(self.setup.generator_cpus()), "h2load", "--h1", "--clients=64"]
+        command += [f"--duration={round(float(duration.removesuffix('s')) * 1000)}ms"]
+        command += [f"--header=:method: {method}", f"http://127.0.0.1:{PORT}/nacos/v1{path}"]
+        before = self.cpu_seconds()
+        report = subprocess.check_output(command, text=True, timeout=RUN_SECONDS_MAX)
+        seconds = self.cpu_seconds() - before
+
+        if not (found := re.search(r"([1-9]\d*) 2xx, 0 3xx, 0 4xx, 0 5xx", report)):
+            raise RunError("an HTTP request failed, or none completed")
+        return {"server_cpu_us_per_request": seconds * 1e6 / int(found[1])}
 
     def polls(self, count: int) -> Figures:
         """The memory of `count` long polls, after as many others have filled the server's pools."""
@@ -355,40 +489,58 @@ class Server:
 
 
 @contextmanager
-def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
-    """Runs a server on its cores, with a new data directory."""
-    if is_listening(PORT) or is_listening(GRPC_PORT):
-        raise RunError(f"port {PORT} or {GRPC_PORT} is in use")
+def running_node(
+    setup: Setup, binaries: Path, data: Path, port: int, output: TextIO
+) -> Iterator[subprocess.Popen[bytes]]:
+    """Starts one node, without waiting until it is ready."""
+    if is_listening(port) or is_listening(port + GRPC_OFFSET):
+        raise RunError(f"port {port} or {port + GRPC_OFFSET} is in use")
     nacre = binaries / "nacre"
-    command, ready_port, ready_path = PRODUCTS[setup.product]
     location = Path(os.environ[PEERS[setup.product]]) if setup.product in PEERS else nacre
-    with tempfile.TemporaryDirectory() as directory, open(log, "a") as output:
-        data = Path(directory)
-        if setup.has_tls():
-            subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=output)
-        if setup.is_rsa:
-            replace_with_rsa(data / "tls")
-        arguments = taskset(CPUS[: setup.cores]) + command(location.absolute(), setup, data)
-        # The echo exits at the end of its input.
-        process = subprocess.Popen(
-            arguments, cwd=data, stdin=subprocess.PIPE, stdout=output, stderr=output
-        )
-        try:
-            if setup.product == "Nacos":
-                move_jit(process, setup.generator_cpus())
-            wait_for(process, ready_port, ready_path)
-            if setup.permissions and setup.product == "r-nacos":
-                log_in(process, USER)
-            elif setup.permissions:
-                create_user(process, setup.permissions)
-                # Within a second, nacre starts to check the new administrator for well-known
-                # passwords. `Server.run` waits until that check has ended.
-                time.sleep(1.2)
-            yield Server(setup, process.pid, data, binaries)
-        finally:
-            process.kill()
-            process.communicate()
-            # The kernel releases the sockets of an io_uring after its process has ended.
-            end = time.monotonic() + 5
-            while (is_listening(PORT) or is_listening(GRPC_PORT)) and time.monotonic() < end:
-                time.sleep(0.02)
+    data.mkdir()
+    if setup.has_tls():
+        subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=output)
+    if setup.is_rsa:
+        replace_with_rsa(data / "tls")
+
+    command = PRODUCTS[setup.product][0](location.absolute(), setup, data, port)
+    arguments = taskset(CPUS[: setup.cores]) + command
+    # The echo exits at the end of its input.
+    process = subprocess.Popen(
+        arguments, cwd=data, stdin=subprocess.PIPE, stdout=output, stderr=output
+    )
+    try:
+        if setup.product == "Nacos":
+            move_jit(process, setup.generator_cpus())
+        yield process
+    finally:
+        process.kill()
+        process.communicate()
+        # The kernel releases the sockets of an io_uring after its process has ended.
+        end = time.monotonic() + 5
+        while (is_listening(port) or is_listening(port + GRPC_OFFSET)) and time.monotonic() < end:
+            time.sleep(0.02)
+
+
+@contextmanager
+def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
+    """Runs a server or a cluster on its cores, with new data directories."""
+    _, ready_offset, ready_path = PRODUCTS[setup.product]
+    with ExitStack() as stack:
+        data = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        output = stack.enter_context(open(log, "a"))
+        nodes = {
+            port: stack.enter_context(running_node(setup, binaries, data / str(port), port, output))
+            for port in setup.ports()
+        }
+        for port, node in nodes.items():
+            wait_for(node, port + ready_offset, ready_path, port + GRPC_OFFSET)
+
+        if setup.permissions and setup.product == "r-nacos":
+            log_in(nodes[PORT], USER)
+        elif setup.permissions:
+            create_user(nodes[PORT], setup.permissions)
+            # Within a second, nacre starts to check the new administrator for well-known
+            # passwords. `Server.run` waits until that check has ended.
+            time.sleep(1.2)
+        yield Server(setup, [node.pid for node in nodes.values()], data / str(PORT), binaries)

@@ -58,6 +58,14 @@ REQUESTS = {
 }
 HEALTH_CHECK, QUERY, REGISTER, READ, PUBLISH = REQUESTS
 
+# The sizes of a health check and of its response.
+KEEPALIVE_SIZES = ("--request-bytes", "102", "--answer-bytes", "111")
+
+# The sends of nacre per returning client, and the mean bytes received and sent for each. From
+# `nacre_sends_total`, `nacre_received_bytes_total` and `nacre_sent_bytes_total`.
+RETURN_ROUND_TRIPS = 4
+RETURN_SIZES = ("--request-bytes", "285", "--answer-bytes", "357")
+
 
 def cpu(label: str) -> Row:
     return Row(f"{label}: CPU, µs", "server_cpu_us_per_request")
@@ -67,6 +75,14 @@ def latency(label: str, series: str) -> list[Row]:
     return [
         Row(f"{label}: p50, ms", f"{series}_ns_p50", 1e6),
         Row("… p99, ms", f"{series}_ns_p99", 1e6),
+    ]
+
+
+def cluster_rows(change: str) -> list[Row]:
+    return [
+        Row("cores used, all nodes", "server_cpu_share"),
+        Row("resident memory per node, MiB", "node_resident_bytes", MIB),
+        *latency(f"{change} to each subscriber", "change_each"),
     ]
 
 
@@ -125,14 +141,75 @@ class Workloads:
         warmups = self.seconds(5), self.seconds(25)
         return Workload(f"{arguments} --keep-configs", rows, "", True, *warmups)
 
+    def clustered(self) -> Workload:
+        arguments = f"production --applications {self.count(5000)} --keep-configs"
+        arguments += f" --hold {self.seconds(15, 3)}"
+        return Workload(arguments, cluster_rows("registration"), "", True, self.seconds(5))
+
+    def discovery(self) -> Workload:
+        """Without configs: on two cores, three nodes of Nacos time out while they are created."""
+        clients = self.count(2000)
+        arguments = f"churn --clients {clients} --warmup-clients {clients} --patience 60s"
+        arguments += f" --changers-percent 1 --settle {self.seconds(15)}"
+        arguments += f" --hold {self.seconds(15, 3)}"
+        return Workload(arguments, cluster_rows("metadata change"), needs_new_server=True)
+
+    def rest(self) -> Workload:
+        row = Row("without clients: CPU per node, ms per second", "node_cpu_ms_per_s")
+        return Workload(f"rest {self.seconds(6)}", [row], needs_new_server=True)
+
+    def writes(self) -> Workload:
+        """Long enough to include several checkpoints."""
+        unary = f"unary --driver h2 --services 256 {SATURATING} --duration {self.seconds(6)}"
+        rows = [cpu("write of 1 KiB, all nodes"), Row("… per second", "requests_per_s")]
+        publish, put = f"{unary} --request config-publish", f"{unary} --request etcd-put"
+        return Workload(publish, rows, put, warmup="1s")
+
+    def dubbo(self) -> Workload:
+        clients = self.count(500)
+        arguments = (
+            f"churn --clients {clients} --each 100 --metadata-bytes 1024 --warmup-clients 10"
+        )
+        rows = [
+            Row(
+                "start of an application: CPU of all nodes, ms",
+                "server_cpu_us_per_whole_client",
+                1e3,
+            ),
+            *cluster_rows("metadata change"),
+        ]
+        return Workload(f"{arguments} --settle 1s --hold {self.seconds(10, 3)}", rows, "", True)
+
+    def disconnects(self, full: int) -> Workload:
+        count = self.count(full)
+        rows = [
+            Row(
+                f"{count:,} clients vanish: slowest keepalive of others, ms", "latency_ns_max", 1e6
+            ),
+            Row("… until their instances are removed, s", "removal_s"),
+        ]
+        return Workload(f"disconnects {count}", rows, needs_new_server=True)
+
+    def returning(self) -> Workload:
+        clients = self.count(30_000)
+        fleet = f"fleet --clients {clients} --per-service 1 --keepalive 0s --settle 0s --hold 0s"
+        echo = f"echo --connections {clients} --setup-round-trips {RETURN_ROUND_TRIPS}"
+        rows = [Row("connect, register and subscribe: CPU, µs", "server_cpu_us_per_whole_client")]
+        return Workload(fleet, rows, f"{echo} --warmup 0s --duration 0.5s", True)
+
+    def http(self) -> list[Workload]:
+        labels = {"heartbeat": "heartbeat", "list": "list, 10 instances", "config": READ}
+        return [self.timed(f"http {it}", [cpu(label)], jvm=16) for it, label in labels.items()]
+
     def idle(self) -> Workload:
-        clients = self.count(10000)
+        clients = self.count(30000)
         arguments = f"idle --clients {clients} --warmup-clients {clients // 10}"
         rows = [
             Row(f"memory of each of {clients:,} idle clients, bytes", "server_bytes_per_client"),
             Row("connection setup: CPU, µs", "server_cpu_us_per_connect"),
         ]
-        return Workload(f"{arguments} --settle {self.seconds(1)} --hold 0s", rows, "", True)
+        # The server returns free memory for 3 s after a burst of connections.
+        return Workload(f"{arguments} --settle {self.seconds(4)} --hold 0s", rows, "", True)
 
     def handshakes(self) -> Workload:
         rows = [Row(f"{kind} handshake: CPU, µs", f"{kind}_us") for kind in ["full", "resumed"]]
@@ -190,9 +267,22 @@ def tables(scale: float) -> dict[str, Table]:
     security = {"neither": Setup(), "authentication and TLS": Setup(permissions=1)}
     roles = {"1 permission": Setup(permissions=1), "200 permissions": Setup(permissions=200)}
     keys = {"P-256": Setup(permissions=1), "RSA-2048": Setup(permissions=1, is_rsa=True)}
-    echo = {"bare echo": Setup("echo")}
+    echo = {"bare echo": Setup("echo", settings=KEEPALIVE_SIZES)}
+    returns = {"bare echo": Setup("echo", settings=RETURN_SIZES)}
+    sizes = {"1 node": Setup(), "3 nodes": Setup(nodes=3)}
+    clusters = {name: Setup(name, cores=2, nodes=3) for name in ["nacre", "Nacos"]}
+    stores = {name: Setup(name, nodes=3) for name in ["nacre", "etcd"]}
+    patient = {"nacre": Setup(settings=("nacre.connection.idle-ms=900000",))}
+    apis = {name: Setup(name) for name in ["nacre", "Nacos"]}
     requests = [*load.saturating(*REQUESTS, jvm=16), *map(load.h2, [QUERY, READ, PUBLISH])]
     return {
+        "cluster": Table(clusters, [load.discovery()]),
+        "nodes": Table(sizes, [load.clustered(), load.rest()]),
+        "writes": Table(stores, [load.writes()]),
+        "dubbo": Table(sizes, [load.dubbo()]),
+        "disconnects": Table(patient, [load.disconnects(300_000)]),
+        "returns": Table(returns | nacre, [load.returning()]),
+        "http": Table(apis, load.http(), shared_column="Nacos"),
         "production": Table(secured, [load.production()]),
         "requests": Table(registries | etcd, requests, shared_column="Nacos"),
         "keepalives": Table(echo | nacre, [load.keepalives(2000), load.keepalives(20000)]),
