@@ -1,7 +1,9 @@
 //! Tests how an overloaded core slows down its accepts and its closes.
 
 use super::*;
-use crate::engine::limits::{ACCEPTS_IN_FLIGHT, CLOSES_PER_BATCH_MAX, OVERLOADED_ACCEPT_INTERVAL_MS};
+use crate::engine::limits::{
+    ACCEPTS_IN_FLIGHT, CLOSES_PER_BATCH_MAX, OVERLOADED_ACCEPT_INTERVAL_MS,
+};
 
 on_both_engines!(
     overloaded_core_accepts_in_paced_batches_and_serves_its_clients,
