@@ -106,7 +106,7 @@ impl Server {
             authority: &self.authority(),
             user_agent: concat!("nacre-site/", env!("CARGO_PKG_VERSION")),
             response_bytes_max: RESPONSE_BYTES_MAX,
-            // h2 sizes its budget for unread small frames by this. A stream's changes come in bursts.
+            // h2 sizes its budget for unread small frames by this, and changes come in bursts.
             concurrent_calls: 1_024,
         };
         let Some(trust) = trust else { return Ok(Client::handshake(socket, options).await?) };

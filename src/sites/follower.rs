@@ -66,7 +66,7 @@ impl Follower {
         &self.mirror
     }
 
-    /// Applies the current record of the same mirror, and ticks. New cluster names need a new stream.
+    /// Applies the mirror's current record, and ticks. New cluster names need a new stream.
     pub fn set_mirror(&mut self, new: Arc<Mirror>, now: Now) {
         // The decision is about what the operator saw, so it must not cover changes found later.
         if new.confirmations != self.mirror.confirmations {

@@ -116,7 +116,6 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         let resources = CoreResources { core, port, disk, socket, console, peers, kubernetes };
         spawn_core(resources, &shared, stop.running_guard(), started.clone())
     });
-    let spawn_error = |error: io::Error| startup_error("failed to start a core's thread", &error);
     let threads = threads.collect::<Result<Vec<_>, _>>().map_err(spawn_error)?;
     drop(started);
     let start_error = await_start(&shared, (&starts, &signals), || {
@@ -129,6 +128,10 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));
     shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
+}
+
+fn spawn_error(error: io::Error) -> FatalError {
+    startup_error("failed to start a core's thread", &error)
 }
 
 /// Makes the node ready and calls `announce` once all cores have started, or else stops it.

@@ -80,11 +80,7 @@ pub(super) async fn run_core(
     let (info, tables) = (Arc::clone(&shared.info), Arc::clone(&shared.tables));
     let api = Api::new(info, tables, (shard_client.clone(), authenticator), metrics)
         .with_read_barrier(reactor_state.core_state.deferred.read_barrier());
-    register_typed_api(&reactor_state, &shared);
-    ai::serve_grpc(&reactor_state, &api);
-    #[cfg(feature = "xds")]
-    register_xds(&reactor_state, &shared, core);
-    shared.sites.serve(&reactor_state, &api, &shared, core);
+    register_grpc_services(&reactor_state, &api, &shared, core);
     passwords::spawn_baseline_task(&state.authenticator, reactor_state.replica.as_ref());
     dns_sockets.serve(&reactor_state, &shared);
     shared.core_links.start(core, shard_client.clone());
@@ -131,6 +127,14 @@ pub(super) async fn run_core(
     }
     future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
     Ok(())
+}
+
+fn register_grpc_services(reactor: &Reactor, api: &Api, shared: &NodeContext, core: usize) {
+    register_typed_api(reactor, shared);
+    ai::serve_grpc(reactor, api);
+    #[cfg(feature = "xds")]
+    register_xds(reactor, shared, core);
+    shared.sites.serve(reactor, api, shared, core);
 }
 
 /// On the Raft core: advances or stops staged rollouts while this node is the leader.

@@ -49,15 +49,7 @@ pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_
         return Err(CallError::busy("server is STARTING now, please try again later!"));
     }
     let _searching = api.searches.acquire()?;
-    // Path parameters take precedence over query parameters of the same name.
-    let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
-    let filter = match scope {
-        TargetScope::All => InstanceFilter::default(),
-        TargetScope::Namespace => InstanceFilter { namespace: named("namespaceId"), service: None },
-        TargetScope::Service => {
-            InstanceFilter { namespace: named("namespaceId"), service: named("serviceName") }
-        }
-    };
+    let filter = instance_filter(scope, input);
     // Buffer all targets before responding, because a later shard query can still cause an error.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentResponseGuard::default(), false);
@@ -116,6 +108,18 @@ pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_
         yield_if_slice_ended().map(|()| Ok(chunk))
     });
     Ok(gzip::mark_compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
+}
+
+fn instance_filter(scope: TargetScope, input: &Input<'_>) -> InstanceFilter {
+    // Path parameters take precedence over query parameters of the same name.
+    let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
+    match scope {
+        TargetScope::All => InstanceFilter::default(),
+        TargetScope::Namespace => InstanceFilter { namespace: named("namespaceId"), service: None },
+        TargetScope::Service => {
+            InstanceFilter { namespace: named("namespaceId"), service: named("serviceName") }
+        }
+    }
 }
 
 fn may_read_service(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {

@@ -18,7 +18,7 @@ pub enum SiteCommand {
     /// List the other sites, the mirrors, and who reads this cluster's exports
     #[command(visible_alias = "ls")]
     List,
-    /// Show the mirrors on each node, with their pending configs; exit code 1 unless all are current
+    /// Show the mirrors on each node and their pending configs; exit code 1 unless all are current
     Status {
         /// Only this mirror
         mirror: Option<String>,
