@@ -144,6 +144,8 @@ pub struct ConfigPlan {
     /// The last complete listing.
     listing: Listing,
     listing_bytes: u64,
+    /// The number and bytes of the local configs, which are reported until the first listing.
+    stored: (usize, u64),
     patterns: Vec<Name>,
     /// The cluster that sent the listing; `None` before the first one.
     cluster_id: Option<String>,
@@ -155,6 +157,17 @@ pub struct ConfigPlan {
 
 fn local_version(tables: &Tables, key: &ConfigKey) -> Option<Version> {
     tables.get(key.name())?.formal.as_ref().map(Version::of)
+}
+
+fn stored_size(tables: &Tables, namespace: &str) -> (usize, u64) {
+    let names = tables.config_names();
+    let range = names.namespace_range(namespace);
+    let mut scan = names.scan(range.start);
+
+    range
+        .map_while(|_| Some(scan.next_name()?.key()))
+        .filter_map(|key| Some(tables.get(key.name())?.formal.as_ref()?.escaped.len() as u64))
+        .fold((0, 0), |(count, total), bytes| (count + 1, total + bytes))
 }
 
 impl ConfigPlan {
@@ -178,7 +191,11 @@ impl ConfigPlan {
     /// Updates the differences, if either side has changed.
     pub fn compare(&mut self, tables: &Tables, namespace: &str, now_ms: u64) {
         let revision = tables.config_revisions().get(namespace);
-        if self.cluster_id.is_none() || self.compared.replace(revision) == Some(revision) {
+        if self.compared.replace(revision) == Some(revision) {
+            return;
+        }
+        if self.cluster_id.is_none() {
+            self.stored = stored_size(tables, namespace);
             return;
         }
 
@@ -387,8 +404,10 @@ impl ConfigPlan {
             }
         };
 
-        status.config_count = self.listing.configs.len();
-        status.config_bytes = self.listing_bytes;
+        (status.config_count, status.config_bytes) = match self.cluster_id {
+            Some(_) => (self.listing.configs.len(), self.listing_bytes),
+            None => self.stored,
+        };
         status.pending_count = self.pending.len();
         status.pending = self.pending.iter().take(PENDING_LISTED_MAX).map(describe).collect();
         status.origin_cluster_id = self.cluster_id.clone().unwrap_or_default();

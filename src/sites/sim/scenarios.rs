@@ -109,13 +109,14 @@ fn held_deletions_outlast_restarts_until_the_origin_is_repaired() {
 
 #[test]
 fn a_restarted_node_takes_the_copies_of_its_peer() {
-    let mut world = world_with_configs(0, 0);
+    let mut world = world_with_configs(2, 0);
     ["s", "t"].into_iter().for_each(|name| world.sites[1].set_instance(name, 1, true, world.now));
     world.settle(1);
 
     world.restart(0, 0);
     world.advance(STALE_MS);
     assert_eq!(ports(&mut world, PROD, "s"), [1]);
+    assert_eq!(world.status(0, 0).config_count, 2);
 
     world.sites[1].set_instance("s", 1, false, world.now);
     world.settle(1);
