@@ -2,7 +2,6 @@
 
 use crate::settings::ClusterSettings;
 use crate::startup::consistency::HaltSignal;
-use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
@@ -19,7 +18,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::Metrics;
-use nacre_runtime::executor::{now, tick};
+use nacre_runtime::executor::tick;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::QUERY_SLOT;
@@ -129,10 +128,9 @@ impl Node {
             list_checksum: list_checksum(&settings.members),
             identity: Cell::new(None),
             clients: Cell::new(0),
-            is_serving: Cell::new(false),
             cluster_version: Cell::new(1),
             view: RefCell::default(),
-            grace_ends_at: now() + REDO_WINDOW,
+            grace_ends_at: Cell::new(None),
         });
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(local_node.clone(), secret.clone());

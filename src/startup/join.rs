@@ -326,7 +326,7 @@ async fn await_peer_instances(node: &Node) -> SyncStatus {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
     node.distro.finish_startup(instances);
-    node.local_node.is_serving.set(true);
+    node.local_node.grace_ends_at.set(Some(now() + REDO_WINDOW));
     // Wait for the next cluster health assessment, which decides whether this node is ready.
     let previous = node.assessment();
     while Rc::ptr_eq(&previous, &node.assessment()) {

@@ -122,7 +122,7 @@ impl ClusterMonitor {
         let (readiness, previous) = (&node.shared.readiness, node.assessment());
         let inputs = AssessmentInputs {
             node: cluster.status.node,
-            is_serving: node.local_node.is_serving.get(),
+            is_serving: node.local_node.is_serving(),
             is_running: readiness.state() != ReadinessState::Stopping,
             has_stale_store: readiness.has_stale_store(),
             leader: cluster.leader_with_quorum(),
@@ -253,7 +253,7 @@ impl ClusterMonitor {
     fn set_alert(&self, name: &'static str, alert: Option<String>) {
         let has_changed = self.node.shared.members.set_alert(name, alert.clone());
         // Do not log the quorum alert during startup, which logs its own progress.
-        let is_logged = self.node.local_node.is_serving.get() || name != "quorum";
+        let is_logged = self.node.local_node.is_serving() || name != "quorum";
         let mut logged = self.logged_alerts.borrow_mut();
         match alert {
             Some(message) if has_changed && is_logged => {
@@ -336,7 +336,7 @@ impl ClusterMonitor {
         for Member { address, node, status, .. } in members {
             let was_up =
                 before.iter().any(|old| old.node == *node && old.status == MemberStatus::Up);
-            if *status == MemberStatus::Down && was_up && self.node.local_node.is_serving.get() {
+            if *status == MemberStatus::Down && was_up && self.node.local_node.is_serving() {
                 self.lost.insert(*node);
                 tracing::warn!(
                     target: "nacre::boot::keeper",

@@ -2,11 +2,12 @@
 //! `tests/packages/containers.py`.
 
 use super::availability::{register_provider, wait_listed};
-use nacre_testkit::testbed::{Testbed, wait_for};
+use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for};
 use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
@@ -134,4 +135,29 @@ fn restored_cluster_lists_the_instances_of_running_providers() {
         let first_count = wait_for("a list", || bed[node].endpoint().instance_count("orders"));
         assert_eq!(first_count, 1, "node {node}");
     }
+}
+
+#[test]
+fn the_last_node_of_a_slow_restore_keeps_its_saved_instances() {
+    let (mut bed, [restored, second, last], _) = start_cluster();
+    let backup = format!("{}/latest", backup_directory(&bed, restored));
+    bed[restored].run(&["backup", &backup]).expect("a backup");
+    let _provider = register_provider(&bed, last, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+
+    for node in [restored, second, last] {
+        bed[node].terminate();
+    }
+    bed[restored].run(&["restore", "--replace", &backup]).expect("a restore");
+    for node in [second, last] {
+        bed[node].run(&["cluster", "reset"]).expect("a reset");
+    }
+
+    // Two nodes wait for longer than clients need to register again, but accept no client.
+    bed[restored].start();
+    bed[second].start();
+    assert_throughout(Duration::from_secs(16), || assert!(!bed[restored].endpoint().is_ready()));
+
+    bed[last].start();
+    assert_eq!(wait_for("a list", || bed[last].endpoint().instance_count("orders")), 1);
 }

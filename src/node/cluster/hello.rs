@@ -30,10 +30,9 @@ pub struct LocalNode {
     pub list_checksum: u64,
     /// The node and cluster IDs. Set once the node belongs to a Raft group.
     pub identity: Cell<Option<Identity>>,
-    /// The end of the grace period in which clients may reconnect after this node's restart.
-    pub grace_ends_at: Instant,
+    /// The end of the period in which clients may reconnect. `None` until this node serves them.
+    pub grace_ends_at: Cell<Option<Instant>>,
     pub clients: Cell<u64>,
-    pub is_serving: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
     pub cluster_version: Cell<u16>,
     pub view: RefCell<ClusterView>,
@@ -73,7 +72,7 @@ pub struct Hello {
     pub incarnation: u64,
     pub list_checksum: u64,
     pub identity: Option<Identity>,
-    /// The node has run long enough for all its clients to have re-registered.
+    /// The node has served long enough for all its clients to have re-registered.
     pub is_settled: bool,
     pub clients: u64,
     pub is_serving: bool,
@@ -81,6 +80,10 @@ pub struct Hello {
 }
 
 impl LocalNode {
+    pub fn is_serving(&self) -> bool {
+        self.grace_ends_at.get().is_some()
+    }
+
     pub fn hello(&self) -> Hello {
         Hello {
             version: VERSION,
@@ -88,9 +91,9 @@ impl LocalNode {
             incarnation: self.incarnation,
             list_checksum: self.list_checksum,
             identity: self.identity.get(),
-            is_settled: now() >= self.grace_ends_at,
+            is_settled: self.grace_ends_at.get().is_some_and(|end| now() >= end),
             clients: self.clients.get(),
-            is_serving: self.is_serving.get(),
+            is_serving: self.is_serving(),
             view: self.view.borrow().clone(),
         }
     }
@@ -448,9 +451,8 @@ pub(super) mod tests {
             list_checksum: 0,
             identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
             view: RefCell::default(),
-            grace_ends_at: now(),
+            grace_ends_at: Cell::new(None),
             clients: Cell::new(0),
-            is_serving: Cell::new(false),
             cluster_version: Cell::new(1),
         };
         assert!(

@@ -107,7 +107,7 @@ async fn run_probe_loop(
             (None, Some(ErrorKind::NotFound)) => PeerProbeOutcome::Unresolved,
             (None, _) => PeerProbeOutcome::Unreachable,
         };
-        let is_steady = local.is_serving.get()
+        let is_steady = local.is_serving()
             && matches!(&outcome, PeerProbeOutcome::Responded(hello) if hello.is_serving);
         if let Some(target) = target.upgrade() {
             let mut last = target.borrow_mut();
