@@ -25,6 +25,7 @@ mod listeners;
 mod locks;
 mod members;
 mod memory;
+mod mirrors;
 mod names;
 mod outages;
 mod partial_faults;

@@ -169,6 +169,10 @@ impl Importer {
                     && self.copy_from_peer(follower, member).await.is_some()
                 {
                     copied.insert(member.node);
+                    if !self.tables.is_ready() {
+                        let follower = follower.borrow();
+                        self.state.record_peer_copy(&follower.mirror().namespace, member.node);
+                    }
                 }
             }
             tick(POLL_INTERVAL).await;

@@ -2,20 +2,22 @@
 
 use crate::client::{Connection, Server};
 use crate::error::MirrorError;
-use crate::limits::{STREAMS_MAX, STREAMS_PER_TOKEN_MAX};
+use crate::limits::{PEER_COPY_TIMEOUT, POLL_INTERVAL, STREAMS_MAX, STREAMS_PER_TOKEN_MAX};
 use crate::{peers, wire};
 use arc_swap::ArcSwap;
 use event_listener::{Event, EventListener};
 use futures_lite::future::BoxedLocal;
 use nacre_api::sites::{Origin, SiteReplication};
 use nacre_messages::sites::{ExportReader, MirrorStatus};
+use nacre_node::telemetry::members::{MemberStatus, Members};
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::site::{GetOriginRequest, GetOriginResponse};
+use nacre_runtime::executor::{sleep, with_timeout};
 use nacre_shards::config::sharing::sites::Site;
 use nacre_shards::config::table::Tables;
 use nacre_transport::grpc::Status;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// One per node.
@@ -23,6 +25,8 @@ use std::sync::Arc;
 pub struct SiteState {
     statuses: ArcSwap<Vec<MirrorStatus>>,
     readers: ArcSwap<Vec<Arc<ExportReader>>>,
+    /// The mirrors and the nodes whose copies of them this node has taken while it was starting.
+    peer_copies: ArcSwap<BTreeSet<(String, u64)>>,
     /// Wakes the origin's streams on all cores.
     changed: Arc<Event>,
     /// By reason: unavailable, denied, limit, protocol, write.
@@ -58,8 +62,44 @@ impl SiteState {
             SharedCounter::new("nacre_export_errors", help, [("reason", reason)])
         });
 
-        let (statuses, readers) = Default::default();
-        Arc::new(Self { statuses, readers, changed, mirror_errors, rejected_calls })
+        let (statuses, readers, peer_copies) = Default::default();
+        Arc::new(Self { statuses, readers, peer_copies, changed, mirror_errors, rejected_calls })
+    }
+
+    /// Waits until each mirror has the instances of its origin, or those of every reachable member.
+    /// Call it after the node has joined its cluster, and before it serves clients.
+    pub async fn wait_for_mirrors(&self, tables: &Tables, members: &Members) {
+        let copied = async {
+            while let Some(mirror) = self.first_incomplete_mirror(tables, members) {
+                let reason = format!("waiting for the instances of the mirror {mirror}");
+                members.set_alert("startup", Some(reason));
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+
+        if with_timeout(PEER_COPY_TIMEOUT, copied).await.is_none() {
+            let [unavailable, ..] = &self.mirror_errors;
+            unavailable.inc();
+            tracing::warn!(target: "nacre::sites", "timed out waiting for the mirrored instances of other members");
+        }
+        members.set_alert("startup", None);
+    }
+
+    fn first_incomplete_mirror(&self, tables: &Tables, members: &Members) -> Option<String> {
+        let (statuses, copies) = (self.statuses.load(), self.peer_copies.load());
+        let members = members.snapshot();
+        let is_complete = |mirror: &str| {
+            let mut peers = members.iter().filter(|it| it.status == MemberStatus::Up);
+            statuses.iter().any(|it| it.namespace_id == mirror && it.age_ms.is_some())
+                || peers.all(|peer| copies.contains(&(mirror.to_owned(), peer.node)))
+        };
+
+        tables.sharing().rules().sites.mirrors.keys().find(|it| !is_complete(it)).cloned()
+    }
+
+    pub(crate) fn record_peer_copy(&self, mirror: &str, node: u64) {
+        let added = BTreeSet::from([(mirror.to_owned(), node)]);
+        self.peer_copies.rcu(|all| &**all | &added);
     }
 
     pub(crate) fn listen_for_changes(&self) -> EventListener {

@@ -85,24 +85,19 @@ pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<Sto
 }
 
 /// Opens the group on the Raft core and replays its log. Readers see the state when this returns.
+/// `mirrors` completes when the node has its mirrored instances.
 pub async fn open_raft_group(
     StoreThreads { disk, database, cipher: file_cipher }: StoreThreads,
     settings: &Settings,
     policy: &Arc<AuthPolicy>,
     replica: &Rc<ReplicaHandle>,
     (cluster, saved, stop): (Option<Rc<Node>>, SavedInstances, &Stop),
+    mirrors: impl Future<Output = ()>,
 ) -> Result<(), StoreError> {
     let database = database.map(|channels| replica.use_database(channels)).transpose();
     let database = database.map_err(|error| StoreError::Rejected(error.to_string()))?;
     let dir = settings.data.join(raft::DIR);
-    let address = settings.grpc.first().or(settings.http.first());
-    let mut store = raft::Settings {
-        address: address.map(ToString::to_string).unwrap_or_default(),
-        reserve_bytes: settings.config.reserve_bytes,
-        memory_limit: replica.tables.budget().limit(),
-        cipher: file_cipher,
-        ..raft::Settings::default()
-    };
+    let mut store = standalone_settings(settings, replica, file_cipher);
     if let Some(node) = &cluster {
         let config = &node.settings;
         (store.address, store.admitted) = (config.address.clone(), config.members.clone());
@@ -136,6 +131,7 @@ pub async fn open_raft_group(
             saved.purge_all_restored().await;
             has_restored = false;
         }
+        mirrors.await;
         Ok::<_, StoreError>(has_restored)
     });
     let Some(has_restored) = loaded.await.transpose()? else { return Ok(()) };
@@ -154,6 +150,21 @@ pub async fn open_raft_group(
     replica.tables.set_ready();
     executor::spawn(saved.run(has_restored, stop.clone())).detach();
     Ok(())
+}
+
+fn standalone_settings(
+    settings: &Settings,
+    replica: &ReplicaHandle,
+    cipher: SmallFileCipher,
+) -> raft::Settings {
+    let address = settings.grpc.first().or(settings.http.first());
+    raft::Settings {
+        address: address.map(ToString::to_string).unwrap_or_default(),
+        reserve_bytes: settings.config.reserve_bytes,
+        memory_limit: replica.tables.budget().limit(),
+        cipher,
+        ..raft::Settings::default()
+    }
 }
 
 /// Fails if switching to an external database would disable stored approval policies or links.

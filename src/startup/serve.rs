@@ -379,9 +379,10 @@ async fn open_store(
     })
     .detach();
     executor::spawn(shared.halt.clone().watch(replica.clone(), shared.stop.clone())).detach();
+    let mirrors = shared.sites.wait_for_mirrors(shared);
     let opened =
-        durable::open_raft_group(disk, &shared.settings, &shared.policy, replica, others).await;
-    opened.map_err(|store_error| FatalError::new(exit::DATA, store_error.message()))?;
+        durable::open_raft_group(disk, &shared.settings, &shared.policy, replica, others, mirrors);
+    opened.await.map_err(|store_error| FatalError::new(exit::DATA, store_error.message()))?;
     if !shared.tables.is_ready() {
         // The node was stopped before it found the other members.
         return Ok(());

@@ -25,6 +25,10 @@ impl Sites {
         Some(self.0.clone())
     }
 
+    pub async fn wait_for_mirrors(&self, shared: &NodeContext) {
+        self.0.wait_for_mirrors(&shared.tables, &shared.info.members).await;
+    }
+
     /// Serves this cluster's exports on a core. The first core also runs the mirrors.
     pub fn serve(&self, reactor: &Reactor, api: &Api, shared: &NodeContext, core: usize) {
         let state = &reactor.core_state;
@@ -71,6 +75,10 @@ impl Sites {
 
     pub fn replication(&self) -> Option<Arc<dyn SiteReplication>> {
         None
+    }
+
+    pub fn wait_for_mirrors(&self, _: &NodeContext) -> impl Future<Output = ()> {
+        std::future::ready(())
     }
 
     pub fn serve(&self, _: &Reactor, _: &Api, _: &NodeContext, _: usize) {}
