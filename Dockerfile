@@ -5,6 +5,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY --from=node:22-bookworm-slim /usr/local /usr/local
 WORKDIR /src
 COPY . .
+# The Compose files select `release`, which builds faster.
+ARG BUILD_PROFILE=dist
 RUN packaging/rootfs /rootfs && chown 65532:65532 /rootfs/home/nacos/data /rootfs/home/nacos/logs
 
 FROM scratch

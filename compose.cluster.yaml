@@ -14,7 +14,10 @@ x-environment: &environment
   NACRE_ENGINE: epoll
 
 x-node: &node
-  build: .
+  build:
+    context: .
+    args:
+      BUILD_PROFILE: ${BUILD_PROFILE:-release}
   depends_on:
     secret: {condition: service_completed_successfully}
   healthcheck:

@@ -6,7 +6,10 @@ name: nacre
 
 services:
   nacre:
-    build: .
+    build:
+      context: .
+      args:
+        BUILD_PROFILE: ${BUILD_PROFILE:-release}
     environment:
       # The default seccomp profile denies io_uring.
       NACRE_ENGINE: epoll
