@@ -13,7 +13,7 @@ use std::os::fd::OwnedFd;
 use std::path::Path;
 
 /// Name prefixes of the files that commands create. Other files, like `conf`, are not chowned.
-const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED_PREFIX, LOCK_FILE];
+const PREFIXES: [&str; 5] = ["raft", "recovery-", "instances", REPLACED_PREFIX, LOCK_FILE];
 
 /// Maximum recursion depth. The store and backups have no subdirectories.
 const DEPTH_MAX: usize = 2;

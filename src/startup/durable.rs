@@ -148,8 +148,19 @@ pub async fn open_raft_group(
         return Ok(());
     }
     replica.tables.set_ready();
-    executor::spawn(saved.run(has_restored, stop.clone())).detach();
+    executor::spawn(saved.clone().run(stop.clone())).detach();
+    executor::spawn(await_returning_clients(has_restored.then_some(saved), cluster)).detach();
     Ok(())
+}
+
+/// Expires the instances of the previous run, and then tells the peers that none is left.
+async fn await_returning_clients(restored: Option<SavedInstances>, cluster: Option<Rc<Node>>) {
+    if let Some(restored) = restored {
+        restored.expire_restored().await;
+    }
+    if let Some(node) = cluster {
+        node.awaits_clients.set(false);
+    }
 }
 
 fn standalone_settings(

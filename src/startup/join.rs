@@ -153,15 +153,7 @@ pub async fn join_cluster(
     for address in node.settings.members.iter().filter(is_non_member) {
         tracing::warn!(target: "nacre::boot::keeper", address, "a listed node is not a member; add it with `nacre cluster add`");
     }
-    let instances = await_peer_instances(node).await;
-    let node = node.clone();
-    spawn(async move {
-        if instances == SyncStatus::Partial {
-            sleep(REDO_WINDOW).await;
-        }
-        node.awaits_clients.set(false);
-    });
-    Ok(instances)
+    Ok(await_peer_instances(node).await)
 }
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
@@ -301,18 +293,21 @@ fn not_ready_reason(
     Some(format!("member {isolated} has not been able to connect to this node"))
 }
 
+fn any_peer_awaits_clients(node: &Node) -> bool {
+    let observations = node.prober.observations();
+    let mut hellos = observations.values().filter_map(|seen| seen.hello());
+    hellos.any(|hello| hello.view.awaits_clients && !node.local_node.is_other_cluster(hello))
+}
+
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
 async fn await_peer_instances(node: &Node) -> SyncStatus {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let instances = loop {
         // After all nodes restart, the previous run's instances are not replicated. A node that has
         // not saved them waits until their clients have re-registered with the other nodes.
-        let observations = node.prober.observations();
-        let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()
             && now() < started_at + REDO_WINDOW * 2
-            && hellos
-                .any(|hello| hello.view.awaits_clients && !node.local_node.is_other_cluster(hello));
+            && any_peer_awaits_clients(node);
         if let Some(instances) =
             node.distro.initial_sync_result(now() - started_at).filter(|_| !is_early)
         {
@@ -325,6 +320,9 @@ async fn await_peer_instances(node: &Node) -> SyncStatus {
     {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
+
+    // The instances of a peer's previous run are not among those that it has sent.
+    let instances = if any_peer_awaits_clients(node) { SyncStatus::Partial } else { instances };
     node.distro.finish_startup(instances);
     node.local_node.grace_ends_at.set(Some(now() + REDO_WINDOW));
     // Wait for the next cluster health assessment, which decides whether this node is ready.

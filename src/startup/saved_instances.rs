@@ -12,7 +12,7 @@ pub use file::encrypt_plaintext_file;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
-use nacre_runtime::executor::{now, run_blocking, sleep, spawn, with_timeout};
+use nacre_runtime::executor::{now, run_blocking, sleep, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::retention::{ClusterState, PurgeTimer};
@@ -118,8 +118,9 @@ impl SavedInstances {
         self.purge_restored(PurgeScope::All).await;
     }
 
-    /// Removes the restored instances once their clients have had time to register again.
-    async fn expire_restored(self) {
+    /// Removes the restored instances once their clients have had time to register again. Returns
+    /// when none is left.
+    pub async fn expire_restored(&self) {
         let (started_at, mut departure) = (now(), PurgeTimer::LAST_RUN);
         // Sweep without delay, to count the restored instances before most clients can reconnect.
         let mut delay = Duration::ZERO;
@@ -133,6 +134,9 @@ impl SavedInstances {
             let outstanding = self.purge_restored(part).await;
             if part == PurgeScope::All {
                 return;
+            }
+            if part == PurgeScope::ExceptSlowRedo && outstanding == 0 {
+                return self.purge_all_restored().await;
             }
             if departure.on_swept(elapsed_ms, part, 0, outstanding) {
                 tracing::info!(
@@ -167,18 +171,9 @@ impl SavedInstances {
         left
     }
 
-    /// Keeps the instances file up to date until the node stops. If `has_restored`, also expires
-    /// the restored instances in a separate task, so that slow writes cannot delay the expiry.
-    pub async fn run(self, has_restored: bool, stop: Stop) {
-        if has_restored {
-            spawn(self.clone().expire_restored()).detach();
-        }
-        self.run_save_loop(&stop).await;
-    }
-
     /// Appends changes to the file every [`WRITE_INTERVAL`] and at shutdown. Writes a new snapshot
     /// instead if the appended changes outgrow the last snapshot, or if changes were lost.
-    async fn run_save_loop(&self, stop: &Stop) {
+    pub async fn run(self, stop: Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
         let mut stop_requested = pin!(stop.wait_for_request(usize::from(self.map.cores) - 1));
         // The number of bytes that may still be appended before a new snapshot is needed.
