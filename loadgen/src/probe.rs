@@ -1,5 +1,6 @@
-//! CPU time and memory of a process, read from `/proc`. Needs only the process owner's privileges.
+//! CPU time and memory of a process. Needs only the process owner's privileges.
 
+use crate::engine::process_cpu_ns;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -8,7 +9,7 @@ pub struct ProcessProbe(Target);
 
 #[derive(Debug, Clone)]
 enum Target {
-    ProcDir(String),
+    Pid(u32),
     /// A file with the current process id, read at each measurement.
     PidFile(PathBuf),
     /// The processes of a cluster; their measurements are summed.
@@ -19,7 +20,7 @@ enum Target {
 
 impl ProcessProbe {
     pub fn from_pid(pid: u32) -> io::Result<Self> {
-        let probe = Self(Target::ProcDir(format!("/proc/{pid}")));
+        let probe = Self(Target::Pid(pid));
         let context = |error| io::Error::other(format!("process {pid}: {error}"));
         probe.cpu_ns().map_err(context)?;
         Ok(probe)
@@ -42,25 +43,35 @@ impl ProcessProbe {
     }
 
     pub fn current_process() -> Self {
-        Self(Target::ProcDir("/proc/self".to_owned()))
+        Self(Target::Pid(std::process::id()))
     }
 
     pub fn current_thread() -> Self {
         Self(Target::Thread)
     }
 
-    fn proc_dir(&self) -> io::Result<String> {
+    fn pid(&self) -> io::Result<u32> {
         match &self.0 {
-            Target::ProcDir(dir) => Ok(dir.clone()),
-            Target::PidFile(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
-            Target::Thread => Ok("/proc/thread-self".to_owned()),
-            Target::Cluster(_) => Err(io::Error::other("several processes have no one folder")),
+            Target::Pid(pid) => Ok(*pid),
+            Target::PidFile(path) => {
+                fs::read_to_string(path)?.trim().parse().map_err(io::Error::other)
+            }
+            Target::Thread => Ok(std::process::id()),
+            Target::Cluster(_) => Err(io::Error::other("a cluster has several process IDs")),
         }
     }
 
-    /// User plus system CPU time of all live threads. Finer than `stat`, but omits exited threads.
+    fn proc_dir(&self) -> io::Result<String> {
+        Ok(format!("/proc/{}", self.pid()?))
+    }
+
+    /// User plus system CPU time, including that of threads that have exited.
     pub fn cpu_ns(&self) -> io::Result<u64> {
-        self.sum_schedstat_field(0)
+        match &self.0 {
+            Target::Cluster(all) => all.iter().map(Self::cpu_ns).sum(),
+            Target::Thread => self.sum_schedstat_field(0),
+            Target::Pid(_) | Target::PidFile(_) => process_cpu_ns(self.pid()?),
+        }
     }
 
     /// Time that the process's threads spent runnable but waiting for a CPU.
@@ -79,7 +90,7 @@ impl ProcessProbe {
             Target::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
-            Target::ProcDir(_) | Target::PidFile(_) => {}
+            Target::Pid(_) | Target::PidFile(_) => {}
         }
         let mut sum = 0;
         for task in fs::read_dir(format!("{}/task", self.proc_dir()?))? {
@@ -115,6 +126,17 @@ fn is_task_exited(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn counts_the_cpu_time_of_exited_threads() {
+        const BUSY_NS: u64 = 20_000_000;
+        let own = ProcessProbe::current_process();
+        let before = own.cpu_ns().unwrap();
+
+        let work = || while ProcessProbe::current_thread().cpu_ns().unwrap() < BUSY_NS {};
+        std::thread::spawn(work).join().unwrap();
+        assert!(own.cpu_ns().unwrap() >= before + BUSY_NS);
+    }
 
     #[test]
     fn measures_own_cpu_and_memory() {
