@@ -128,6 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[allow(clippy::disallowed_methods, reason = "the test measures this thread")]
     fn counts_the_cpu_time_of_exited_threads() {
         const BUSY_NS: u64 = 20_000_000;
         let own = ProcessProbe::current_process();
@@ -166,7 +167,7 @@ mod tests {
         let own = ProcessProbe::current_process();
         for _ in 0..2_000 {
             let short = std::thread::spawn(|| {});
-            own.cpu_ns().expect("an exiting thread is skipped");
+            own.run_queue_wait_ns().expect("an exiting thread is skipped");
             short.join().unwrap();
         }
     }

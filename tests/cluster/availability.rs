@@ -174,3 +174,27 @@ fn wiped_node_is_unready_after_full_restart_until_clients_return() {
     wait_until("the wiped node", || bed[2].endpoint().is_ready());
     assert_listed(&bed, &[2], "orders", 1);
 }
+
+#[test]
+fn the_last_node_of_a_slow_restart_keeps_the_instances_of_a_slow_sdk() {
+    let (mut bed, [first, second, last]) = Testbed::start_cluster(&[]);
+    let profile = Profile { version: "Nacos-Python-Client:v3.2.0".into(), ..Profile::default() };
+    let provider = Client::connect(bed[last].endpoint().grpc(), profile).expect("connect");
+    let provider_instance = instance("192.0.2.1", 80, &[]);
+    provider.register(&ServiceName::public("orders"), &provider_instance).expect("register");
+    wait_listed(&bed, &ALL, "orders", 1);
+
+    for node in [first, second, last] {
+        bed[node].terminate();
+    }
+    bed[first].start();
+    bed[second].start();
+    wait_listed(&bed, &[first, second], "orders", 1);
+
+    // After 15 s, the two nodes report that their clients have had time to return.
+    let period = Duration::from_secs(16);
+    assert_throughout(period, || assert_listed(&bed, &[first, second], "orders", 1));
+
+    bed[last].start();
+    assert_eq!(wait_for("a list", || bed[last].endpoint().instance_count("orders")), 1);
+}

@@ -29,7 +29,7 @@ fn a_restarted_node_lists_mirrored_instances_as_soon_as_it_is_ready() {
     let provider = client(&origin);
     let padding = "x".repeat(1_000);
     for number in 0..SERVICES {
-        let service = ServiceName::public(&format!("s{number:04}"));
+        let service = ServiceName::public(format!("s{number:04}"));
         let instance = instance("192.0.2.1", 80, &[("padding", &padding)]);
         provider.register(&service, &instance).expect("register");
     }

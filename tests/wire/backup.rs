@@ -4,6 +4,7 @@ use crate::wire::config::query_content;
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::tool::*;
+use nacre_testkit::wait::{until, until_some};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -188,4 +189,17 @@ fn restore_and_recover_as_root_keep_the_directory_owner() {
     run_tool(&target, &["cluster", "recover"]).expect_ok();
     assert_owned();
     assert_eq!(owner(&outside), 0);
+
+    let saved = data_dir(&server).join("instances");
+    let empty_size = until_some("the instances file", || fs::metadata(&saved).ok()).len();
+    let form = "/nacos/v1/ns/instance?serviceName=orders&ip=127.0.0.1&port=1";
+    assert_eq!(nacre_testkit::http::request(&server, "POST", form).send().status, 200);
+    until("the instance is saved", || fs::metadata(&saved).is_ok_and(|it| it.len() > empty_size));
+
+    fs::remove_file(target.join("raft.link")).expect("remove the link");
+    fs::copy(&saved, target.join("instances")).expect("copy the instances");
+    for command in [&["restore", "--replace", backup][..], &["cluster", "reset"]] {
+        run_tool(&target, command).expect_ok();
+        assert_eq!(owner(&target.join("instances")), OWNER, "{command:?}");
+    }
 }
