@@ -29,16 +29,27 @@ GRPC_OFFSET = 1000
 GRPC_PORT = PORT + GRPC_OFFSET
 START_SECONDS_MAX = 300
 RUN_SECONDS_MAX = 900
+# SDKs give up after this time, so a server that exceeds it has not held the load.
+KEEPALIVE_NS_MAX = 3e9
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes([0, 0, 0, 4, 0, 0, 0, 0, 0])
 USER, PASSWORD = "bench", secrets.token_hex(12)
 CLUSTER_SECRET = secrets.token_hex(24)
 # The packages whose private members Nacos' Raft implementation uses.
 NACOS_OPENS = ["java.lang", "java.lang.reflect", "java.util"]
-# The method and the path below /nacos/v1 of each request of `Server.http_requests`.
+# Clients that stay connected and send nothing. Their number follows.
+QUIET_FLEET = "fleet --keepalive 0s --change-every 0s --settle 0s --hold 60m --clients".split()
+# A subscriber's first push follows its subscription within this time.
+FIRST_PUSH_SECONDS = 1
+# For each request of `Server.http_requests`: the method, the path below /nacos/v1, and a pattern
+# for its response.
 HTTP_REQUESTS = {
-    "heartbeat": ("PUT", "/ns/instance/beat?serviceName=DEFAULT_GROUP@@listed&ip=127.0.0.1&port=1"),
-    "list": ("GET", "/ns/instance/list?serviceName=listed"),
-    "config": ("GET", "/cs/configs?dataId=read&group=G"),
+    "heartbeat": (
+        "PUT",
+        "/ns/instance/beat?serviceName=DEFAULT_GROUP@@listed&ip=127.0.0.1&port=1",
+        b'"code":10200',
+    ),
+    "list": ("GET", "/ns/instance/list?serviceName=listed", b'("ip":.*){10}'),
+    "config": ("GET", "/cs/configs?dataId=read&group=G", b"^x{1024}$"),
 }
 
 Figures = dict[str, float]
@@ -129,6 +140,8 @@ def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
         f"server.port={port}",
         "nacos.core.auth.server.identity.key=bench",
         f"nacos.core.auth.server.identity.value={CLUSTER_SECRET}",
+        # nacre does not log each request either.
+        "server.tomcat.accesslog.enabled=false",
         # nacre also caches verified tokens.
         "nacos.core.auth.plugin.nacos.token.cache.enable=true",
         *security_settings(setup, data),
@@ -221,11 +234,12 @@ PRODUCTS = {
 }
 
 
-def http(port: int, path: str, /, **form: str) -> bytes:
-    """Posts a form, or sends a GET without one."""
+def http(port: int, path: str, method: str | None = None, /, **form: str) -> bytes:
+    """Without a method, posts a form, or sends a GET if there is none."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     body = urllib.parse.urlencode(form).encode() or None
-    with opener.open(f"http://127.0.0.1:{port}{path}", body, timeout=30) as response:
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", body, method=method)
+    with opener.open(request, timeout=30) as response:
         return bytes(response.read())
 
 
@@ -283,6 +297,8 @@ def read_result(out: Path) -> Figures:
         raise RunError("; ".join(result["faults"])[:300])
     if result["figures"].get("requests_per_s") == 0:
         raise RunError("no request completed during the measurement")
+    if result["figures"].get("keepalive_ns_p99", 0) > KEEPALIVE_NS_MAX:
+        raise RunError("the server fell behind: the p99 of its keepalives exceeds 3 s")
     return dict(result["figures"])
 
 
@@ -342,6 +358,8 @@ class Server:
                 figures = self.rest(float(seconds.removesuffix("s")))
             case ["disconnects", count]:
                 figures = self.disconnects(int(count), out)
+            case ["returns", count]:
+                figures = self.returns(int(count), out)
             case ["http", request, "--duration", duration, "--warmup", warmup]:
                 self.http_requests(request, warmup)
                 figures = self.http_requests(request, duration)
@@ -391,18 +409,28 @@ class Server:
         time.sleep(seconds)
         return {"node_cpu_ms_per_s": (self.cpu_seconds() - before) * 1e3 / seconds / len(self.pids)}
 
+    def returns(self, count: int, out: Path) -> Figures:
+        """The CPU time per client that connects, registers, subscribes and gets its first push."""
+        before = self.cpu_seconds()
+        with self.generator([*QUIET_FLEET, str(count), "--per-service=1"], out) as fleet:
+            wait_for_instances(count, fleet)
+            time.sleep(FIRST_PUSH_SECONDS)
+            self.wait_until_idle()
+            seconds = self.cpu_seconds() - before
+        return {"server_cpu_us_per_whole_client": seconds * 1e6 / count}
+
     def disconnects(self, count: int, out: Path) -> Figures:
         """Disconnects `count` clients at once, and measures the keepalives of 200 others.
 
         Half of the others take over the slots of 100 placeholders that connected first. They thus
         share a full io_uring with the vanishing clients, as long-lived clients would.
         """
-        fleet = "fleet --keepalive 0s --change-every 0s --settle 0s --hold 60m --clients".split()
         probe = "unary --request health-check --connections 200 --rate 1000 --warmup 1s".split()
         with ExitStack() as stack:
-            placeholders = stack.enter_context(self.generator([*fleet, "100"], out / "first"))
+            placeholders = stack.enter_context(self.generator([*QUIET_FLEET, "100"], out / "first"))
             wait_for_instances(100, placeholders)
-            vanishing = stack.enter_context(self.generator([*fleet, str(count)], out / "vanishing"))
+            fleet = [*QUIET_FLEET, str(count)]
+            vanishing = stack.enter_context(self.generator(fleet, out / "vanishing"))
             wait_for_instances(100 + count, vanishing)
             placeholders.kill()
             wait_for_instances(count, vanishing)
@@ -429,7 +457,7 @@ class Server:
         # Nacos applies both with a delay.
         time.sleep(1)
 
-        method, path = HTTP_REQUESTS[request]
+        method, path, expected = HTTP_REQUESTS[request]
         command = [*taskset(self.setup.generator_cpus()), "h2load", "--h1", "--clients=64"]
         command += [f"--duration={round(float(duration.removesuffix('s')) * 1000)}ms"]
         command += [f"--header=:method: {method}", f"http://127.0.0.1:{PORT}/nacos/v1{path}"]
@@ -439,6 +467,9 @@ class Server:
 
         if not (found := re.search(r"([1-9]\d*) 2xx, 0 3xx, 0 4xx, 0 5xx", report)):
             raise RunError("an HTTP request failed, or none completed")
+        # h2load checks only the status, which is 200 also for an unknown instance.
+        if not re.search(expected, http(PORT, f"/nacos/v1{path}", method)):
+            raise RunError(f"the response to {request} is wrong")
         return {"server_cpu_us_per_request": seconds * 1e6 / int(found[1])}
 
     def polls(self, count: int) -> Figures:

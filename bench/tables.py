@@ -63,8 +63,8 @@ KEEPALIVE_SIZES = ("--request-bytes", "102", "--answer-bytes", "111")
 
 # The sends of nacre per returning client, and the mean bytes received and sent for each. From
 # `nacre_sends_total`, `nacre_received_bytes_total` and `nacre_sent_bytes_total`.
-RETURN_ROUND_TRIPS = 4
-RETURN_SIZES = ("--request-bytes", "285", "--answer-bytes", "357")
+RETURN_ROUND_TRIPS = 6
+RETURN_SIZES = ("--request-bytes", "210", "--answer-bytes", "355")
 
 
 def cpu(label: str) -> Row:
@@ -141,18 +141,11 @@ class Workloads:
         warmups = self.seconds(5), self.seconds(25)
         return Workload(f"{arguments} --keep-configs", rows, "", True, *warmups)
 
-    def clustered(self) -> Workload:
-        arguments = f"production --applications {self.count(5000)} --keep-configs"
+    def clustered(self, applications: int) -> Workload:
+        arguments = f"production --applications {self.count(applications)} --keep-configs"
         arguments += f" --hold {self.seconds(15, 3)}"
-        return Workload(arguments, cluster_rows("registration"), "", True, self.seconds(5))
-
-    def discovery(self) -> Workload:
-        """Without configs: on two cores, three nodes of Nacos time out while they are created."""
-        clients = self.count(2000)
-        arguments = f"churn --clients {clients} --warmup-clients {clients} --patience 60s"
-        arguments += f" --changers-percent 1 --settle {self.seconds(15)}"
-        arguments += f" --hold {self.seconds(15, 3)}"
-        return Workload(arguments, cluster_rows("metadata change"), needs_new_server=True)
+        warmups = self.seconds(5), self.seconds(45)
+        return Workload(arguments, cluster_rows("registration"), "", True, *warmups)
 
     def rest(self) -> Workload:
         row = Row("without clients: CPU per node, ms per second", "node_cpu_ms_per_s")
@@ -172,7 +165,7 @@ class Workloads:
         )
         rows = [
             Row(
-                "start of an application: CPU of all nodes, ms",
+                "first registration of the fleet: CPU per application, ms",
                 "server_cpu_us_per_whole_client",
                 1e3,
             ),
@@ -192,10 +185,9 @@ class Workloads:
 
     def returning(self) -> Workload:
         clients = self.count(30_000)
-        fleet = f"fleet --clients {clients} --per-service 1 --keepalive 0s --settle 0s --hold 0s"
         echo = f"echo --connections {clients} --setup-round-trips {RETURN_ROUND_TRIPS}"
         rows = [Row("connect, register and subscribe: CPU, µs", "server_cpu_us_per_whole_client")]
-        return Workload(fleet, rows, f"{echo} --warmup 0s --duration 0.5s", True)
+        return Workload(f"returns {clients}", rows, f"{echo} --warmup 0s --duration 0.5s", True)
 
     def http(self) -> list[Workload]:
         labels = {"heartbeat": "heartbeat", "list": "list, 10 instances", "config": READ}
@@ -276,8 +268,8 @@ def tables(scale: float) -> dict[str, Table]:
     apis = {name: Setup(name) for name in ["nacre", "Nacos"]}
     requests = [*load.saturating(*REQUESTS, jvm=16), *map(load.h2, [QUERY, READ, PUBLISH])]
     return {
-        "cluster": Table(clusters, [load.discovery()]),
-        "nodes": Table(sizes, [load.clustered(), load.rest()]),
+        "cluster": Table(clusters, [load.clustered(1000)]),
+        "nodes": Table(sizes, [load.clustered(5000), load.rest()]),
         "writes": Table(stores, [load.writes()]),
         "dubbo": Table(sizes, [load.dubbo()]),
         "disconnects": Table(patient, [load.disconnects(300_000)]),
