@@ -63,8 +63,8 @@ KEEPALIVE_SIZES = ("--request-bytes", "102", "--answer-bytes", "111")
 
 # The sends of nacre per returning client, and the mean bytes received and sent for each. From
 # `nacre_sends_total`, `nacre_received_bytes_total` and `nacre_sent_bytes_total`.
-RETURN_ROUND_TRIPS = 6
-RETURN_SIZES = ("--request-bytes", "210", "--answer-bytes", "355")
+RETURN_ROUND_TRIPS = 5
+RETURN_SIZES = ("--request-bytes", "252", "--answer-bytes", "425")
 
 
 def cpu(label: str) -> Row:
