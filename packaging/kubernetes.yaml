@@ -105,7 +105,7 @@ spec:
         app.kubernetes.io/instance: nacre
         app.kubernetes.io/version: "0.3.0"
       annotations:
-        checksum/settings: 035a8e9f1abd4cecd1179f1cc89229061fadc3e6b1caf781ad916a708e4b6a67
+        checksum/settings: 8e013d45e94b5b7e654cba4d720483f531d5fbfeddd566c39d2213ab3d6adfca
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
