@@ -11,12 +11,19 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Width of the process id in the lock file, padded with spaces.
 const HOLDER_WIDTH: usize = 20;
 
 /// Bytes read from the lock file, which holds a process id.
 const HOLDER_BYTES_MAX: u64 = 32;
+
+/// How long a starting node waits for the lock. A health check such as `nacre status` takes it
+/// briefly while no node is running.
+const LOCK_WAIT: Duration = Duration::from_secs(1);
+
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The locked data directory. The lock is released on drop or when the process dies.
 #[derive(Debug)]
@@ -91,7 +98,11 @@ impl DataDirectory {
             .mode(0o600)
             .open(path.join(LOCK_FILE))
             .map_err(|error| unusable("cannot be written", error))?;
-        match try_lock_exclusive(&lock) {
+        let timeout = match opener {
+            OpenerKind::Node => LOCK_WAIT,
+            OpenerKind::Tool => Duration::ZERO,
+        };
+        match lock_exclusive(&lock, timeout) {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
                 return Err(DataDirError(in_use_message(&path, &lock)));
@@ -133,6 +144,19 @@ impl Drop for DataDirectory {
     fn drop(&mut self) {
         // If this fails, the next start assumes a crash and may wait longer for its ports.
         let _ = write_holder_pid(&self.lock, "");
+    }
+}
+
+fn lock_exclusive(file: &File, timeout: Duration) -> io::Result<()> {
+    let mut waited = Duration::ZERO;
+    loop {
+        match try_lock_exclusive(file) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock && waited < timeout => {
+                std::thread::sleep(LOCK_POLL_INTERVAL);
+                waited += LOCK_POLL_INTERVAL;
+            }
+            result => return result,
+        }
     }
 }
 
@@ -193,6 +217,20 @@ mod tests {
         std::fs::write(path.join(LOCK_FILE), "4711\n").unwrap();
         assert!(DataDirectory::open(&path).unwrap().was_killed());
         assert!(!DataDirectory::open(&path).unwrap().was_killed());
+    }
+
+    #[test]
+    fn a_starting_node_waits_for_a_command_that_holds_the_lock() {
+        let scratch = Directory::new("waits");
+        let held = DataDirectory::open(scratch.path()).unwrap();
+
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                std::thread::sleep(2 * LOCK_POLL_INTERVAL);
+                drop(held);
+            });
+            assert!(!DataDirectory::open_to_serve(scratch.path()).unwrap().was_killed());
+        });
     }
 
     #[test]
