@@ -2,6 +2,7 @@
 
 import base64
 import json
+import math
 import os
 import re
 import secrets
@@ -447,7 +448,7 @@ class Server:
         return read_result(out) | {"removal_s": removal_seconds}
 
     def http_requests(self, request: str, duration: str) -> Figures:
-        """Sends one of `HTTP_REQUESTS` with h2load, on 64 HTTP/1.1 connections."""
+        """Sends one of `HTTP_REQUESTS` with wrk, on 64 HTTP/1.1 connections."""
         http(PORT, "/nacos/v1/cs/configs", dataId="read", group="G", content="x" * 1024)
         # Instances without heartbeats must outlast the run.
         lasting = {f"preserved.{it}.timeout": "900000" for it in ["heart.beat", "ip.delete"]}
@@ -458,16 +459,19 @@ class Server:
         time.sleep(1)
 
         method, path, expected = HTTP_REQUESTS[request]
-        command = [*taskset(self.setup.generator_cpus()), "h2load", "--h1", "--clients=64"]
-        command += [f"--duration={round(float(duration.removesuffix('s')) * 1000)}ms"]
-        command += [f"--header=:method: {method}", f"http://127.0.0.1:{PORT}/nacos/v1{path}"]
+        script = self.data / "method.lua"
+        script.write_text(f'wrk.method = "{method}"')
+        command = [*taskset(self.setup.generator_cpus()), "wrk", "--threads=1", "--connections=64"]
+        command += [f"--duration={math.ceil(float(duration.removesuffix('s')))}s", "--timeout=30s"]
+        command += [f"--script={script}", f"http://127.0.0.1:{PORT}/nacos/v1{path}"]
         before = self.cpu_seconds()
         report = subprocess.check_output(command, text=True, timeout=RUN_SECONDS_MAX)
         seconds = self.cpu_seconds() - before
 
-        if not (found := re.search(r"([1-9]\d*) 2xx, 0 3xx, 0 4xx, 0 5xx", report)):
-            raise RunError("an HTTP request failed, or none completed")
-        # h2load checks only the status, which is 200 also for an unknown instance.
+        found = re.search(r"([1-9]\d*) requests in", report)
+        if not found or re.search("Non-2xx|Socket errors", report):
+            raise RunError(f"an HTTP request failed: {' '.join(report.split())[-200:]}")
+        # wrk checks only the status, which is 200 also for an unknown instance.
         if not re.search(expected, http(PORT, f"/nacos/v1{path}", method)):
             raise RunError(f"the response to {request} is wrong")
         return {"server_cpu_us_per_request": seconds * 1e6 / int(found[1])}
