@@ -1,6 +1,7 @@
 """Starts the servers of bench/figures, and runs the load against them."""
 
 import base64
+import getpass
 import json
 import math
 import os
@@ -28,6 +29,7 @@ CPUS = sorted(os.sched_getaffinity(0))
 PORT = int(os.environ.get("PORT", "18848"))
 GRPC_OFFSET = 1000
 GRPC_PORT = PORT + GRPC_OFFSET
+DATABASE_PORT = PORT + 100
 START_SECONDS_MAX = 300
 RUN_SECONDS_MAX = 900
 # SDKs give up after this time, so a server that exceeds it has not held the load.
@@ -85,6 +87,10 @@ class Setup:
     def is_available(self) -> bool:
         return self.product not in PEERS or bool(os.environ.get(PEERS[self.product]))
 
+    def has_database(self) -> bool:
+        """A cluster of Nacos 2.5.1 with embedded storage often hangs at startup."""
+        return self.product == "Nacos" and self.nodes > 1
+
     def has_tls(self) -> bool:
         return self.permissions > 0 and self.product != "r-nacos"
 
@@ -134,7 +140,7 @@ def nacre_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str
 
 
 def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
-    """With embedded storage and a copy of the distribution's settings."""
+    """With a copy of the distribution's settings. Only a single node has embedded storage."""
     shutil.copytree(home / "conf", data / "conf")
     settings = [
         "server.address=127.0.0.1",
@@ -147,14 +153,22 @@ def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
         "nacos.core.auth.plugin.nacos.token.cache.enable=true",
         *security_settings(setup, data),
     ]
+    if setup.has_database():
+        settings += [
+            "spring.sql.init.platform=mysql",
+            "db.num=1",
+            f"db.url.0=jdbc:mysql://127.0.0.1:{DATABASE_PORT}/nacos?useSSL=false",
+            f"db.user.0={USER}",
+            f"db.password.0={PASSWORD}",
+        ]
     with open(data / "conf/application.properties", "a") as file:
         file.writelines(f"\n{setting}" for setting in settings)
-    cluster = ["-DembeddedStorage=true", f"-Dnacos.member.list={setup.addresses()}"]
+    cluster = f"-Dnacos.member.list={setup.addresses()}"
     return [
         "java",
         *shlex.split(os.environ.get("JAVA_OPTS", "-Xms512m -Xmx2g")),
         *(f"--add-opens=java.base/{package}=ALL-UNNAMED" for package in NACOS_OPENS),
-        *(cluster if setup.nodes > 1 else ["-Dnacos.standalone=true"]),
+        cluster if setup.nodes > 1 else "-Dnacos.standalone=true",
         f"-Dnacos.home={data}",
         f"-Duser.home={data}",
         "-Dnacos.server.ip=127.0.0.1",
@@ -558,12 +572,36 @@ def running_node(
 
 
 @contextmanager
+def running_database(data: Path, output: TextIO) -> Iterator[None]:
+    """Runs MariaDB with Nacos' schema. Its CPU time and memory do not count as the server's."""
+    data.mkdir()
+    options = ["--no-defaults", f"--datadir={data}/tables", f"--user={getpass.getuser()}"]
+    subprocess.run(["mariadb-install-db", *options], check=True, stdout=output, stderr=output)
+
+    schema = (Path(os.environ["NACOS_HOME"]) / "conf/mysql-schema.sql").read_bytes()
+    grant = f"GRANT ALL ON nacos.* TO '{USER}'@'127.0.0.1' IDENTIFIED BY '{PASSWORD}';"
+    statements = f"{grant} CREATE DATABASE nacos; USE nacos;".encode() + schema
+    client = ["mariadb", "--no-defaults", f"--socket={data}/socket"]
+
+    options += ["--bind-address=127.0.0.1", f"--port={DATABASE_PORT}", f"--socket={data}/socket"]
+    with subprocess.Popen(["mariadbd", *options], stdout=output, stderr=output) as process:
+        try:
+            wait_for(process, DATABASE_PORT, "", DATABASE_PORT)
+            subprocess.run(client, input=statements, check=True, stderr=output)
+            yield
+        finally:
+            process.kill()
+
+
+@contextmanager
 def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
     """Runs a server or a cluster on its cores, with new data directories."""
     _, ready_offset, ready_path = PRODUCTS[setup.product]
     with ExitStack() as stack:
         data = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         output = stack.enter_context(open(log, "a"))
+        if setup.has_database():
+            stack.enter_context(running_database(data / "database", output))
         nodes = {
             port: stack.enter_context(running_node(setup, binaries, data / str(port), port, output))
             for port in setup.ports()
