@@ -171,7 +171,7 @@ impl SavedInstances {
         left
     }
 
-    /// Appends changes to the file every [`WRITE_INTERVAL`] and at shutdown. Writes a new snapshot
+    /// Appends changes to the file every `WRITE_INTERVAL` and at shutdown. Writes a new snapshot
     /// instead if the appended changes outgrow the last snapshot, or if changes were lost.
     pub async fn run(self, stop: Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
