@@ -153,6 +153,13 @@ def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
         "nacos.core.auth.plugin.nacos.token.cache.enable=true",
         *security_settings(setup, data),
     ]
+    if setup.nodes > 1:
+        # By default a node is ready before it has loaded its peers' instances, and loads them 30 s
+        # later, which overwrites the registrations that it has received meanwhile.
+        settings += [
+            "nacos.naming.data.warmup=true",
+            "nacos.core.protocol.distro.data.load.retryDelayMs=1000",
+        ]
     if setup.has_database():
         settings += [
             "spring.sql.init.platform=mysql",
