@@ -153,15 +153,12 @@ def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
         "nacos.core.auth.plugin.nacos.token.cache.enable=true",
         *security_settings(setup, data),
     ]
-    if setup.nodes > 1:
-        # By default a node is ready before it has loaded its peers' instances, and loads them 30 s
-        # later, which overwrites the registrations that it has received meanwhile.
-        settings += [
-            "nacos.naming.data.warmup=true",
-            "nacos.core.protocol.distro.data.load.retryDelayMs=1000",
-        ]
     if setup.has_database():
         settings += [
+            # By default a node is ready before it has loaded its peers' instances, and retries
+            # 30 s later. A run with the defaults ended with outdated lists.
+            "nacos.naming.data.warmup=true",
+            "nacos.core.protocol.distro.data.load.retryDelayMs=1000",
             "spring.sql.init.platform=mysql",
             "db.num=1",
             f"db.url.0=jdbc:mysql://127.0.0.1:{DATABASE_PORT}/nacos?useSSL=false",

@@ -4,6 +4,9 @@ from dataclasses import dataclass
 
 from harness import CPUS, Setup
 
+# Under the production load, Nacos' CPU use falls for about three minutes as its JVM compiles.
+JVM_WARMUP_SECONDS = 210
+
 
 @dataclass(frozen=True)
 class Row:
@@ -138,13 +141,13 @@ class Workloads:
             *latency("config change to each listener's new content", "known"),
             *latency("keepalive", "keepalive"),
         ]
-        warmups = self.seconds(5), self.seconds(25)
+        warmups = self.seconds(5), self.seconds(JVM_WARMUP_SECONDS)
         return Workload(f"{arguments} --keep-configs", rows, "", True, *warmups)
 
     def clustered(self, applications: int) -> Workload:
         arguments = f"production --applications {self.count(applications)} --keep-configs"
         arguments += f" --hold {self.seconds(15, 3)}"
-        warmups = self.seconds(5), self.seconds(45)
+        warmups = self.seconds(5), self.seconds(JVM_WARMUP_SECONDS)
         return Workload(arguments, cluster_rows("registration"), "", True, *warmups)
 
     def rest(self) -> Workload:
