@@ -400,16 +400,9 @@ impl EventLoop {
         (self.ready, self.connecting) = (0, 0);
     }
 
-    /// Closes all connections at once, and waits up to `timeout` until the kernel has done so.
-    pub fn close_all_and_wait(&mut self, timeout: Duration) -> io::Result<()> {
-        self.close_all();
-
-        let end = self.epoch.elapsed() + timeout;
-        while self.engine.has_pending_operations() && self.epoch.elapsed() < end {
-            self.engine.wait(Duration::from_millis(10))?;
-            self.engine.drain_events(|_, _| {});
-        }
-        Ok(())
+    /// Ends the event loop: see [`Engine::close_all_and_wait`].
+    pub fn close_all_and_wait(self, timeout: Duration) -> io::Result<()> {
+        self.engine.close_all_and_wait(timeout)
     }
 
     /// Closes one connection gracefully. It does not count as lost and may be reopened. Returns

@@ -15,8 +15,10 @@ mod ring;
 
 pub use address::RawSocketAddr;
 
+use nacre_client::clock;
 use ring::Ring;
 use std::io;
+use std::ops::Range;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::time::Duration;
 
@@ -29,6 +31,11 @@ const RING_SOCKETS_MAX: usize = 1 << 20;
 
 /// File descriptors reserved for the rest of the process within the nofile limit.
 const RESERVED_FDS: usize = 256;
+
+/// Maximum number of sockets that are closing at the end of a run. The shutdowns of all rings wait
+/// in one kernel queue. If the process exits first, the kernel scans that queue for each one that
+/// it cancels, which blocks the host for minutes with a million of them.
+const CLOSE_BATCH: u32 = 4_096;
 
 #[derive(Debug)]
 pub enum SocketEvent<'a> {
@@ -95,9 +102,33 @@ impl Engine {
         self.rings[ring].close(slot);
     }
 
-    /// Whether any socket has an operation that has not completed. Visits every socket.
-    pub fn has_pending_operations(&self) -> bool {
-        self.rings.iter().any(Ring::has_pending_operations)
+    /// Closes all sockets as fast as the kernel can, and returns when they are closed. Fails if a
+    /// batch of them takes longer than `timeout`.
+    pub fn close_all_and_wait(mut self, timeout: Duration) -> io::Result<()> {
+        for ring in 0..self.rings.len() {
+            let count = self.rings[ring].slot_count();
+            for first in (0..count).step_by(CLOSE_BATCH as usize) {
+                self.close_batch(ring, first..count.min(first + CLOSE_BATCH), timeout)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn close_batch(&mut self, ring: usize, slots: Range<u32>, timeout: Duration) -> io::Result<()> {
+        for slot in slots.clone() {
+            self.rings[ring].close(slot);
+        }
+
+        let started = clock::now();
+        while slots.clone().any(|slot| self.rings[ring].has_pending_operations(slot)) {
+            if started.elapsed() > timeout {
+                let text = format!("the kernel did not close the connections within {timeout:?}");
+                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
+            }
+            self.wait(Duration::from_millis(10))?;
+            self.drain_events(|_, _| {});
+        }
+        Ok(())
     }
 
     /// Submits the queued operations and waits up to `timeout` for completions.
@@ -191,21 +222,17 @@ fn create_completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nacre_client::clock;
+    use std::io::Read;
     use std::net::TcpListener;
 
     /// A wait this long counts as a stall; connecting normally takes far less time.
     const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
-    /// A connect is five linked operations. The kernel runs only some per system call and gives no
-    /// wake-up for the rest, so the engine must not sleep while any are pending.
-    #[test]
-    fn connects_on_several_rings_do_not_stall() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    /// Connects 128 sockets on two rings to `listener`.
+    fn connected_engine(listener: &TcpListener) -> Engine {
         let to = RawSocketAddr::from(listener.local_addr().unwrap());
         let from = RawSocketAddr::from("127.1.0.1:0".parse::<std::net::SocketAddr>().unwrap());
         let mut engine = Engine::with_ring_size(64, 128).unwrap();
-        assert_eq!(engine.ring_count(), 2);
         for socket in 0..128 {
             engine.connect(socket, to, Some(from));
         }
@@ -218,6 +245,29 @@ mod tests {
                 SocketEvent::Connected => connected += 1,
                 other => panic!("{other:?}"),
             });
+        }
+        engine
+    }
+
+    /// A connect is five linked operations. The kernel runs only some per system call and gives no
+    /// wake-up for the rest, so the engine must not sleep while any are pending.
+    #[test]
+    fn connects_on_several_rings_do_not_stall() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        assert_eq!(connected_engine(&listener).ring_count(), 2);
+    }
+
+    #[test]
+    fn peers_are_disconnected_when_close_all_returns() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let engine = connected_engine(&listener);
+        let peers: Vec<_> = listener.incoming().take(128).map(Result::unwrap).collect();
+
+        engine.close_all_and_wait(STALL_TIMEOUT).unwrap();
+
+        for mut peer in peers {
+            peer.set_read_timeout(Some(STALL_TIMEOUT)).unwrap();
+            assert_eq!(peer.read(&mut [0]).unwrap(), 0);
         }
     }
 }

@@ -208,8 +208,12 @@ impl Ring {
         self.queue(at, Operation::Close, opcode::Close::new(Fixed(at)).build());
     }
 
-    pub(super) fn has_pending_operations(&self) -> bool {
-        self.slots.iter().any(|slot| slot.in_flight > 0)
+    pub(super) fn slot_count(&self) -> u32 {
+        self.slots.len() as u32
+    }
+
+    pub(super) fn has_pending_operations(&self, at: u32) -> bool {
+        self.slots[at as usize].in_flight > 0
     }
 
     fn queue_receive(&mut self, at: u32) {
