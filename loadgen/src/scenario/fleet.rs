@@ -63,6 +63,9 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         fleet.run_measurement(&settings, target, report)?;
 
         // After an exit, a kernel thread would close the sockets, possibly on the server's CPU.
-        fleet.drive.close_all_and_wait(plan.timeout)
+        if let Err(error) = fleet.drive.close_all_and_wait(plan.timeout) {
+            report.fail(error.to_string());
+        }
+        Ok(())
     })
 }
