@@ -439,7 +439,7 @@ class Server:
         return {"server_cpu_us_per_whole_client": seconds * 1e6 / count}
 
     def disconnects(self, count: int, out: Path) -> Figures:
-        """Disconnects `count` clients at once, and measures the keepalives of 200 others.
+        """Disconnects `count` clients at full speed, and measures the keepalives of 200 others.
 
         Half of the others take over the slots of 100 placeholders that connected first. They thus
         share a full io_uring with the vanishing clients, as long-lived clients would.

@@ -6,6 +6,8 @@ from harness import CPUS, Setup
 
 # Under the production load, Nacos' CPU use falls for about three minutes as its JVM compiles.
 JVM_WARMUP_SECONDS = 210
+# The warm-up of Nacos with each kind of request at saturation.
+JVM_REQUEST_WARMUP_SECONDS = 60
 
 
 @dataclass(frozen=True)
@@ -194,7 +196,8 @@ class Workloads:
 
     def http(self) -> list[Workload]:
         labels = {"heartbeat": "heartbeat", "list": "list, 10 instances", "config": READ}
-        return [self.timed(f"http {it}", [cpu(label)], jvm=16) for it, label in labels.items()]
+        jvm = JVM_REQUEST_WARMUP_SECONDS
+        return [self.timed(f"http {it}", [cpu(label)], jvm=jvm) for it, label in labels.items()]
 
     def idle(self) -> Workload:
         clients = self.count(30000)
@@ -269,7 +272,8 @@ def tables(scale: float) -> dict[str, Table]:
     stores = {name: Setup(name, nodes=3) for name in ["nacre", "etcd"]}
     patient = {"nacre": Setup(settings=("nacre.connection.idle-ms=900000",))}
     apis = {name: Setup(name) for name in ["nacre", "Nacos"]}
-    requests = [*load.saturating(*REQUESTS, jvm=16), *map(load.h2, [QUERY, READ, PUBLISH])]
+    requests = load.saturating(*REQUESTS, jvm=JVM_REQUEST_WARMUP_SECONDS)
+    requests += map(load.h2, [QUERY, READ, PUBLISH])
     return {
         "cluster": Table(clusters, [load.clustered(1000)]),
         "nodes": Table(sizes, [load.clustered(5000), load.rest()]),
