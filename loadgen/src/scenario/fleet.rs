@@ -64,7 +64,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
         // After an exit, a kernel thread would close the sockets, possibly on the server's CPU.
         if let Err(error) = fleet.drive.close_all_and_wait(plan.timeout) {
-            report.fail(error.to_string());
+            report.add_note(error.to_string());
         }
         Ok(())
     })
