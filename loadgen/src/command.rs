@@ -97,6 +97,9 @@ struct CommonArgs {
     /// send the token in NACRE_LOADGEN_TOKEN, if it is set]
     #[arg(long)]
     username: Option<String>,
+    /// Do not accept compressed messages, like the Go SDK [default: accept gzip, like the Java SDK]
+    #[arg(long)]
+    no_gzip: bool,
     /// Directory for the result files, one per run
     #[arg(long)]
     out: Option<PathBuf>,
@@ -230,6 +233,7 @@ impl CommonArgs {
         let target = Target {
             other_nodes: address.other_nodes.clone(),
             threads: self.threads.into(),
+            accepts_gzip: !self.no_gzip,
             token: self.obtain_token(address.grpc)?,
             ..Target::new(&address.name, address.grpc)
         };

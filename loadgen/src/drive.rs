@@ -106,7 +106,7 @@ impl EventLoop {
         let all_clients = clients * target.team.size();
         Ok(Self {
             engine: Engine::new(clients)?,
-            script: Shared::new(&target.address.to_string(), module)
+            script: Shared::new(&target.address.to_string(), module, target.accepts_gzip)
                 .with_token(target.token.clone()),
             sessions: Vec::with_capacity(clients),
             tls: TlsLayer::new(target.tls.clone(), clients),

@@ -61,6 +61,8 @@ pub struct Target {
     pub tls: Option<TlsConfig>,
     /// The token that all clients send; `None` without authentication.
     pub token: Option<AccessToken>,
+    /// Whether clients of the native driver accept gzip, as the Java SDK does.
+    pub accepts_gzip: bool,
     /// The server's process, if CPU and memory are to be measured.
     pub server: Option<ProcessProbe>,
 }
@@ -77,6 +79,7 @@ impl Target {
             bind: Vec::new(),
             tls: None,
             token: None,
+            accepts_gzip: true,
             server: None,
         }
     }

@@ -8,6 +8,7 @@
 //! Invariants: at most one message per call is buffered, nothing is sent beyond the peer's windows,
 //! and an idle session holds no buffer.
 
+mod inflate;
 mod receive;
 mod script;
 #[cfg(test)]

@@ -7,6 +7,9 @@ use std::fmt;
 /// Bytes before each gRPC message: one flag and a big-endian length.
 pub const PREFIX_BYTES: usize = 5;
 
+/// Maximum size of a received message: Nacos' own limit, and that of the Java SDK.
+pub const MESSAGE_BYTES_MAX: usize = 10 << 20;
+
 /// Field keys of `Payload`, `Metadata` and `Any`: number and wire type 2 (length-delimited).
 const PAYLOAD_METADATA: u64 = 2 << 3 | 2;
 const PAYLOAD_BODY: u64 = 3 << 3 | 2;
@@ -38,8 +41,11 @@ pub enum EnvelopeError {
     InvalidUtf8,
     /// The deprecated protobuf group type, or an unknown wire type.
     InvalidWireType,
-    /// The gRPC compressed flag is set, although the client offers no compression.
+    /// The gRPC compressed flag is set, although gzip was not both accepted and declared.
     Compressed,
+    InvalidGzip,
+    /// A compressed message inflates to more than [`MESSAGE_BYTES_MAX`].
+    TooLarge,
 }
 
 impl fmt::Display for EnvelopeError {
@@ -49,7 +55,9 @@ impl fmt::Display for EnvelopeError {
             Self::InvalidVarint => "payload has a malformed varint",
             Self::InvalidUtf8 => "payload text is not UTF-8",
             Self::InvalidWireType => "payload has an unknown wire type",
-            Self::Compressed => "message is compressed though none was offered",
+            Self::Compressed => "message is compressed, but gzip was not negotiated",
+            Self::InvalidGzip => "message is not one valid gzip member",
+            Self::TooLarge => "message inflates to over 10 MiB",
         })
     }
 }
@@ -144,14 +152,26 @@ fn decode_metadata<'a>(bytes: &'a [u8], envelope: &mut Envelope<'a>) -> Result<(
     Ok(())
 }
 
+/// A gRPC message as it was sent, without its prefix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WireMessage<'a> {
+    pub bytes: &'a [u8],
+    pub is_compressed: bool,
+}
+
 /// Returns the first gRPC message in `bytes` and its length with the prefix; `None` if incomplete.
+pub fn split_wire_message(bytes: &[u8]) -> Option<(WireMessage<'_>, usize)> {
+    let (&[flag, len @ ..], rest) = bytes.split_first_chunk::<PREFIX_BYTES>()?;
+    let len = u32::from_be_bytes(len) as usize;
+    Some((WireMessage { bytes: rest.get(..len)?, is_compressed: flag != 0 }, PREFIX_BYTES + len))
+}
+
+/// Like [`split_wire_message`], for a call that does not accept compression.
 pub fn split_message(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, EnvelopeError> {
-    let Some((prefix, rest)) = bytes.split_first_chunk::<PREFIX_BYTES>() else { return Ok(None) };
-    if prefix[0] != 0 {
-        return Err(EnvelopeError::Compressed);
+    match split_wire_message(bytes) {
+        Some((message, _)) if message.is_compressed => Err(EnvelopeError::Compressed),
+        split => Ok(split.map(|(message, used)| (message.bytes, used))),
     }
-    let len = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-    Ok(rest.get(..len).map(|message| (message, PREFIX_BYTES + len)))
 }
 
 /// Length-delimited fields of one message, in order; fields of other wire types are skipped.

@@ -8,6 +8,7 @@ mod calls;
 pub mod clock;
 pub mod envelope;
 mod error;
+pub mod gzip;
 pub mod http2;
 pub mod messages;
 pub mod raw;
@@ -53,6 +54,8 @@ pub struct Profile {
     pub client_ip: String,
     /// Metadata headers of every unary call (a call may add its own).
     pub headers: Vec<(String, String)>,
+    /// The `grpc-accept-encoding` of every call. `None` omits it.
+    pub accept_encoding: Option<&'static str>,
     /// Whether to send a `ServerCheckRequest` first. Without it the connection id is unknown.
     pub server_check: bool,
     /// Whether to open the push stream and send the setup request. If not, only unary calls work.
@@ -82,6 +85,7 @@ impl Profile {
             ability_table: Some(abilities.into_iter().map(|key| (key.into(), true)).collect()),
             client_ip: "127.0.0.1".into(),
             headers: vec![("app".into(), "unknown".into())],
+            accept_encoding: Some("gzip"),
             server_check: true,
             setup: true,
         }
@@ -90,6 +94,13 @@ impl Profile {
     /// This profile without an ability table, as sent by the Go SDK 2.3.2 and old clients.
     pub fn without_abilities(mut self) -> Self {
         self.ability_table = None;
+        self
+    }
+
+    /// This profile without `grpc-accept-encoding`, like the Go and Rust SDKs. A compressed message
+    /// then fails its call, or ends the push stream.
+    pub fn without_gzip(mut self) -> Self {
+        self.accept_encoding = None;
         self
     }
 
@@ -122,6 +133,10 @@ pub struct Push {
     /// The message type, from the `Metadata.type` field of the payload.
     pub kind: String,
     pub body: Vec<u8>,
+    /// Whether the message arrived compressed. `body` is always plain.
+    pub is_compressed: bool,
+    /// The size of the gRPC message as it arrived, with its prefix.
+    pub wire_bytes: usize,
     /// The `requestId` field of the push's body; `None` for a `SetupAckRequest`.
     pub request_id: Option<String>,
     pub at: Instant,
@@ -141,6 +156,10 @@ pub struct CallResponse {
     /// The message type, from the `Metadata.type` field of the payload.
     pub kind: String,
     pub body: Vec<u8>,
+    /// Whether the message arrived compressed. `body` is always plain.
+    pub is_compressed: bool,
+    /// The size of the gRPC message as it arrived, with its prefix.
+    pub wire_bytes: usize,
 }
 
 impl CallResponse {
@@ -192,7 +211,7 @@ impl Client {
     /// abilities, or else repeats HealthCheck until the server has registered the connection.
     pub fn connect(addr: SocketAddr, profile: Profile) -> Result<Self, ClientError> {
         let (push_sender, pushes) = mpsc::sync_channel(PUSHES_MAX);
-        let session = Session::connect(addr, profile.client_ip.clone(), push_sender)?;
+        let session = Session::connect(addr, &profile, push_sender)?;
         let mut client = Self {
             session,
             profile,
@@ -245,6 +264,11 @@ impl Client {
 
     pub fn local_addr(&self) -> SocketAddr {
         self.session.local_addr()
+    }
+
+    /// The number of bytes read from the socket so far, including HTTP/2 framing.
+    pub fn received_bytes(&self) -> u64 {
+        self.session.socket().received_bytes()
     }
 
     pub fn set_call_timeout(&mut self, timeout: Duration) {

@@ -5,7 +5,7 @@
 
 use super::socket::{SharedSocket, SocketIo};
 use super::stream::{AckPolicy, StreamReader};
-use super::{CallResponse, ClientError, Push};
+use super::{CallResponse, ClientError, Profile, Push, gzip};
 use crate::envelope::{self, Envelope};
 use bytes::{Bytes, BytesMut};
 use h2::SendStream;
@@ -27,9 +27,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The HTTP/2 receive window per stream and per connection, as in the Java SDK.
 const WINDOW_BYTES: u32 = 1 << 20;
-
-/// Maximum size of a response: Nacos' own message limit, 10 MiB.
-const RESPONSE_BYTES_MAX: usize = 10 << 20;
 
 type ResponseSender = SyncSender<Result<CallResponse, ClientError>>;
 
@@ -54,7 +51,7 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn connect(
         addr: SocketAddr,
-        client_ip: String,
+        profile: &Profile,
         pushes: SyncSender<Push>,
     ) -> Result<Self, ClientError> {
         let (reply, connected) = sync_channel(1);
@@ -84,7 +81,8 @@ impl Session {
         let driver = CommandRunner {
             requests,
             authority,
-            client_ip,
+            client_ip: profile.client_ip.clone(),
+            accept_encoding: profile.accept_encoding,
             ack_policy: ack_policy.clone(),
             pushes: Some(pushes),
             stream_sender: None,
@@ -183,6 +181,7 @@ struct CommandRunner {
     requests: SendRequest<Bytes>,
     authority: String,
     client_ip: String,
+    accept_encoding: Option<&'static str>,
     ack_policy: Arc<AckPolicy>,
     pushes: Option<SyncSender<Push>>,
     stream_sender: Option<SendStream<Bytes>>,
@@ -215,13 +214,14 @@ impl CommandRunner {
     }
 
     fn build_request(&self, path: &str) -> Result<Request<()>, ClientError> {
-        Request::post(format!("http://{}{path}", self.authority))
+        let mut request = Request::post(format!("http://{}{path}", self.authority))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
-            .header("user-agent", "nacre-wire-client/0.1")
-            .header("grpc-accept-encoding", "gzip")
-            .body(())
-            .map_err(|error| ClientError::Closed(format!("bad path: {error}")))
+            .header("user-agent", "nacre-wire-client/0.1");
+        if let Some(encodings) = self.accept_encoding {
+            request = request.header("grpc-accept-encoding", encodings);
+        }
+        request.body(()).map_err(|error| ClientError::Closed(format!("bad path: {error}")))
     }
 
     fn start_call(&self, path: &str, message: Vec<u8>, reply: ResponseSender) {
@@ -238,6 +238,7 @@ impl CommandRunner {
 
     fn open_stream(&mut self) -> Result<(), ClientError> {
         let request = self.build_request("/BiRequestStream/requestBiStream")?;
+        let accepts_gzip = gzip::is_accepted(request.headers());
         let (response, stream) =
             self.requests.send_request(request, false).map_err(to_closed_error)?;
         self.stream_sender = Some(stream);
@@ -251,7 +252,8 @@ impl CommandRunner {
         tokio::spawn(async move {
             // When the stream ends, dropping `pushes` closes the test's push queue.
             if let Ok(response) = response.await {
-                reader.run(response.into_body()).await;
+                let has_gzip = accepts_gzip && gzip::is_declared(response.headers());
+                reader.run(response.into_body(), has_gzip).await;
             }
         });
         Ok(())
@@ -263,6 +265,7 @@ async fn unary_call(
     request: Request<()>,
     message: Vec<u8>,
 ) -> Result<CallResponse, ClientError> {
+    let accepts_gzip = gzip::is_accepted(request.headers());
     let mut ready = requests.ready().await.map_err(to_closed_error)?;
     let (response, mut stream) = ready.send_request(request, false).map_err(to_closed_error)?;
     // Ignore send errors: a server may reject the request early and reset the stream.
@@ -275,13 +278,14 @@ async fn unary_call(
     if let Some(status) = grpc_status_error(response.headers()) {
         return Err(status);
     }
+    let has_gzip = accepts_gzip && gzip::is_declared(response.headers());
     let mut body = response.into_body();
     let mut bytes = BytesMut::new();
     while let Some(chunk) = body.data().await {
         let chunk = chunk.map_err(to_closed_error)?;
         let _ = body.flow_control().release_capacity(chunk.len());
         bytes.extend_from_slice(&chunk);
-        if bytes.len() > RESPONSE_BYTES_MAX + envelope::PREFIX_BYTES {
+        if bytes.len() > envelope::MESSAGE_BYTES_MAX + envelope::PREFIX_BYTES {
             return Err(ClientError::Closed("answer over 10 MiB".into()));
         }
     }
@@ -292,10 +296,16 @@ async fn unary_call(
         }
         Some(trailers) => grpc_status_error(&trailers).map_or(Ok(()), Err)?,
     }
-    match envelope::split_message(&bytes)? {
+    match envelope::split_wire_message(&bytes) {
         Some((message, used)) if used == bytes.len() => {
-            let Envelope { kind, body, .. } = envelope::decode(message)?;
-            Ok(CallResponse { kind: kind.to_owned(), body: body.to_vec() })
+            let plain = gzip::plain_bytes(message, has_gzip)?;
+            let Envelope { kind, body, .. } = envelope::decode(&plain)?;
+            Ok(CallResponse {
+                kind: kind.to_owned(),
+                body: body.to_vec(),
+                is_compressed: message.is_compressed,
+                wire_bytes: used,
+            })
         }
         _ => Err(ClientError::Grpc { status: -1, message: "not one message".into() }),
     }

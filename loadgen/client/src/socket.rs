@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
@@ -14,11 +14,17 @@ pub(super) struct SharedSocket {
     stream: TcpStream,
     reading: AtomicBool,
     resumed: Notify,
+    received_bytes: AtomicU64,
 }
 
 impl SharedSocket {
     pub(super) fn new(stream: TcpStream) -> Arc<Self> {
-        Arc::new(Self { stream, reading: AtomicBool::new(true), resumed: Notify::new() })
+        Arc::new(Self {
+            stream,
+            reading: AtomicBool::new(true),
+            resumed: Notify::new(),
+            received_bytes: AtomicU64::new(0),
+        })
     }
 
     /// Makes the next close send RST instead of FIN and drop everything unsent.
@@ -31,6 +37,10 @@ impl SharedSocket {
         if reading {
             self.resumed.notify_one();
         }
+    }
+
+    pub(super) fn received_bytes(&self) -> u64 {
+        self.received_bytes.load(Ordering::SeqCst)
     }
 
     pub(super) fn local_addr(&self) -> io::Result<std::net::SocketAddr> {
@@ -69,6 +79,7 @@ impl AsyncRead for SocketIo {
             match self.socket.stream.try_read(buffer.initialize_unfilled()) {
                 Ok(count) => {
                     buffer.advance(count);
+                    self.socket.received_bytes.fetch_add(count as u64, Ordering::SeqCst);
                     return Poll::Ready(Ok(()));
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

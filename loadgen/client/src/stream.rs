@@ -1,7 +1,7 @@
 //! The receiving half of the push stream: queues pushes for the test and acknowledges them.
 
 use super::session::Command;
-use super::{AckMode, Push};
+use super::{AckMode, Push, gzip};
 use crate::clock;
 use crate::envelope::{self, Envelope};
 use bytes::{Buf, BytesMut};
@@ -75,20 +75,21 @@ pub(super) struct StreamReader {
 }
 
 impl StreamReader {
-    pub(super) async fn run(self, mut body: RecvStream) {
+    pub(super) async fn run(self, mut body: RecvStream, has_gzip: bool) {
         let mut bytes = BytesMut::new();
         while let Some(Ok(chunk)) = body.data().await {
             let _ = body.flow_control().release_capacity(chunk.len());
             bytes.extend_from_slice(&chunk);
-            while let Ok(Some((message, used))) = envelope::split_message(&bytes) {
-                let Ok(envelope) = envelope::decode(message) else { return };
-                self.handle_push(&envelope);
+            while let Some((message, used)) = envelope::split_wire_message(&bytes) {
+                let Ok(plain) = gzip::plain_bytes(message, has_gzip) else { return };
+                let Ok(envelope) = envelope::decode(&plain) else { return };
+                self.handle_push(&envelope, message.is_compressed, used);
                 bytes.advance(used);
             }
         }
     }
 
-    fn handle_push(&self, envelope: &Envelope<'_>) {
+    fn handle_push(&self, envelope: &Envelope<'_>, is_compressed: bool, wire_bytes: usize) {
         let request_id = parse_request_id(envelope.body);
         if let Some(after) = self.ack_policy.ack_delay(envelope.kind) {
             self.acknowledge(envelope.kind, request_id.as_deref().unwrap_or_default(), after);
@@ -96,6 +97,8 @@ impl StreamReader {
         let push = Push {
             kind: envelope.kind.to_owned(),
             body: envelope.body.to_vec(),
+            is_compressed,
+            wire_bytes,
             request_id,
             at: clock::now(),
         };

@@ -254,6 +254,7 @@ impl EchoArgs {
         }];
         let pids = self.pid.into_iter().collect();
         let common = CommonArgs {
+            no_gzip: false,
             targets,
             pids,
             threads: 1,

@@ -22,13 +22,16 @@ pub(super) struct CostSnapshot {
     own_cpu_ns: u64,
     own_starved_ns: u64,
     own_resident: u64,
+    /// The bytes that the clients of the thread's event loop have received.
+    received_bytes: u64,
     pub(super) at_ns: u64,
 }
 
 impl CostSnapshot {
     /// Takes a snapshot now. The server's values are zero if it is not measured.
     pub(super) fn capture(server: Option<&ProcessProbe>, drive: &EventLoop) -> io::Result<Self> {
-        Self::capture_at(server, drive.now_ns())
+        let received_bytes = drive.traffic_bytes().received_bytes;
+        Ok(Self { received_bytes, ..Self::capture_at(server, drive.now_ns())? })
     }
 
     /// Takes a snapshot at `at_ns`. A server that has exited counts as zero usage; the run then
@@ -52,6 +55,7 @@ impl CostSnapshot {
             own_cpu_ns: own.0,
             own_starved_ns: own.1,
             own_resident: own.2,
+            received_bytes: 0,
             at_ns,
         })
     }
@@ -111,6 +115,13 @@ impl CostSnapshot {
         let resident = self.server_resident as f64;
         let text = format_bytes(resident);
         report.add_figure("server_resident_bytes", resident, "server resident", text);
+    }
+
+    /// Reports the rate at which this thread's clients have received bytes since `before`.
+    pub(super) fn report_traffic(&self, before: &Self, report: &mut Report) {
+        let bytes = (self.received_bytes - before.received_bytes) as f64;
+        let rate = bytes * 1e9 / (self.at_ns - before.at_ns).max(1) as f64;
+        report.add_count("received_bytes_per_second", rate as u64, "bytes received/s");
     }
 
     pub(super) fn report_memory_after_close(&self, report: &mut Report) {

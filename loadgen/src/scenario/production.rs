@@ -108,6 +108,7 @@ fn run_naming_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::R
     let stale = group.wait_for_convergence(drive)?;
     report.add_count("clients_held", drive.ready_count() as u64, "clients held");
     after.report_server_usage(&before, None, report);
+    after.report_traffic(&before, report);
     after.report_generator_cpu(&before, report);
     group.deployments.report_results("naming", report);
     group.report_results(stale, drive, report);
@@ -143,6 +144,7 @@ fn run_config_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::R
 
     let behind = clients.wait_for_convergence(drive)?;
     report.add_count("clients_held", drive.ready_count() as u64, "clients held");
+    after.report_traffic(&before, report);
     after.report_generator_cpu(&before, report);
     clients.deployments.report_results("config", report);
     clients.report_results(behind, drive, report);

@@ -4,16 +4,13 @@ use super::{
     Event, PartialHeaderBlock, PendingCall, Session, SessionError, SetupPhase, Shared,
     TAG_INTERNAL, TAG_PROBE, TAG_SERVER_CHECK, WINDOW_BYTES,
 };
-use nacre_client::envelope;
+use nacre_client::envelope::{self, MESSAGE_BYTES_MAX};
 use nacre_client::http2::frame::{self, HEAD_BYTES, Header, flag, kind, setting};
 use nacre_client::http2::hpack;
 use nacre_proto::client::response::{Response, ServerCheckResponse};
 
 /// Maximum size of a header block; no correct server exceeds it.
 const BLOCK_BYTES_MAX: usize = 64 << 10;
-
-/// Maximum size of a response or push: Nacos' own limit.
-const MESSAGE_BYTES_MAX: usize = 10 << 20;
 
 /// Size of each WINDOW_UPDATE sent while a long response arrives.
 const WINDOW_STEP_BYTES: usize = 256 << 10;
@@ -209,7 +206,9 @@ impl Session {
             append_message_bytes(&mut pushed, bytes);
             rest = &pushed;
         }
-        while let Some((message, used)) = split_message(rest)? {
+        while let Some((message, used)) = envelope::split_wire_message(rest) {
+            let inflated = script.inflate(message)?;
+            let message = inflated.as_deref().map_or(message.bytes, Vec::as_slice);
             let push = envelope::decode(message)
                 .map_err(|_| SessionError::Malformed("message on the stream is no Payload"))?;
             rest = &rest[used..];
@@ -348,9 +347,13 @@ impl Session {
         if self.calls.is_empty() && self.phase != SetupPhase::Ready {
             self.calls = Vec::new();
         }
-        let outcome = match split_message(&body) {
+        let inflated;
+        let outcome = match envelope::split_wire_message(&body) {
             _ if status != 0 => Err(SessionError::Grpc(status)),
-            Ok(Some((message, used))) if used == body.len() => Ok(message),
+            Some((message, used)) if used == body.len() => {
+                inflated = script.inflate(message)?;
+                Ok(inflated.as_deref().map_or(message.bytes, Vec::as_slice))
+            }
             _ => Err(SessionError::Malformed("answer is not one message")),
         };
         if tag > TAG_INTERNAL {
@@ -410,10 +413,6 @@ fn append_message_bytes(message: &mut Vec<u8>, bytes: &[u8]) {
         message.reserve_exact((envelope::PREFIX_BYTES + length).saturating_sub(message.len()));
     }
     message.extend_from_slice(bytes);
-}
-
-fn split_message(bytes: &[u8]) -> Result<Option<(&[u8], usize)>, SessionError> {
-    envelope::split_message(bytes).map_err(|_| SessionError::Malformed("compressed message"))
 }
 
 fn parse_status(text: &[u8]) -> i32 {

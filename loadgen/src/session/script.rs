@@ -1,13 +1,16 @@
 //! State shared by all sessions to one target: header blocks, setup messages and a buffer pool.
 
+use super::SessionError;
+use super::inflate::Inflater;
 use crate::auth::AccessToken;
-use nacre_client::envelope;
+use nacre_client::envelope::{self, WireMessage};
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::NamedMessage;
 use nacre_proto::client::request::{
     ConnectionSetupRequest, HealthCheckRequest, ServerCheckRequest,
 };
 use nacre_proto::client::response::Response;
+use std::rc::Rc;
 
 /// Maximum number of pooled buffers (16 MiB in total). In each event-loop iteration, every
 /// connection that has output needs one buffer.
@@ -21,13 +24,17 @@ const CLIENT_IP: &str = "127.0.0.1";
 const UNARY_PATH: &str = "/Request/request";
 const STREAM_PATH: &str = "/BiRequestStream/requestBiStream";
 
+const COMMON_FIELDS: usize = 4;
+
 /// Fields after `:authority` and `:path` that the dynamic table stores, in wire order.
-const FIELDS: [(&str, &str); 4] = [
-    ("content-type", "application/grpc"),
-    ("te", "trailers"),
-    ("user-agent", "nacre-loadgen/0.1"),
-    ("grpc-accept-encoding", "gzip"),
-];
+fn common_fields(accepts_gzip: bool) -> [(&'static str, &'static str); COMMON_FIELDS] {
+    [
+        ("content-type", "application/grpc"),
+        ("te", "trailers"),
+        ("user-agent", "nacre-loadgen/0.1"),
+        ("grpc-accept-encoding", if accepts_gzip { "gzip" } else { "identity" }),
+    ]
+}
 
 #[derive(Debug)]
 pub struct Shared {
@@ -46,24 +53,28 @@ pub struct Shared {
     pub(super) health_check: Vec<u8>,
     pub(super) pool: FieldPool,
     pub(super) token: Option<AccessToken>,
+    /// `None` unless the clients accept gzip.
+    inflater: Option<Inflater>,
     free_buffers: Vec<Vec<u8>>,
 }
 
 impl Shared {
     /// Creates the shared state for clients with the label `module` that connect to `authority`.
-    pub fn new(authority: &str, module: &str) -> Self {
+    pub fn new(authority: &str, module: &str, accepts_gzip: bool) -> Self {
+        let fields = &common_fields(accepts_gzip);
         Self {
-            first: first_header_block(authority),
+            first: first_header_block(authority, fields),
             stream: stream_block(),
             repeated: repeated_header_block(),
-            plain_unary: unindexed_header_block(authority, UNARY_PATH),
-            plain_stream: unindexed_header_block(authority, STREAM_PATH),
-            table_bytes: hpack_table_bytes(authority),
+            plain_unary: unindexed_header_block(authority, UNARY_PATH, fields),
+            plain_stream: unindexed_header_block(authority, STREAM_PATH, fields),
+            table_bytes: hpack_table_bytes(authority, fields),
             server_check: Self::encode(&ServerCheckRequest::default()),
             setup: Self::setup_message(module),
             health_check: Self::encode(&HealthCheckRequest::default()),
             pool: FieldPool::default(),
             token: None,
+            inflater: accepts_gzip.then(Inflater::default),
             free_buffers: Vec::new(),
         }
     }
@@ -110,6 +121,20 @@ impl Shared {
         self.table_bytes
     }
 
+    /// Returns the plain bytes of a compressed message, and `None` for any other.
+    pub(super) fn inflate(
+        &mut self,
+        message: WireMessage<'_>,
+    ) -> Result<Option<Rc<Vec<u8>>>, SessionError> {
+        if !message.is_compressed {
+            return Ok(None);
+        }
+
+        let inflater =
+            self.inflater.as_mut().ok_or(SessionError::Malformed("compressed message"))?;
+        inflater.inflate(message.bytes).map(Some).map_err(|_| SessionError::Malformed("gzip"))
+    }
+
     pub(super) fn take_buffer(&mut self) -> Vec<u8> {
         self.free_buffers.pop().unwrap_or_default()
     }
@@ -138,12 +163,12 @@ impl Shared {
     }
 }
 
-fn first_header_block(authority: &str) -> Vec<u8> {
+fn first_header_block(authority: &str, fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_field(":authority", authority, Indexing::Incremental, &mut block);
     hpack::put_field(":path", UNARY_PATH, Indexing::Incremental, &mut block);
     put_method_and_scheme(&mut block);
-    for (name, value) in FIELDS {
+    for (name, value) in fields {
         hpack::put_field(name, value, Indexing::Incremental, &mut block);
     }
     block
@@ -153,7 +178,7 @@ fn first_header_block(authority: &str) -> Vec<u8> {
 /// and adds the stream's path as the newest entry.
 fn stream_block() -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_dynamic_index(FIELDS.len() + 1, &mut block);
+    hpack::put_dynamic_index(COMMON_FIELDS + 1, &mut block);
     hpack::put_field(":path", STREAM_PATH, Indexing::Incremental, &mut block);
     put_method_and_scheme(&mut block);
     put_common_field_indices(&mut block);
@@ -164,25 +189,25 @@ fn stream_block() -> Vec<u8> {
 /// [`first_header_block`], whose indexes have grown by one because [`stream_block`] added an entry.
 fn repeated_header_block() -> Vec<u8> {
     let mut block = Vec::new();
-    hpack::put_dynamic_index(FIELDS.len() + 2, &mut block);
-    hpack::put_dynamic_index(FIELDS.len() + 1, &mut block);
+    hpack::put_dynamic_index(COMMON_FIELDS + 2, &mut block);
+    hpack::put_dynamic_index(COMMON_FIELDS + 1, &mut block);
     put_method_and_scheme(&mut block);
     put_common_field_indices(&mut block);
     block
 }
 
 fn put_common_field_indices(block: &mut Vec<u8>) {
-    for at in 0..FIELDS.len() {
-        hpack::put_dynamic_index(FIELDS.len() - at, block);
+    for at in 0..COMMON_FIELDS {
+        hpack::put_dynamic_index(COMMON_FIELDS - at, block);
     }
 }
 
-fn unindexed_header_block(authority: &str, path: &str) -> Vec<u8> {
+fn unindexed_header_block(authority: &str, path: &str, fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_field(":authority", authority, Indexing::Without, &mut block);
     hpack::put_field(":path", path, Indexing::Without, &mut block);
     put_method_and_scheme(&mut block);
-    for (name, value) in FIELDS {
+    for (name, value) in fields {
         hpack::put_field(name, value, Indexing::Without, &mut block);
     }
     block
@@ -193,9 +218,9 @@ fn put_method_and_scheme(block: &mut Vec<u8>) {
     hpack::put_field(":scheme", "http", Indexing::Incremental, block);
 }
 
-fn hpack_table_bytes(authority: &str) -> usize {
+fn hpack_table_bytes(authority: &str, fields: &[(&str, &str)]) -> usize {
     let named = [(":authority", authority), (":path", UNARY_PATH), (":path", STREAM_PATH)];
-    named.iter().chain(&FIELDS).map(|(name, value)| hpack::entry_bytes(name, value)).sum()
+    named.iter().chain(fields).map(|(name, value)| hpack::entry_bytes(name, value)).sum()
 }
 
 #[cfg(test)]
@@ -205,7 +230,7 @@ mod tests {
 
     #[test]
     fn indexed_header_blocks_decode_like_the_literal_one() {
-        let script = Shared::new("127.0.0.1:9848", "naming");
+        let script = Shared::new("127.0.0.1:9848", "naming", true);
         let (mut decoder, mut pool) = (Decoder::default(), FieldPool::default());
         let mut read = |block: &[u8]| {
             let mut fields = Vec::new();

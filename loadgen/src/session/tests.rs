@@ -25,7 +25,7 @@ struct SentRequest {
 
 impl ScriptedServer {
     fn new() -> Self {
-        let mut script = Shared::new("127.0.0.1:9848", "naming");
+        let mut script = Shared::new("127.0.0.1:9848", "naming", true);
         let session = Session::new(&mut script);
         let (decoder, pool, events) = (Decoder::default(), FieldPool::default(), Vec::new());
         Self { session, script, decoder, pool, events }
@@ -171,6 +171,28 @@ fn responses_are_decoded_for_any_chunk_size() {
         assert_eq!(peer.events, expected, "in steps of {step}");
         assert!(peer.session.partial_frame.is_empty() && peer.session.partial_push.is_empty());
     }
+}
+
+#[test]
+fn compressed_messages_are_inflated_only_if_gzip_is_accepted() {
+    let mut payload = Vec::new();
+    envelope::encode("List", "", &[], b"{}", &mut payload);
+    let member = inflate::tests::member(&[], &payload);
+    let message = [&[1][..], &(member.len() as u32).to_be_bytes(), &member].concat();
+
+    let mut frames = Vec::new();
+    frame::put_frame(kind::DATA, 0, 3, &message, &mut frames);
+    put_response_head(5, &mut frames);
+    frame::put_frame(kind::DATA, 0, 5, &message, &mut frames);
+    put_trailers(5, "0", &mut frames);
+
+    let mut peer = ScriptedServer::after_setup();
+    assert!(peer.start_health_check_call(4));
+    peer.send_to_session(&frames).unwrap();
+    assert_eq!(peer.events, ["push List", "answer 4 List 2"]);
+
+    peer.script = Shared::new("127.0.0.1:9848", "naming", false);
+    assert_eq!(peer.send_to_session(&frames), Err(SessionError::Malformed("compressed message")));
 }
 
 #[test]
