@@ -236,6 +236,19 @@ pub(super) struct RollingArgs {
     /// Minimum time between two batches
     #[arg(long, default_value = "3s", value_parser = parse_duration)]
     every: Duration,
+    /// Spread the changes of each batch over --every, and report the latency of each. An old
+    /// instance deregisters an eighth of that time after its replacement has registered
+    #[arg(long)]
+    staggered: bool,
+    /// Metadata of the instances
+    #[arg(long, value_enum, default_value_t)]
+    metadata: rolling::Metadata,
+    /// Changes of the service before the deployment, separated by pauses of --quiet
+    #[arg(long, default_value_t = 0)]
+    isolated_changes: usize,
+    /// Name the service NAME-0000000, so that other clients can subscribe [default: a unique name]
+    #[arg(long)]
+    name: Option<String>,
     /// Clients of small unrelated services, which change before and during the deployment
     #[arg(long, default_value_t = 100)]
     bystanders: usize,
@@ -266,13 +279,16 @@ impl RollingArgs {
                 subscribers: self.subscribers.max(1),
                 batch: self.batch.unwrap_or(instances / 10).clamp(1, instances),
                 every: self.every,
+                is_staggered: self.staggered,
+                metadata: self.metadata,
+                isolated_changes: self.isolated_changes,
                 bystanders: self.bystanders.max(1),
                 bystander_every: self.bystander_every,
                 quiet: self.quiet,
                 keepalive: self.keepalive,
                 timeout: self.patience,
                 idle_priority: self.idle_priority,
-                run: unique_service_prefix("rolling", round),
+                run: self.name.clone().unwrap_or_else(|| unique_service_prefix("rolling", round)),
             };
             rolling::run(&plan, target)
         })

@@ -6,11 +6,16 @@
 //!
 //! Providers and bystanders have their own threads, so that subscribers reading large lists do not
 //! delay them. All threads pass these barriers in order: old instances registered, initial list
-//! received, baseline measured, instances replaced, final list received, results reported.
+//! received, isolated changes made, baseline measured, instances replaced, final list received,
+//! results reported.
 
 mod group;
+mod latency;
+mod metadata;
 mod providers;
 mod subscribers;
+
+pub use metadata::Metadata;
 
 use super::clients::{ClientGroup, GroupSettings};
 use super::{Target, fanout};
@@ -40,6 +45,11 @@ pub struct Plan {
     /// Instances that are replaced at a time, and the minimum time between two batches.
     pub batch: usize,
     pub every: Duration,
+    /// Whether the changes of a batch are spread over `every`, and old instances deregister.
+    pub is_staggered: bool,
+    pub metadata: Metadata,
+    /// Metadata changes before the deployment, each between two pauses of the length `quiet`.
+    pub isolated_changes: usize,
     pub bystanders: usize,
     /// Interval between metadata changes of the bystanders (clients of unrelated services).
     pub bystander_every: Duration,
@@ -60,10 +70,14 @@ struct Deployment {
     retired: AtomicUsize,
     /// Time at which the latest batch of old instances began to disconnect.
     retired_ns: AtomicU64,
+    /// When each isolated change was sent; 0 until then.
+    isolated_ns: Vec<AtomicU64>,
+    /// When each old instance deregistered and each new one registered; empty unless staggered.
+    changed_ns: Vec<AtomicU64>,
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    let workload = format!(
+    let mut workload = format!(
         "{} instances, {} subscribers, {} replaced every {} ms, {} bystanders",
         plan.instances,
         plan.subscribers,
@@ -71,9 +85,22 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.every.as_millis(),
         plan.bystanders
     );
+    if plan.is_staggered {
+        workload += ", staggered";
+    }
+    if plan.metadata != Metadata::Minimal {
+        workload += &format!(", {:?} metadata", plan.metadata);
+    }
+
     target.check_enough_for_threads(plan.subscribers, "subscribers")?;
     let threads = target.threads;
-    let deployment = Deployment::default();
+    let times = |count: usize| (0..count).map(|_| AtomicU64::new(0)).collect();
+    let deployment = Deployment {
+        isolated_ns: times(plan.isolated_changes),
+        changed_ns: times(if plan.is_staggered { 2 * plan.instances } else { 0 }),
+        ..Deployment::default()
+    };
+
     target.run_on_n_threads(SUBSCRIBER_THREAD + threads, "rolling", workload, |target, report| {
         let index = target.team.index();
         if plan.idle_priority && index != BYSTANDER_THREAD {
@@ -104,6 +131,7 @@ fn run_bystanders(plan: &Plan, target: &Target, report: &mut Report) -> io::Resu
         run: format!("{}-beside", plan.run),
     });
     group.connect_up_to(plan.bystanders, drive)?;
+    group.barrier(team, drive)?;
     group.barrier(team, drive)?;
     group.barrier(team, drive)?;
     group.start_measurement(plan.quiet, drive);

@@ -12,6 +12,9 @@ fn default_plan() -> rolling::Plan {
         subscribers: 21,
         batch: 3,
         every: Duration::from_millis(100),
+        is_staggered: false,
+        metadata: rolling::Metadata::Minimal,
+        isolated_changes: 0,
         bystanders: 2,
         bystander_every: Duration::from_millis(10),
         quiet: Duration::from_millis(200),
@@ -43,6 +46,19 @@ fn all_subscribers_end_with_the_new_instances() {
     }
     assert_eq!(report.value("lists"), Some(2.0 * 7.0 * 21.0), "{}", report.render());
     assert!(report.value("beside_p99_ratio").unwrap() > 0.0, "{}", report.render());
+}
+
+#[test]
+fn staggered_deployment_reports_the_latency_of_each_kind_of_change() {
+    let metadata = rolling::Metadata::Dubbo;
+    let plan =
+        rolling::Plan { is_staggered: true, metadata, isolated_changes: 1, ..default_plan() };
+    let report = run(&plan, &MockRegistry::start(true));
+
+    assert!(report.is_success(), "{}", report.render());
+    for name in ["isolated_ns_p50", "removal_ns_p50", "addition_ns_p50"] {
+        assert!(report.value(name).is_some(), "{name}: {}", report.render());
+    }
 }
 
 #[test]

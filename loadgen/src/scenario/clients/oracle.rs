@@ -127,6 +127,10 @@ impl InstanceList {
         self.last_ref_time
     }
 
+    pub(in crate::scenario) fn highest_sequence(&self) -> u64 {
+        self.hosts.iter().map(|(_, sequence)| *sequence).max().unwrap_or_default()
+    }
+
     /// Returns each host's instance number, as passed to [`feed::instance`]. An address that the
     /// generator did not register yields an out-of-range number.
     pub(in crate::scenario) fn instance_numbers(&self) -> impl Iterator<Item = usize> {

@@ -6,6 +6,7 @@
 //! drops a live instance that the subscriber has seen before.
 
 use super::group::{ListReceiver, RollingGroup};
+use super::latency::ChangeLatencies;
 use super::{Deployment, Plan};
 use crate::report::Report;
 use crate::scenario::clients::oracle::{InstanceList, ListCache};
@@ -84,6 +85,7 @@ struct SubscriberSet<'a> {
     instances: usize,
     all: Vec<Subscriber>,
     cache: ListCache,
+    latencies: ChangeLatencies<'a>,
     lists: u64,
     /// Number of lists that dropped a live instance or, if standalone, were a `ListState::Gap`.
     incomplete: u64,
@@ -104,6 +106,7 @@ impl<'a> SubscriberSet<'a> {
             instances,
             all: vec![subscriber; clients],
             cache: ListCache::default(),
+            latencies: ChangeLatencies::new(deployment, clients),
             lists: 0,
             incomplete: 0,
             reordered: 0,
@@ -127,6 +130,9 @@ impl ListReceiver for SubscriberSet<'_> {
             return;
         }
         let listed = instance_presence_flags(&list, self.instances);
+        if let Some(listed) = &listed {
+            self.latencies.record(client as usize, list.highest_sequence(), listed, now_ns);
+        }
         let contents = listed.as_deref().map_or(ListState::Invalid, ListState::classify);
         let retired = self.deployment.retired.load(Ordering::SeqCst);
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
@@ -164,6 +170,7 @@ pub(super) fn run(
     let wrong_before =
         group.run_until_converged(|group| count_mismatched(group, ListState::Old))?;
     wait_for_initial_pushes(&mut group)?;
+    group.wait_for_other_threads()?;
     group.wait_for_other_threads()?;
     group.events.receiver.lists = 0;
     let traffic = group.drive.traffic_bytes();
@@ -206,6 +213,7 @@ fn report_lists(group: &RollingGroup<SubscriberSet<'_>>, deployed_ns: u64, repor
     report.add_count("wrong_final_lists", wrong, "wrong final lists");
     report.add_count("incomplete_lists", subscribers.incomplete, "incomplete lists");
     report.add_series("final_list", "last batch to final list", &delays);
+    subscribers.latencies.report(report);
     let incomplete = if subscribers.is_cluster {
         let label = "lists in which a disconnect overtook a registration";
         report.add_count("reordered_lists", subscribers.reordered, label);
