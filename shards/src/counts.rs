@@ -102,6 +102,8 @@ pub struct Counters {
     pub push_ack_ms_max: u64,
     /// Changes and initial pushes that were delayed because of a reconnect storm.
     pub storm_delays: u64,
+    /// Changes of large lists whose push was delayed, to be merged with later ones.
+    pub merge_delays: u64,
     /// Pushes and notifications withheld, and fuzzy watches ended, for lack of permission.
     pub withheld: u64,
     pub fuzzy_pushes: u64,

@@ -316,6 +316,10 @@ impl HomeState {
                 self.close_on_error(result, turn);
             }
             Timer::Service(index) => self.subscriptions.on_push_delay_end(cx, index, tick),
+            Timer::MergedPush(index) => self.subscriptions.on_merge_timer(cx, index, tick, turn),
+            Timer::MergedWatch(index) => {
+                self.watchers.on_merge_timer(index, tick, &mut cx.env.wheel, turn)
+            }
             Timer::Fuzzy(slot) => self.service_watches.on_timer(cx, slot, tick),
             Timer::Listener(index) => {
                 let result =

@@ -51,6 +51,18 @@ pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
     expiry_ms: 500,
 };
 
+/// The list sizes between which the delays of merged pushes grow from zero to their maximum.
+pub const MERGE_LIST_BYTES: std::ops::Range<usize> = 16 << 10..64 << 10;
+
+/// Time between two pushes of a large list that keeps losing instances. Nacos takes 600 to 650 ms.
+pub const MERGE_INTERVAL_MS: u64 = 580;
+
+/// Maximum delay of any change but an addition. Nacos delays it by up to 600 ms.
+pub const MERGE_DELAY_MS_MAX: u64 = 550;
+
+/// Time between two pushes of a large list that only gains instances.
+pub const MERGE_ADDITIONS_MS: u64 = 1_000;
+
 /// Maximum subscriptions checked for a due push per event-loop turn. Ten checks cost one push.
 pub const VISITS_PER_TURN_MAX: usize = 8 * PUSHES_PER_TURN_MAX;
 

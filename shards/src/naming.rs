@@ -13,6 +13,7 @@ pub mod namespace_revisions;
 pub(crate) mod publishers;
 pub mod replicated;
 pub mod rules;
+pub(crate) mod schedule;
 pub(crate) mod services;
 pub mod shared;
 pub mod sources;

@@ -17,6 +17,10 @@ pub enum Timer {
     Subscription(u32),
     /// The timer that ends the push delay of the service with this index.
     Service(u32),
+    /// The timer that releases the merged changes of the subscribed service with this index.
+    MergedPush(u32),
+    /// The timer that releases the merged changes of the watched service with this index.
+    MergedWatch(u32),
     /// The timer for fuzzy watch messages to the connection in this slot.
     Fuzzy(u32),
     /// The heartbeat timer of the instance with this index in an owner core's heartbeat table.

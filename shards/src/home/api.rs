@@ -1,6 +1,7 @@
 //! Handles calls from the HTTP API. They have no connection record; a ticket identifies each call.
 
 use crate::home::HomeState;
+use crate::home::push::watcher::WatchCall;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{Core, Owner};
 use crate::limits::REJECTION_DELAY_MS;
@@ -69,10 +70,11 @@ impl HomeState {
             }
             Call::Lock(call) => return self.forward_lock_call(waiter, call, turn),
             Call::Config(call) => return self.on_config_api_call(ticket, call, turn),
-            Call::Watch { name, after } => {
+            Call::Watch { name, after, merges } => {
                 let key =
                     validate::call::validated_key(&name, self.cx.env.settings.naming.param_check)?;
-                return self.watchers.watch_next(&mut self.cx, ticket, key, after, turn);
+                let call = WatchCall { ticket, after, merges };
+                return self.watchers.watch_next(&mut self.cx, key, call, turn);
             }
             Call::CancelWatch => {
                 self.watchers.cancel_watch(ticket, &mut self.cx.env.wheel, turn);

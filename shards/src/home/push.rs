@@ -11,6 +11,7 @@ pub mod ack;
 pub mod fan_out;
 pub mod id;
 pub mod listen;
+mod merge;
 pub mod module;
 pub mod notify;
 pub mod services;

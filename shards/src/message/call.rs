@@ -162,6 +162,8 @@ pub enum Call {
     Watch {
         name: RawName,
         after: u64,
+        /// Whether to merge rapid changes of a large list, for callers that push whole lists.
+        merges: bool,
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,

@@ -1,6 +1,8 @@
 //! Settings of the naming module. They are read once at startup and equal on every core.
 
 use crate::health::policy::Policy;
+use crate::limits::MERGE_LIST_BYTES;
+use std::ops::Range;
 
 /// The effective settings of the naming module. The defaults are those of Nacos.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,6 +37,8 @@ pub struct NamingSettings {
     /// `nacre.naming.redirect-grace-ms`: how long a client's instances stay listed after it was
     /// redirected to another server and has disconnected.
     pub redirect_grace_ms: u64,
+    /// See [`MERGE_LIST_BYTES`]. The simulation uses small sizes.
+    pub merge_list_bytes: Range<usize>,
     pub index_dns_labels: bool,
     pub probe_policy: Policy,
 }
@@ -55,6 +59,7 @@ impl Default for NamingSettings {
             client_expired_ms: 180_000,
             sudden_loss: 0.5,
             redirect_grace_ms: 30_000,
+            merge_list_bytes: MERGE_LIST_BYTES,
             index_dns_labels: false,
             probe_policy: Policy::default(),
         }

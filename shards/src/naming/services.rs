@@ -8,11 +8,13 @@ use crate::naming::host::Host;
 use crate::naming::linked::SourceSelection;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
+use crate::naming::schedule::PushSchedule;
 use crate::naming::sources::SourceCopy;
 use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewLease, ViewParams};
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A generational index of a service. It becomes invalid when the service is removed.
@@ -97,6 +99,7 @@ pub struct Service {
     pub changed_ms: u64,
     /// No instance list is built for a push before this time; see [`CHANGE_PACE_INSTANCES`].
     paced_until_ms: u64,
+    pub push_schedule: PushSchedule,
     /// The cached instance list; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
     /// Keeps the leases of `view` valid. Dropping it revokes them.
@@ -132,6 +135,7 @@ pub struct InstanceCounts {
 #[derive(Debug, Clone, Copy)]
 pub struct ViewContext<'a> {
     pub cache_ms: u64,
+    pub merge_list_bytes: &'a Range<usize>,
     pub hasher: &'a RandomState,
 }
 
@@ -145,6 +149,7 @@ impl Service {
             revision,
             changed_ms: 0,
             paced_until_ms: 0,
+            push_schedule: PushSchedule::default(),
             view: None,
             lease_token: None,
             bodies: None,
@@ -242,8 +247,11 @@ impl Service {
             part.selection.mark_sources_served();
         }
         let selection = self.linked.as_ref().map(|part| &part.selection);
-        let view = self.build_view(context, selection);
-        self.view.insert(view).clone()
+        let mut view = self.build_view(context, selection);
+        let sizes = context.merge_list_bytes;
+        view.push_due_ms =
+            self.push_schedule.schedule(view.json_len(), view.available_clusters, sizes);
+        self.view.insert(Arc::new(view)).clone()
     }
 
     /// Leases the cached view to a home core. A linked service has no leases, because its queries
@@ -258,7 +266,8 @@ impl Service {
         let Some(mut part) = self.linked.take_if(|part| part.selection.uses_sources()) else {
             return self.view(context);
         };
-        let view = part.own_view.get_or_insert_with(|| self.build_view(context, None)).clone();
+        let view =
+            part.own_view.get_or_insert_with(|| Arc::new(self.build_view(context, None))).clone();
         self.linked = Some(part);
         view
     }
@@ -271,7 +280,7 @@ impl Service {
         Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
     }
 
-    fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> Arc<View> {
+    fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> View {
         let entry = self.replicated_entry();
         let frame = ViewParams {
             service: &self.key,
@@ -282,9 +291,9 @@ impl Service {
         };
         if let Some(selection) = sources {
             let own: Vec<_> = self.hosts().collect();
-            return Arc::new(View::build_linked(&frame, &own, selection));
+            return View::build_linked(&frame, &own, selection);
         }
-        let view = match (entry, self.mirrored()) {
+        match (entry, self.mirrored()) {
             (None, None) => View::build(&frame, self.publishers.hosts()),
             (Some(entry), None) if entry.overrides.is_empty() => {
                 let stored = entry.instances.iter().map(|stored| &stored.host);
@@ -294,8 +303,7 @@ impl Service {
                 let hosts: Vec<_> = self.hosts().collect();
                 View::build(&frame, hosts.iter().map(|host| &**host))
             }
-        };
-        Arc::new(view)
+        }
     }
 
     /// Returns the view to push, or `None` while rebuilds are rate-limited: a list of 10,000

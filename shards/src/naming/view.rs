@@ -65,6 +65,10 @@ pub struct ServiceMetadata {
 pub struct View {
     /// Strictly increasing per service. Sent as `lastRefTime`; Go clients ignore a repeated value.
     pub revision: u64,
+    /// The monotonic time until which pushes of the whole list wait for further changes.
+    pub(crate) push_due_ms: u64,
+    /// The number of clusters that have an available instance; at most 64.
+    pub(crate) available_clusters: u32,
     cache_ms: u64,
     service: ServiceKey,
     metadata: Option<ServiceMetadata>,
@@ -176,6 +180,8 @@ impl View {
         let text = Bytes::from(writer.text.into_boxed_slice());
         let mut view = Self {
             revision: frame.revision,
+            push_due_ms: 0,
+            available_clusters: writer.available_clusters.count_ones(),
             cache_ms: frame.cache_ms,
             service: frame.service.clone(),
             metadata: frame.metadata,
@@ -280,6 +286,8 @@ struct ViewWriter<'a> {
     text: Vec<u8>,
     spans: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
+    /// One bit for the index of each cluster that has an available instance, modulo 64.
+    available_clusters: u64,
     /// Maps cluster names to their indices, for all clusters after the first [`LINEAR_SEARCH_MAX`].
     index: HashMap<&'a str, u32, RandomState>,
 }
@@ -299,6 +307,7 @@ impl<'a> ViewWriter<'a> {
             text,
             spans: Vec::with_capacity(count),
             clusters: Vec::new(),
+            available_clusters: 0,
             index: HashMap::with_hasher(frame.hasher.clone()),
         }
     }
@@ -314,6 +323,7 @@ impl<'a> ViewWriter<'a> {
         let start = self.text.len();
         let healthy_at = host.write_json(&self.grouped, &mut self.text);
         let cluster = self.cluster_index(host.cluster());
+        self.available_clusters |= u64::from(host.is_available()) << (cluster % u64::BITS);
         let healthy = if host.healthy() { HEALTHY_BIT } else { 0 };
         let enabled = if host.enabled() { ENABLED_BIT } else { 0 };
         let origin = (origin_of(source) as u32) << ORIGIN_SHIFT;

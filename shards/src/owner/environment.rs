@@ -43,7 +43,11 @@ impl OwnerEnv {
     }
 
     pub fn view_context(&self) -> ViewContext<'_> {
-        ViewContext { cache_ms: self.rules.cache_ms, hasher: &self.hasher }
+        ViewContext {
+            cache_ms: self.rules.cache_ms,
+            merge_list_bytes: &self.rules.merge_list_bytes,
+            hasher: &self.hasher,
+        }
     }
 
     /// Milliseconds since the process started, excluding the time during which it was stalled.

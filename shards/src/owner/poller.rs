@@ -43,7 +43,7 @@ struct Subscription {
     agent: Box<str>,
     /// Time of the last poll, in monotonic time that excludes stalls of the process.
     seen_ms: u64,
-    /// When to push a copy of the poll's response over UDP, as Nacos does; 0 if none is scheduled.
+    /// When to push merged changes, or a copy of the poll's response as Nacos does; 0 for never.
     repeat_ms: u64,
     sent_ms: u64,
     /// Number of the datagram whose acknowledgement is awaited; 0 for none.
@@ -211,6 +211,15 @@ impl Pollers {
         }
         if !std::mem::replace(&mut record.ready, true) {
             self.ready.push_back(at);
+        }
+    }
+
+    /// Schedules a datagram with the latest state for `due_ms`, unless one is sent earlier.
+    fn schedule_datagram(&mut self, at: u32, due_ms: u64, wheel: &mut Wheel) {
+        let record = &mut self.records[at];
+        if record.repeat_ms == 0 || due_ms < record.repeat_ms {
+            record.repeat_ms = due_ms;
+            self.arm_timer(at, wheel);
         }
     }
 

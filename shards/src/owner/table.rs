@@ -25,6 +25,7 @@ use crate::naming::host::Publication;
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::publishers::PutOutcome;
 use crate::naming::replicated::Entry;
+use crate::naming::schedule::ChangeKind;
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::naming::version::Flags;
 use crate::owner::environment::OwnerEnv;
@@ -90,16 +91,39 @@ struct ChangeQueues {
 impl ChangeQueues {
     /// Propagates a change of a service's own instances or settings.
     fn record_change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        self.record_change_as(ChangeKind::Update, now, id, service);
+    }
+
+    fn record_change_as(
+        &mut self,
+        kind: ChangeKind,
+        now: Now,
+        id: ServiceId,
+        service: &mut Service,
+    ) {
         service.changed_ms = now.tick_ms;
         service.update_linked_sources(now.tick_ms);
         if service.has_copy || exports::needs_export_copy(&self.sharing, service) {
             self.exports.queue_service(&service.key);
         }
-        self.bump_revision(now, id, service);
+        self.bump_revision_as(kind, now, id, service);
     }
 
     /// Bumps a service's revision and queues it for interested home cores and polling clients.
     fn bump_revision(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        self.bump_revision_as(ChangeKind::Update, now, id, service);
+    }
+
+    fn bump_revision_as(
+        &mut self,
+        kind: ChangeKind,
+        now: Now,
+        id: ServiceId,
+        service: &mut Service,
+    ) {
+        if service.is_watched() {
+            service.push_schedule.record_change(now.tick_ms, kind);
+        }
         service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.increment(service.key.namespace());
@@ -273,9 +297,12 @@ impl ServiceTable {
             service.listed = true;
             self.listing.queue_name_update(id, service);
         }
-        match is_hidden && put == PutOutcome::Inserted {
-            true => service.invalidate_counts(),
-            false => self.changes.record_change(now, id, service),
+        match put {
+            PutOutcome::Inserted if is_hidden => service.invalidate_counts(),
+            PutOutcome::Inserted => {
+                self.changes.record_change_as(ChangeKind::Addition, now, id, service)
+            }
+            _ => self.changes.record_change(now, id, service),
         }
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
@@ -458,6 +485,15 @@ impl ServiceTable {
 
     pub fn pop_polled_service(&mut self) -> Option<ServiceId> {
         self.changes.polled_services.pop_front()
+    }
+
+    /// Puts a service taken by [`Self::pop_polled_service`] back at the end of the queue.
+    pub fn requeue_polled_service(&mut self, id: ServiceId) {
+        self.changes.polled_services.push_back(id);
+    }
+
+    pub fn polled_change_count(&self) -> usize {
+        self.changes.polled_services.len()
     }
 
     pub fn has_polled_changes(&self) -> bool {

@@ -94,6 +94,10 @@ impl RunParams {
         if random.chance(15) {
             faults.use_many_clients(random);
         }
+        if faults.chaos_ms.is_multiple_of(3) {
+            // Merge the pushes of every list that has an instance.
+            faults.settings.naming.merge_list_bytes = 300..1_000;
+        }
         faults
     }
 

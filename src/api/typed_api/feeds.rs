@@ -23,11 +23,13 @@ use std::task::{Context, Poll, Waker};
 
 pub struct ServiceFeeds {
     shard_client: ShardClient,
-    watched: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
+    /// The feeds by service, and by whether they merge changes.
+    watched: RefCell<HashMap<(ServiceKey, bool), Weak<Feed>, RandomState>>,
 }
 
 pub struct Feed {
     key: ServiceKey,
+    merges: bool,
     /// The service's latest state; `None` until the owner core has replied. An error is final.
     latest: RefCell<Option<Result<Arc<View>, CallError>>>,
     wakers: RefCell<Slab<Waker>>,
@@ -48,8 +50,13 @@ impl ServiceFeeds {
     }
 
     /// Gets or creates a service's feed. Fails if [`SUBSCRIBED_SERVICES_MAX`] others are watched.
-    pub fn get_or_create_feed(self: &Rc<Self>, key: ServiceKey) -> RpcResult<Rc<Feed>> {
-        let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
+    /// If it `merges`, rapid changes of a large list arrive as one.
+    pub fn get_or_create_feed(
+        self: &Rc<Self>,
+        key: ServiceKey,
+        merges: bool,
+    ) -> RpcResult<Rc<Feed>> {
+        let existing = self.watched.borrow().get(&(key.clone(), merges)).and_then(Weak::upgrade);
         if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
             return Ok(feed);
         }
@@ -60,13 +67,14 @@ impl ServiceFeeds {
         }
         let feed = Rc::new(Feed {
             key: key.clone(),
+            merges,
             latest: RefCell::default(),
             wakers: RefCell::default(),
             task: RefCell::default(),
             feeds: Rc::downgrade(self),
             delta_logs: DeltaLogs::default(),
         });
-        self.watched.borrow_mut().insert(key, Rc::downgrade(&feed));
+        self.watched.borrow_mut().insert((key, merges), Rc::downgrade(&feed));
         let task = spawn(run_feed(self.shard_client.clone(), Rc::downgrade(&feed)));
         *feed.task.borrow_mut() = Some(task);
         Ok(feed)
@@ -101,9 +109,10 @@ impl Drop for Feed {
     fn drop(&mut self) {
         let Some(feeds) = self.feeds.upgrade() else { return };
         let mut watched = feeds.watched.borrow_mut();
+        let key = (self.key.clone(), self.merges);
         // Remove only a dead entry: after an error, a live feed may have replaced this one.
-        if watched.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
-            watched.remove(&self.key);
+        if watched.get(&key).is_some_and(|feed| feed.strong_count() == 0) {
+            watched.remove(&key);
         }
     }
 }
@@ -142,10 +151,12 @@ impl Drop for NextView<'_> {
 
 /// Keeps a feed up to date until it is dropped or the watch is rejected.
 async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
-    let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
+    let Some((key, merges)) = feed.upgrade().map(|feed| (feed.key.clone(), feed.merges)) else {
+        return;
+    };
     let mut after = 0;
     loop {
-        let call = Call::Watch { name: RawName::from_key(&key), after };
+        let call = Call::Watch { name: RawName::from_key(&key), after, merges };
         let reply = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(feed) = feed.upgrade() else { return };
         let update = match reply {
@@ -184,7 +195,7 @@ mod tests {
         let run = executor::run(async {
             let feeds = ServiceFeeds::new(shard_client.clone());
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
-            let subscribe = |number| feeds.get_or_create_feed(key(number));
+            let subscribe = |number| feeds.get_or_create_feed(key(number), true);
             let all: RpcResult<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
             let all = all.expect("below the limit");
             let error = subscribe(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");

@@ -328,7 +328,8 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> RpcResult<(Rc<Feed>, Filter
     let request: SubscribeRequest = decode_request(message)?;
     let filter = subscription_filter(&request);
     let key = validated_key(&parse_name(request.service)?, true)?;
-    let feed = caller.api.feeds.get_or_create_feed(key).inspect_err(|_| {
+    let merges = !request.deltas && !request.require_current;
+    let feed = caller.api.feeds.get_or_create_feed(key, merges).inspect_err(|_| {
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
     Ok((feed, filter, request.after_revision, request.deltas))

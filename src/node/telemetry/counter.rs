@@ -170,6 +170,9 @@ entries! {
         NamingWindowStalls ["module" = "naming"] = home.pushes.window_stalls,
         ConfigWindowStalls ["module" = "config"] = home.configs.notifications.window_stalls,
     }
+    "nacre_push_merge_delays", "Changes of large lists that a core delayed to merge their pushes" {
+        MergeDelays [] = home.merge_delays
+    }
     "nacre_push_storm_delays", "Pushes delayed during a reconnect storm" {
         StormDelays [] = home.storm_delays
     }

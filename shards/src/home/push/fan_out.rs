@@ -236,13 +236,13 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Returns true if the client lacks the latest state, or a mandatory push is due.
+    /// Returns true if the client lacks a state that is due, or a mandatory push is due.
     pub(crate) fn needs_push(&self, index: u32) -> bool {
         let subscription = &self.records[index];
         let is_owed = subscription.must_push && subscription.stage != Stage::Delayed;
         !matches!(subscription.stage, Stage::Requested | Stage::Withheld)
             && subscription.flags & UNVERIFIED == 0
-            && (is_owed || subscription.revision < self.topics[subscription.topic].revision)
+            && (is_owed || subscription.revision < M::due_revision(self.topic_of(index)))
     }
 
     /// Pushes the latest state, unless the connection is congested or the user lacks permission.

@@ -9,7 +9,7 @@ use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{Configs, FuzzyModule, Services};
 use crate::home::push::Subscriptions;
-use crate::home::push::subscription::Subscription;
+use crate::home::push::subscription::{SubscribedTopic, Subscription};
 use crate::message::body::Body;
 use crate::settings::Settings;
 use crate::wheel::Timer;
@@ -63,6 +63,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     fn ack_timeout_ms(settings: &Settings) -> u32;
     /// Whether a newer state is held back until the client acknowledges the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
+
+    /// Subscribers with an older revision need a push. Later changes are still being merged.
+    fn due_revision(topic: &SubscribedTopic<Self>) -> u64 {
+        topic.revision
+    }
 
     fn counts_against_push_window(_: &Self::Client) -> bool {
         true

@@ -14,8 +14,9 @@ use crate::counts::{Counters, DeliveryCounters};
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
 use crate::home::fuzzy::{FuzzyModule, Services};
+use crate::home::push::merge::MergeGate;
 use crate::home::push::module::PushModule;
-use crate::home::push::subscription::{FanOutState, Stage};
+use crate::home::push::subscription::{FanOutState, Stage, SubscribedTopic};
 use crate::home::push::{Subscriptions, id};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
@@ -36,6 +37,7 @@ pub struct ServiceState {
     /// The service's latest state; `None` until the first reply from the core that owns it.
     pub view: Option<Arc<View>>,
     pub bodies: BodyCache,
+    gate: MergeGate,
     /// Tick of the timer entry that ends the service's push delay.
     timer: Tick,
     /// When this core first received the service's state, in wrapping milliseconds.
@@ -44,7 +46,13 @@ pub struct ServiceState {
 
 impl Default for ServiceState {
     fn default() -> Self {
-        Self { view: None, bodies: BodyCache::default(), timer: NO_TICK, since_ms: 0 }
+        Self {
+            view: None,
+            bodies: BodyCache::default(),
+            gate: MergeGate::default(),
+            timer: NO_TICK,
+            since_ms: 0,
+        }
     }
 }
 
@@ -76,6 +84,10 @@ impl PushModule for Services {
 
     fn waits_for_acks(settings: &Settings) -> bool {
         settings.push_delay_ms.is_none()
+    }
+
+    fn due_revision(topic: &SubscribedTopic<Self>) -> u64 {
+        topic.state.gate.due_revision
     }
 
     fn is_access_revoked(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
@@ -155,7 +167,7 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Caches the service's view if it is newer, and starts pushing it to the subscribers.
+    /// Caches the service's view if it is newer, and pushes it to the subscribers when it is due.
     pub(crate) fn update_view(
         &mut self,
         cx: &mut Context,
@@ -174,6 +186,33 @@ impl Subscriptions<Services> {
         service.revision = view.revision;
         cx.latency.record_change(service.hash, service.revision);
         self.update_pacing(cx, index);
+
+        let gate = &mut self.topics[index].state.gate;
+        if cx.env.settings.push_delay_ms.is_some() {
+            gate.release(view.revision);
+        } else if !gate.admit(view, Timer::MergedPush(index), &mut cx.env.wheel, turn) {
+            cx.env.counters.merge_delays += 1;
+            return;
+        }
+        self.push_due_view(cx, index, turn);
+    }
+
+    pub(crate) fn on_merge_timer(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        tick: Tick,
+        turn: &Turn<'_>,
+    ) {
+        if let Some(service) = self.topics.get_mut(index)
+            && service.state.gate.on_timer(tick, service.revision)
+            && cx.env.phase != Phase::Stopping
+        {
+            self.push_due_view(cx, index, turn);
+        }
+    }
+
+    fn push_due_view(&mut self, cx: &mut Context, index: u32, turn: &Turn<'_>) {
         match self.topics[index].fan {
             FanOutState::Delayed => {}
             FanOutState::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {

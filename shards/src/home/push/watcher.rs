@@ -8,6 +8,7 @@ pub mod watch;
 
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
+use crate::home::push::merge::MergeGate;
 use crate::key::ServiceKey;
 use crate::naming::view::View;
 use crate::wheel::Tick;
@@ -18,13 +19,28 @@ use std::sync::Arc;
 /// How long a service stays watched after its last waiting call has ended.
 const IDLE_MS: u64 = 10_000;
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WatchCall {
+    pub ticket: u32,
+    /// The latest revision that the caller has.
+    pub after: u64,
+    /// Whether the call waits while changes are being merged.
+    pub merges: bool,
+}
+
+impl WatchCall {
+    fn is_due(self, latest: &View, gate: &MergeGate) -> bool {
+        self.after < if self.merges { gate.due_revision } else { latest.revision }
+    }
+}
+
 #[derive(Debug)]
 struct WatchedService {
     key: ServiceKey,
     /// The service's latest state; `None` until the owner core's first reply.
     view: Option<Arc<View>>,
-    /// The ticket of each waiting call, and the latest revision that its caller has.
-    waiting: Vec<(u32, u64)>,
+    gate: MergeGate,
+    waiting: Vec<WatchCall>,
     /// Tick of the service's current entry in the timer wheel.
     timer: Tick,
 }
@@ -57,7 +73,7 @@ impl Watchers {
     /// Removes a waiting call. Returns the index of its service.
     fn remove_waiting_call(&mut self, ticket: u32) -> Option<u32> {
         let index = self.by_ticket.remove(&ticket)?;
-        self.services[index].waiting.retain(|(waiting, _)| *waiting != ticket);
+        self.services[index].waiting.retain(|call| call.ticket != ticket);
         Some(index)
     }
 }

@@ -5,7 +5,7 @@ use crate::auth::resource::for_service;
 use crate::auth::{Action, Subject};
 use crate::config::table::Tables;
 use crate::key::ServiceKey;
-use crate::limits::{DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX};
+use crate::limits::{CHANGES_PER_TURN_MAX, DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX};
 use crate::message::call::Poller;
 use crate::message::effect::Effect;
 use crate::naming::services::Service;
@@ -49,24 +49,43 @@ impl Pollers {
         cx.services.remove_if_idle(id);
     }
 
+    /// Schedules the pushes of changed services. Returns true if rebuilding a list was throttled.
+    fn queue_changes(&mut self, cx: &mut Context<'_>) -> bool {
+        let run_time_ms = cx.run_time_ms();
+        let mut is_throttled = false;
+        for _ in 0..CHANGES_PER_TURN_MAX.min(cx.services.polled_change_count()) {
+            let Some(id) = cx.services.pop_polled_service() else { break };
+            let Some(service) = cx.services.get(id) else { continue };
+            let Some(view) = service.view_to_push(cx.now.tick_ms, cx.env.view_context()) else {
+                cx.services.requeue_polled_service(id);
+                is_throttled = true;
+                continue;
+            };
+
+            service.pollers_queued = false;
+            let delay_ms = view.push_due_ms.saturating_sub(cx.now.tick_ms);
+            for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
+                match delay_ms {
+                    0 => self.queue_datagram(*at, run_time_ms, cx.wheel),
+                    _ => self.schedule_datagram(*at, run_time_ms + delay_ms, cx.wheel),
+                }
+            }
+        }
+        is_throttled
+    }
+
     /// Sends a bounded batch of UDP pushes. Returns true if rebuilding a large list was throttled.
     pub fn send_datagrams(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
         if !cx.env.is_push_enabled() {
             return false;
         }
         let run_time_ms = cx.run_time_ms();
-        while let Some(id) = cx.services.pop_polled_service() {
-            let Some(service) = cx.services.get(id) else { continue };
-            service.pollers_queued = false;
-            for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
-                self.queue_datagram(*at, run_time_ms, cx.wheel);
-            }
-        }
+        let is_throttled = self.queue_changes(cx);
         let tables = &cx.env.tables;
         // Reuse the last list: a service's subscriptions are adjacent and often share a filter.
         let mut last: Option<(_, Box<str>, u64, Bytes)> = None;
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
-            let Some(ready) = self.next_ready() else { return false };
+            let Some(ready) = self.next_ready() else { return is_throttled };
             let ReadyPoller { at, service: id, to, filter, user, sharing_epoch } = ready;
             let Some(service) = cx.services.get(id) else { continue };
             if tables.sharing().needs_reauthorization(service.key.namespace(), sharing_epoch) {

@@ -18,7 +18,7 @@ fn remote_service() -> ServiceKey {
 
 fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
     let name = RawName { service: remote_service().service().to_owned(), ..RawName::default() };
-    bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
+    bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after, merges: false } })
 }
 
 fn deliver_subscribed_reply(bench: &mut Fixture, revision: u64) -> Vec<Effect> {

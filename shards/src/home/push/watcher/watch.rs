@@ -3,7 +3,8 @@
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
-use crate::home::push::watcher::{IDLE_MS, WatchedService, Watchers};
+use crate::home::push::merge::MergeGate;
+use crate::home::push::watcher::{IDLE_MS, WatchCall, WatchedService, Watchers};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
 use crate::limits::WATCHED_PER_CORE_MAX;
@@ -15,13 +16,12 @@ use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
 
 impl Watchers {
-    /// Replies with the state of a service as soon as that state is newer than `after`.
+    /// Replies with the state of a service as soon as one newer than the caller's is due.
     pub(crate) fn watch_next(
         &mut self,
         cx: &mut Context,
-        ticket: u32,
         key: ServiceKey,
-        after: u64,
+        call: WatchCall,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let index = match self.find(&key) {
@@ -29,14 +29,14 @@ impl Watchers {
             None => self.start_service_watch(cx, key, turn)?,
         };
         let service = &mut self.services[index];
-        if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
+        if let Some(view) = service.view.as_ref().filter(|view| call.is_due(view, &service.gate)) {
             let reply = CallResult::View(view.clone());
-            turn.reply(ticket, reply);
+            turn.reply(call.ticket, reply);
             self.arm_idle_timer(index, &mut cx.env.wheel, turn);
             return Ok(());
         }
-        service.waiting.push((ticket, after));
-        self.by_ticket.insert(ticket, index);
+        service.waiting.push(call);
+        self.by_ticket.insert(call.ticket, index);
         Ok(())
     }
 
@@ -54,7 +54,13 @@ impl Watchers {
         let waiter = Waiter::for_ticket(cx.conns.table().home(), 0);
         let filter = Box::new(Filter::all());
         let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter, age_ms: None };
-        let watched = WatchedService { key, view: None, waiting: Vec::new(), timer: NO_TICK };
+        let watched = WatchedService {
+            key,
+            view: None,
+            gate: MergeGate::default(),
+            waiting: Vec::new(),
+            timer: NO_TICK,
+        };
         let index = self.services.insert(watched);
         self.by_key.insert(&self.services[index].key, index);
         cx.env.queues.send(owner, request, turn);
@@ -108,9 +114,30 @@ impl Watchers {
             return;
         }
         service.view = Some(view.clone());
-        let is_due = |(_, after): &mut (u32, u64)| *after < view.revision;
-        let due: Vec<(u32, u64)> = service.waiting.extract_if(.., is_due).collect();
-        for (ticket, _) in due {
+        service.gate.admit(view, Timer::MergedWatch(index), wheel, turn);
+        self.complete_due_calls(index, wheel, turn);
+    }
+
+    pub(crate) fn on_merge_timer(
+        &mut self,
+        index: u32,
+        tick: Tick,
+        wheel: &mut Wheel,
+        turn: &mut Turn<'_>,
+    ) {
+        if let Some(WatchedService { view: Some(view), gate, .. }) = self.services.get_mut(index)
+            && gate.on_timer(tick, view.revision)
+        {
+            self.complete_due_calls(index, wheel, turn);
+        }
+    }
+
+    fn complete_due_calls(&mut self, index: u32, wheel: &mut Wheel, turn: &mut Turn<'_>) {
+        let WatchedService { view: Some(view), gate, waiting, .. } = &mut self.services[index]
+        else {
+            return;
+        };
+        for WatchCall { ticket, .. } in waiting.extract_if(.., |call| call.is_due(view, gate)) {
             self.by_ticket.remove(&ticket);
             turn.reply(ticket, CallResult::View(view.clone()));
         }

@@ -1,0 +1,120 @@
+//! Decides when a change of a service is pushed to the clients that receive whole lists.
+//!
+//! The first change is due immediately. While changes continue, they are merged for an interval
+//! that grows with the size of the list. The owner core writes the due time into each view, so that
+//! all cores and protocols push the same revision. Queries and deltas ignore it.
+
+use crate::limits::{MERGE_ADDITIONS_MS, MERGE_DELAY_MS_MAX, MERGE_INTERVAL_MS};
+use std::ops::Range;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChangeKind {
+    /// New instances. A client that does not know them yet makes no failing call.
+    Addition,
+    /// A removal, or any other change that may take traffic away from an instance.
+    Update,
+}
+
+/// The push times of one service, in monotonic milliseconds.
+#[derive(Debug, Default)]
+pub struct PushSchedule {
+    /// When the latest list is or was due; `None` before the first change.
+    due_ms: Option<u64>,
+    /// When the push before that was due.
+    previous_ms: Option<u64>,
+    /// The time of the first change since the latest list was built, and the most urgent kind.
+    change: Option<(u64, ChangeKind)>,
+    /// The number of clusters with an available instance in the latest list.
+    available_clusters: u32,
+}
+
+impl PushSchedule {
+    pub fn record_change(&mut self, now_ms: u64, kind: ChangeKind) {
+        let (_, recorded) = self.change.get_or_insert((now_ms, kind));
+        if kind == ChangeKind::Update {
+            *recorded = kind;
+        }
+    }
+
+    /// Returns when a list of `bytes` that has all recorded changes is due. A later list never
+    /// postpones a pending push. The delays grow over the range of `sizes`.
+    pub fn schedule(&mut self, bytes: usize, available_clusters: u32, sizes: &Range<usize>) -> u64 {
+        let has_recovered = available_clusters > self.available_clusters;
+        self.available_clusters = available_clusters;
+        let Some((changed_ms, kind)) = self.change.take() else { return self.due_ms.unwrap_or(0) };
+
+        let pending_ms = self.due_ms.filter(|due_ms| changed_ms < *due_ms);
+        if pending_ms.is_none() {
+            self.previous_ms = self.due_ms;
+        }
+
+        let excess = (bytes.clamp(sizes.start, sizes.end) - sizes.start) as u64;
+        let after_previous = |interval_ms: u64| {
+            let scaled_ms = interval_ms * excess / sizes.len() as u64;
+            self.previous_ms.map_or(0, |at_ms| at_ms + scaled_ms).max(changed_ms)
+        };
+        let earliest_ms = after_previous(MERGE_INTERVAL_MS);
+        let is_isolated = pending_ms.is_none() && earliest_ms == changed_ms;
+        let due_ms = match kind {
+            _ if is_isolated || has_recovered => changed_ms,
+            ChangeKind::Addition => after_previous(MERGE_ADDITIONS_MS),
+            ChangeKind::Update => earliest_ms.min(changed_ms + MERGE_DELAY_MS_MAX),
+        };
+
+        *self.due_ms.insert(due_ms.min(pending_ms.unwrap_or(u64::MAX)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ChangeKind::{Addition, Update};
+    use super::*;
+    use crate::limits::MERGE_LIST_BYTES;
+
+    const LARGE: usize = 95_000;
+
+    /// Returns the due time of each (time, kind, available clusters).
+    fn due_times(bytes: usize, changes: &[(u64, ChangeKind, u32)]) -> Vec<u64> {
+        let mut schedule = PushSchedule::default();
+        let due = |&(now_ms, kind, clusters): &(u64, ChangeKind, u32)| {
+            schedule.record_change(now_ms, kind);
+            schedule.schedule(bytes, clusters, &MERGE_LIST_BYTES)
+        };
+        changes.iter().map(due).collect()
+    }
+
+    #[test]
+    fn isolated_changes_are_due_immediately() {
+        let changes = [(0, Update, 1), (580, Addition, 1), (1_160, Update, 1)];
+        assert_eq!(due_times(LARGE, &changes), [0, 580, 1_160]);
+    }
+
+    #[test]
+    fn interval_grows_with_the_list() {
+        let second = |bytes| due_times(bytes, &[(0, Update, 1), (50, Update, 1)])[1];
+        assert_eq!([16 << 10, 40 << 10, LARGE, 4 << 20].map(second), [50, 290, 580, 580]);
+    }
+
+    #[test]
+    fn removal_advances_a_pending_push_and_nothing_postpones_it() {
+        let changes = [(0, Update, 1), (5, Addition, 1), (10, Update, 1), (500, Addition, 1)];
+        assert_eq!(due_times(LARGE, &changes), [0, 1_000, 560, 560]);
+    }
+
+    #[test]
+    fn first_available_instance_of_a_cluster_does_not_wait() {
+        let changes = [(0, Update, 0), (5, Addition, 0), (10, Update, 1), (20, Addition, 2)];
+        assert_eq!(due_times(LARGE, &changes), [0, 1_000, 10, 20]);
+    }
+
+    #[test]
+    fn deployment_takes_about_as_many_pushes_as_in_nacos() {
+        let change = |number: u64| (number * 80, [Addition, Update][number as usize % 2], 1);
+        let changes: Vec<_> = (0..400).map(change).collect();
+        let mut removals: Vec<_> =
+            due_times(LARGE, &changes).into_iter().skip(1).step_by(2).collect();
+
+        removals.dedup();
+        assert!((53..=58).contains(&removals.len()), "{} pushes", removals.len());
+    }
+}
