@@ -5,7 +5,7 @@ use bytes::Bytes;
 use nacre_transport::grpc::{Message, Outcome, Reason};
 
 fn send_shared(wire: &mut TestConnection, stream: u32, body: &Bytes, last: bool) -> Outcome {
-    let message = Message { head: b"<", shared: Some(body), tail: b">" };
+    let message = Message { head: b"<", shared: Some(body), tail: b">", ..Message::default() };
     let TestConnection { connection, codec, out, .. } = wire;
     match last {
         true => connection.reply(stream, message, codec, out),

@@ -47,6 +47,6 @@ pub async fn send_latest<S, T>(
         // Box the timer, so that it does not enlarge the future of every idle stream.
         Box::pin(sleep(Duration::from_millis(RETRY_MS.into()))).await;
     };
-    client.push(message).await;
+    client.push_admitted(message).await;
     Ok(Some(sent))
 }

@@ -271,11 +271,13 @@ fn with_grpc_message<T>(
     send: impl FnOnce(grpc::Message<'_>) -> T,
 ) -> T {
     match json {
-        Json::Static(text) => send(grpc::Message { head, shared: None, tail: text.as_bytes() }),
-        Json::Owned(bytes) => send(grpc::Message { head, shared: None, tail: bytes }),
+        Json::Static(text) => {
+            send(grpc::Message { head, tail: text.as_bytes(), ..Default::default() })
+        }
+        Json::Owned(bytes) => send(grpc::Message { head, tail: bytes, ..Default::default() }),
         Json::Shared { before, shared, after } => {
             head.extend_from_slice(before.as_bytes());
-            send(grpc::Message { head, shared: Some(shared), tail: after })
+            send(grpc::Message { head, shared: Some(shared), tail: after, ..Default::default() })
         }
     }
 }

@@ -126,5 +126,5 @@ impl CoreState {
 }
 
 fn message_from_bytes(bytes: &[u8]) -> Message<'_> {
-    Message { head: &[], shared: None, tail: bytes }
+    Message { tail: bytes, ..Message::default() }
 }

@@ -77,7 +77,9 @@ impl EncodedMessage {
     }
 
     pub(super) fn parts(&self) -> Message<'_> {
-        Message { head: &self.head, shared: Some(&self.shared), tail: &[] }
+        // `ReplyHandle::send` or the caller of `push_admitted` has checked a large message.
+        let is_admitted = self.head.len().max(self.shared.len()) > heap::UNCHECKED_BYTES;
+        Message { head: &self.head, shared: Some(&self.shared), is_admitted, ..Message::default() }
     }
 }
 
@@ -175,17 +177,17 @@ pub struct ReplyHandle {
 
 impl ReplyHandle {
     pub fn end(self, output: CallOutput) {
-        self.send(output);
+        self.send(output, false);
     }
 
-    fn send(&self, mut output: CallOutput) {
+    fn send(&self, mut output: CallOutput, is_admitted: bool) {
         let shared = &self.calls.0;
         if let CallOutput::Reply(message) | CallOutput::Push(message) = &output {
             let bytes = message.parts().len();
             shared.large_gate.add_bytes(bytes);
             if bytes <= SMALL_BYTES_MAX {
                 shared.small_gate.add_bytes(bytes);
-            } else if !message.fits_in_memory() {
+            } else if !is_admitted && !message.fits_in_memory() {
                 let text = heap::RESPONSE_REJECTED.to_owned();
                 output =
                     CallOutput::Fail { status: Status::Unavailable, text, details: Vec::new() };
@@ -239,8 +241,22 @@ impl ClientHandle {
 
     /// Sends a message, and waits until the client can accept another.
     pub fn push(&self, message: impl Into<EncodedMessage>) -> impl Future<Output = ()> {
+        self.send_and_wait(message.into(), false)
+    }
+
+    /// Like [`Self::push`], for a message that has just passed [`EncodedMessage::fits_in_memory`].
+    /// A second check could fail, because other cores allocate meanwhile.
+    pub fn push_admitted(&self, message: EncodedMessage) -> impl Future<Output = ()> {
+        self.send_and_wait(message, true)
+    }
+
+    fn send_and_wait(
+        &self,
+        message: EncodedMessage,
+        is_admitted: bool,
+    ) -> impl Future<Output = ()> {
         self.flow.is_full.set(true);
-        self.reply.send(CallOutput::Push(message.into()));
+        self.reply.send(CallOutput::Push(message), is_admitted);
         poll_fn(|cx| {
             if !self.flow.is_full.get() {
                 return Poll::Ready(());

@@ -44,11 +44,13 @@ pub struct Message<'a> {
     /// The part that is also sent to other clients.
     pub shared: Option<&'a Bytes>,
     pub tail: &'a [u8],
+    /// The memory budget has already admitted the message, so queueing it does not check again.
+    pub is_admitted: bool,
 }
 
 impl<'a> Message<'a> {
     pub fn from_slice(bytes: &'a [u8]) -> Self {
-        Self { head: bytes, shared: None, tail: &[] }
+        Self { head: bytes, ..Self::default() }
     }
 
     pub fn len(&self) -> usize {

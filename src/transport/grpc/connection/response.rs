@@ -68,8 +68,8 @@ impl Connection {
         out: &mut Vec<u8>,
     ) -> Outcome {
         let prefix = Prefix::encode(message.len());
-        let Message { head, shared, tail } = message;
-        let body = Body { prefix: &prefix, head, shared, tail };
+        let Message { head, shared, tail, is_admitted } = message;
+        let body = Body { prefix: &prefix, head, shared, tail, is_admitted };
         self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
     }
 

@@ -26,6 +26,8 @@ pub struct Body<'a> {
     /// The part of the message that is encoded once and sent to many clients.
     pub shared: Option<&'a Bytes>,
     pub tail: &'a [u8],
+    /// The memory budget has already admitted the message, so queueing it does not check again.
+    pub is_admitted: bool,
 }
 
 impl Body<'_> {
@@ -150,7 +152,7 @@ impl<C: Default> Connection<C> {
         let limits = &core.limits;
         if self.pending_bytes as usize + bytes > limits.pending_bytes_max
             || core.pending.bytes() + added > limits.core_pending_bytes_max
-            || !heap::admit_backlog(self.pending_bytes as usize + added)
+            || !(body.is_admitted || heap::admit_backlog(self.pending_bytes as usize + added))
         {
             return SendResult::Closed(self.close(Reason::HeldTooMuch, core, out));
         }
