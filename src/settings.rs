@@ -150,6 +150,7 @@ pub struct TransportSettings {
     pub keep_alive_time_ms: u32,
     pub keep_alive_timeout_ms: u32,
     pub reflection: bool,
+    pub compression: bool,
     /// The maximum number of connections on this node, across all cores.
     pub connections_max: u32,
     /// After this much idle time, the server checks whether the client is still alive.
@@ -431,6 +432,7 @@ impl Reader<'_> {
             keep_alive_time_ms: self.integer(&keys::KEEP_ALIVE_TIME) as u32,
             keep_alive_timeout_ms: self.integer(&keys::KEEP_ALIVE_TIMEOUT) as u32,
             reflection: self.flag(&keys::REFLECTION),
+            compression: self.flag(&keys::COMPRESSION),
             connections_max: self.integer(&keys::CONNECTIONS) as u32,
             idle_ms: self.integer(&keys::IDLE) as u32,
         }

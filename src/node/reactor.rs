@@ -1,6 +1,7 @@
 //! The event loop of one core: connects the socket engine, the shard and the inter-core channels.
 
 mod audit;
+mod compression;
 pub mod core_query;
 pub mod core_state;
 pub mod datagram;
@@ -15,6 +16,7 @@ mod link;
 pub mod locks;
 pub mod moderation;
 pub mod node;
+mod output;
 pub mod parker;
 pub mod payload_calls;
 mod protocol_deadlines;

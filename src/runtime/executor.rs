@@ -25,7 +25,7 @@ mod timers;
 mod wakers;
 
 pub use async_task::Task;
-pub use blocking::{run_blocking, run_on_new_thread, run_tenant_job};
+pub use blocking::{run_blocking, run_compression, run_on_new_thread, run_tenant_job};
 pub use connect::{connect, with_timeout};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, EventListener, Pollable, WatchGuard, watch_descriptor};
@@ -61,6 +61,7 @@ struct LocalExecutor {
     descriptors: Poller,
     blocking: blocking::BlockingWorker,
     tenant_jobs: blocking::BlockingWorker,
+    compression: blocking::BlockingWorker,
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds_since_poll: Cell<u32>,
@@ -109,6 +110,7 @@ fn run_with_cpu_set<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> i
         timers: Timers::default(),
         blocking: blocking::BlockingWorker::new("beside"),
         tenant_jobs: blocking::BlockingWorker::new("jobs"),
+        compression: blocking::BlockingWorker::new("gzip"),
         cpus,
         rounds_since_poll: Cell::new(0),
         slice_end: Cell::new(None),

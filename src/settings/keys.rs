@@ -257,6 +257,8 @@ keys! {
     KEEP_ALIVE_TIMEOUT = "nacos.remote.server.grpc.sdk.keep-alive-timeout", [],
         ms(100, DAY_MS), "20000",
         "Timeout of a keepalive ping.";
+    COMPRESSION = "nacre.grpc.compression", [], ValueType::Flag, "true",
+        "Compress lists and configs of 8 KiB or more for gRPC calls that accept gzip.";
     REFLECTION = "nacre.grpc.reflection", [], ValueType::Flag, "true",
         "Enable gRPC server reflection, for tools such as grpcurl.";
     XDS_MODULE = "nacos.extension.naming.istio.enabled", [], ValueType::Flag, "false",

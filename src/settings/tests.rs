@@ -37,6 +37,7 @@ fn empty_file_yields_defaults() {
         keep_alive_time_ms: 7_200_000,
         keep_alive_timeout_ms: 20_000,
         reflection: true,
+        compression: true,
         connections_max: 1_000_000,
         idle_ms: 20_000,
     };

@@ -157,6 +157,7 @@ fn grpc_limits(settings: &Settings) -> grpc::Limits {
             ..http2::Limits::default()
         },
         message_bytes_max: transport.message_bytes_max,
+        gzip_responses: transport.compression,
         plain_paths: HEALTH_PATHS.iter().map(plain).collect(),
         ..grpc::Limits::default()
     }

@@ -6,6 +6,7 @@ mod call;
 mod codec;
 mod compress;
 pub mod connection;
+pub mod gzip;
 mod limits;
 pub mod message;
 pub mod status;

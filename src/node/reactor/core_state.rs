@@ -1,5 +1,6 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
+use super::compression::Compressor;
 use super::datagram::DatagramSocket;
 use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, failed_read_reply};
 use super::delayed::DelayedReplies;
@@ -7,6 +8,7 @@ use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNO
 use super::link::{GrpcConnection, GrpcConnections, conn_key};
 use super::moderation::WakeModerator;
 use super::node::NodeState;
+use super::output::WaitingOutput;
 use super::protocol_deadlines::DeadlineQueue;
 use super::proxied::PendingHeaders;
 use super::replica::{Proposal, StateReadRequest};
@@ -100,6 +102,9 @@ pub struct CoreState {
     pub(super) new_calls: Vec<PendingUnaryCall>,
     pub(super) postponed: PostponedActions,
     pub(super) head_buffer: Vec<u8>,
+    pub(super) gzip_buffer: Vec<u8>,
+    pub(super) compressor: Compressor,
+    pub(super) waiting_output: WaitingOutput,
     pub(super) handshakes: HandshakeQueues,
     pub(super) proxy_headers: PendingHeaders,
     last_id_ms: u64,
@@ -116,6 +121,7 @@ impl CoreState {
         node: Arc<NodeState>,
     ) -> Self {
         let now = clock.start_iteration().now;
+        let compressor = Compressor::new(node.cores, task_calls.core_waker(), metrics.clone());
         Self {
             home,
             conns: GrpcConnections::default(),
@@ -140,6 +146,9 @@ impl CoreState {
             new_calls: Vec::new(),
             postponed: PostponedActions::default(),
             head_buffer: Vec::with_capacity(256),
+            gzip_buffer: Vec::new(),
+            compressor,
+            waiting_output: WaitingOutput::default(),
             handshakes: HandshakeQueues::default(),
             proxy_headers: PendingHeaders::default(),
             last_id_ms: 0,

@@ -4,6 +4,7 @@ use super::core_state::CoreState;
 use super::delayed::DelayedReply;
 use super::incoming::PendingUnaryCall;
 use super::limits::{CONGESTED_BYTES, PUSH_RESUME_BYTES, RESPONSE_BYTES_MAX};
+use super::output::Destination;
 use super::payload_calls::is_internal_stream;
 use super::replica::{Proposal, StateReadRequest};
 use super::responses::push_not_serving;
@@ -122,15 +123,6 @@ impl CoreState {
         if link.closing {
             return;
         }
-        self.head_buffer.clear();
-        encode_head(body.kind, "", body.json.len(), &mut self.head_buffer);
-        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
-        let mut outcome = Outcome::Gone;
-        let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
-            outcome = with_grpc_message(head, &body.json, |message| {
-                grpc.reply(stream, message, codec, out)
-            });
-        });
         if let Some(arrival) = take_pending_call(&mut self.new_calls, &mut link.calls, stream) {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
             self.metrics.record_request(arrival.kind, body.error_code, (waited_ns + 500) / 1_000);
@@ -139,7 +131,7 @@ impl CoreState {
                 self.metrics.inc(counter);
             }
         }
-        self.handle_send_outcome(sends, conn, backlog, outcome);
+        self.send_body(sends, Destination { conn, stream, ends_call: true }, body);
     }
 
     /// Records a response with status 503 as a limit, unless the whole node is unavailable.
@@ -198,23 +190,24 @@ impl CoreState {
         }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let Some(stream) = link.push_stream.filter(|_| !link.closing) else { return };
-        self.head_buffer.clear();
-        encode_head(body.kind, &self.node.local_ip, body.json.len(), &mut self.head_buffer);
-        let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
-        let stream = stream.get();
-        let mut outcome = Outcome::Gone;
-        let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
-            outcome = with_grpc_message(head, &body.json, |message| {
-                grpc.push(stream, message, codec, out)
-            });
-        });
-        self.handle_send_outcome(sends, conn, backlog, outcome);
+        self.send_body(sends, Destination { conn, stream: stream.get(), ends_call: false }, body);
+    }
+
+    fn send_body(&mut self, sends: &mut SendQueues, to: Destination, body: &Body) {
+        let sender_ip = if to.ends_call { "" } else { &self.node.local_ip };
+        let mut head = std::mem::take(&mut self.head_buffer);
+        head.clear();
+        encode_head(body.kind, sender_ip, body.json.len(), &mut head);
+
+        with_grpc_message(&mut head, &body.json, |message| self.send_message(sends, to, message));
+        self.head_buffer = head;
     }
 
     /// Notifies the shard when a client becomes or stops being congested, which pauses its pushes.
     pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
-        let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
+        let pending =
+            backlog.unwrap_or(0) + link.grpc.pending_bytes() + self.waiting_output.bytes(conn);
         let bound = if link.congested { PUSH_RESUME_BYTES } else { CONGESTED_BYTES };
         let congested = pending > bound;
         if congested != link.congested {
@@ -228,6 +221,7 @@ impl CoreState {
     }
 
     pub(super) fn close(&mut self, sends: &mut SendQueues, conn: ConnKey, reason: CloseReason) {
+        self.flush_waiting_output(sends, conn);
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if std::mem::replace(&mut link.closing, true) {
             return;

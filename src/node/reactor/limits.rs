@@ -17,6 +17,27 @@ pub const OUTSTANDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum size of one gRPC response: a connection's buffer limit minus the framing overhead.
 pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BYTES_MAX - 1_024;
 
+/// Smaller lists and configs are not compressed: that would cost more than their few packets.
+pub const GZIP_BYTES_MIN: usize = 8 << 10;
+
+/// Bytes that a core compresses itself per event-loop iteration. The rest goes to its gzip thread.
+pub const GZIP_BYTES_PER_TURN_MAX: usize = 128 << 10;
+
+/// While this many bytes wait for a core's gzip thread, new bodies are sent uncompressed.
+pub const GZIP_QUEUE_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum messages of a connection that wait for the gzip thread. More send them all uncompressed.
+pub const GZIP_WAITING_MESSAGES_MAX: usize = 64;
+
+/// Maximum original size of the compressed bodies that a core caches. The oldest are evicted.
+pub const GZIP_CACHE_BYTES_MAX: usize = 64 << 20;
+
+/// The memory limit divided by this is the maximum size of all cores' caches together.
+pub const GZIP_CACHE_MEMORY_DIVISOR: u64 = 16;
+
+/// A compressed body is evicted when it has not been sent for this long.
+pub const GZIP_CACHE_IDLE_MS: u64 = 30_000;
+
 /// TLS handshakes advanced per event-loop iteration. One takes 0.2 ms with an elliptic key and 1 ms
 /// with RSA, so this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;

@@ -1,5 +1,6 @@
 //! State shared by the cores of one node: settings and the connection count.
 
+use super::compression::GzipIndex;
 use crate::rate_limit::RateLimits;
 use crate::telemetry::health::Readiness;
 use nacre_transport::proxy_protocol::ProxyProtocol;
@@ -20,6 +21,7 @@ pub struct NodeState {
     pub proxy: Arc<ProxyProtocol>,
     pub readiness: Readiness,
     pub limits: Arc<RateLimits>,
+    pub(super) gzip: GzipIndex,
     connections: AtomicU64,
 }
 
@@ -35,6 +37,7 @@ impl NodeState {
             proxy: Arc::default(),
             readiness: Readiness::new(),
             limits: Arc::default(),
+            gzip: GzipIndex::default(),
             connections,
         }
     }

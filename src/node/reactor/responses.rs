@@ -3,11 +3,13 @@
 use super::core_state::CoreState;
 use super::limits::RESPONSE_BYTES_MAX;
 use super::link::{GrpcConnection, conn_key};
+use super::output::Destination;
 use super::payload_calls::PayloadOutput;
 use super::secured;
 use super::task_calls::CallOutput;
 use crate::grpc_api::standard::{self, StandardResponse};
 use nacre_runtime::engine::{SendQueues, Socket};
+use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REJECTION_DELAY_MS;
 use nacre_shards::message::Message as ShardMessage;
 use nacre_shards::message::effect::Effect;
@@ -88,28 +90,15 @@ impl CoreState {
                 let (status, details) = (grpc::Status::ResourceExhausted, Vec::new());
                 output = CallOutput::Fail { status, text, details };
             }
-            let link = self.conns.get(conn.slot, conn.generation).filter(|link| !link.closing);
-            let Some(link) = link else { continue };
-            let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-            let mut outcome = Outcome::Gone;
-            let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
-                outcome = match &output {
-                    CallOutput::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
-                    CallOutput::Push(message) => grpc.push(stream, message.parts(), codec, out),
-                    CallOutput::Finish => grpc.finish_with_ok(stream, codec, out),
-                    CallOutput::Fail { status, text, details } => {
-                        grpc.fail_with(stream, (*status, text, details), codec, out)
-                    }
-                    CallOutput::Redirect { text } => {
-                        grpc.go_away("use another node", out);
-                        grpc.fail_with(stream, (grpc::Status::Unavailable, text, &[]), codec, out)
-                    }
-                };
-            });
-            self.handle_send_outcome(sends, conn, backlog, outcome);
+            if self.conns.get(conn.slot, conn.generation).is_none_or(|link| link.closing) {
+                continue;
+            }
+            self.write_task_output(sends, conn, stream, &output);
+
             let link = self.conns.get(conn.slot, conn.generation);
             if let Some(link) = link.as_ref().filter(|link| link.congested) {
-                self.task_calls.on_congested(conn, stream, link.grpc.pending_bytes());
+                let pending_bytes = link.grpc.pending_bytes() + self.waiting_output.bytes(conn);
+                self.task_calls.on_congested(conn, stream, pending_bytes);
             }
             match output {
                 // Resume the stream now; a congested client's streams resume once it catches up.
@@ -122,6 +111,42 @@ impl CoreState {
         }
         self.run_effects(sends);
         count
+    }
+
+    fn write_task_output(
+        &mut self,
+        sends: &mut SendQueues,
+        conn: ConnKey,
+        stream: u32,
+        output: &CallOutput,
+    ) {
+        let error = match output {
+            CallOutput::Reply(message) | CallOutput::Push(message) => {
+                let ends_call = matches!(output, CallOutput::Reply(_));
+                let to = Destination { conn, stream, ends_call };
+                return self.send_message(sends, to, message.parts());
+            }
+            CallOutput::Finish => None,
+            CallOutput::Fail { status, text, details } => Some((*status, &**text, &**details)),
+            CallOutput::Redirect { text } => Some((grpc::Status::Unavailable, &**text, &[][..])),
+        };
+
+        // The end of a stream must not overtake its messages.
+        self.flush_waiting_output(sends, conn);
+        let link = self.conns.get(conn.slot, conn.generation).filter(|link| !link.closing);
+        let Some(link) = link else { return };
+
+        let mut outcome = Outcome::Gone;
+        let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
+            if matches!(output, CallOutput::Redirect { .. }) {
+                link.grpc.go_away("use another node", out);
+            }
+            outcome = match error {
+                Some(error) => link.grpc.fail_with(stream, error, &mut self.codec, out),
+                None => link.grpc.finish_with_ok(stream, &mut self.codec, out),
+            };
+        });
+        self.handle_send_outcome(sends, conn, backlog, outcome);
     }
 }
 

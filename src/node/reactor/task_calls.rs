@@ -289,6 +289,10 @@ impl TaskCalls {
         }))
     }
 
+    pub(super) fn core_waker(&self) -> Arc<CoreWaker> {
+        Arc::clone(&self.0.core_waker)
+    }
+
     /// Returns the state of the Nacos `Payload` requests that are handled by tasks.
     pub fn payloads(&self) -> &PayloadCalls {
         &self.0.payloads

@@ -92,12 +92,13 @@ impl Reactor {
                 (&self.core_state.authenticator, &self.core_state.deferred);
             let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
             let replica = &self.replica;
+            let compressor = &self.core_state.compressor;
             let is_idle = || {
                 let keeps_running = stopping || stop.phase() == StopPhase::Running;
                 let calls_idle = authenticator.has_no_worker_jobs()
                     && deferred.has_no_ready_calls()
                     && prober.has_no_results();
-                let calls_idle = calls_idle && tasks.is_idle();
+                let calls_idle = calls_idle && tasks.is_idle() && !compressor.has_finished_jobs();
                 let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_outbox_empty());
                 port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
             };
@@ -116,6 +117,7 @@ impl Reactor {
         let now_ms = self.core_state.now.tick_ms;
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().unsent_bytes());
         let mut progress = self.engine.run_turn(now_ms, &mut self.core_state);
+        self.core_state.send_compressed_output(self.engine.sends());
         let messages = self.handle_core_messages() + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();

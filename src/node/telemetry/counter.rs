@@ -122,6 +122,7 @@ entries! {
         LimitMessage ["limit" = "message_bytes"] = grpc.messages_too_large,
         LimitRequestBytes ["limit" = "request_bytes"] = grpc.bodies_rejected,
         LimitRequestElements ["limit" = "request_elements"],
+        LimitCompression ["limit" = "compression"],
         LimitResponseBytes ["limit" = "response_bytes"],
         LimitUploads ["limit" = "unfinished_uploads"],
         LimitOpenFiles ["limit" = "open_files"],
@@ -303,6 +304,13 @@ entries! {
         ReceivedBytes [] = engine.received_bytes
     }
     "nacre_sent_bytes", "Bytes sent on the gRPC port" { SentBytes [] = engine.sent_bytes }
+    "nacre_gzip_compressions", "Versions of lists and configs compressed for gRPC clients" {
+        Compressions []
+    }
+    "nacre_gzip_messages", "Compressed gRPC messages sent" { CompressedMessages [] }
+    "nacre_gzip_saved_bytes", "Bytes that compression has saved on the gRPC port" {
+        CompressionSavedBytes []
+    }
     "nacre_receives", "Chunks received on the gRPC port" { Receives [] = engine.receives }
     "nacre_sends", "Sends completed on the gRPC port" { Sends [] = engine.sends }
     "nacre_receive_buffers_short", "Receives retried because no buffer was free" {

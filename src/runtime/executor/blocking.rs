@@ -1,5 +1,5 @@
 //! Runs work that would block a core on separate threads. Each core has one for the server's own
-//! work and one for tenants' jobs, so that no tenant can delay a Raft snapshot.
+//! work, one for tenants' jobs and one for compression, so that none of them delays another.
 
 use super::{LocalExecutor, current, sleep};
 use async_task::Runnable;
@@ -60,6 +60,11 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
 /// Runs work on the helper thread for tenants' jobs. Only those jobs' scheduler calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     run_on_worker(|local| &local.tenant_jobs, Box::new(work)).await
+}
+
+/// Runs the compression of a message that clients wait for. A panic aborts the process.
+pub async fn run_compression(work: impl FnOnce() + Send + 'static) {
+    run_on_worker(|local| &local.compression, Box::new(work)).await;
 }
 
 async fn run_on_worker<T: Send + 'static>(

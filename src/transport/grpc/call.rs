@@ -48,6 +48,8 @@ pub struct CallState {
     pub method: Method,
     pub stage: CallStage,
     pub encoding: Encoding,
+    /// Whether the messages of the response may be compressed.
+    pub accepts_gzip: bool,
     pub received_first: bool,
 }
 
@@ -66,6 +68,7 @@ pub enum RequestKind<'a> {
         /// The gRPC request path: `/service/method`.
         path: &'a [u8],
         encoding: Encoding,
+        accepts_gzip: bool,
         /// The call's timeout; 0 if the client set none.
         timeout_ms: u32,
     },
@@ -88,11 +91,13 @@ pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
     }
     let mut is_grpc = false;
     let mut encoding = Some(Encoding::Identity);
+    let mut accepts_gzip = false;
     let mut timeout_ms = Ok(None);
     for (name, value) in head.fields(atoms) {
         match name {
             b"content-type" => is_grpc = is_grpc_content_type(value),
             b"grpc-encoding" => encoding = Encoding::from_name(value),
+            b"grpc-accept-encoding" => accepts_gzip |= lists_gzip(value),
             b"grpc-timeout" => timeout_ms = timeout::parse(value),
             _ => {}
         }
@@ -104,9 +109,13 @@ pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
         // A zero timeout becomes one millisecond, because `timeout_ms` 0 means no timeout.
         (_, Some(encoding), Ok(timeout)) => {
             let timeout_ms = timeout.map_or(0, |ms| ms.max(1));
-            RequestKind::Call { path, encoding, timeout_ms }
+            RequestKind::Call { path, encoding, accepts_gzip, timeout_ms }
         }
     }
+}
+
+fn lists_gzip(encodings: &[u8]) -> bool {
+    encodings.split(|byte| *byte == b',').any(|name| name.trim_ascii() == b"gzip")
 }
 
 fn is_grpc_content_type(value: &[u8]) -> bool {

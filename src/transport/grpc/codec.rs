@@ -3,6 +3,7 @@
 use super::call::PartialMessage;
 use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
 use crate::http2;
+use crate::http2::hpack::encode;
 use crate::upload::UploadGuard;
 
 /// Per-core gRPC call counters; not atomic, because only one core uses them.
@@ -33,6 +34,8 @@ pub struct Codec {
     pub(super) inflated: Vec<u8>,
     /// Scratch buffer for encoding the header blocks of error responses.
     pub(super) block: Vec<u8>,
+    /// The encoded headers of a response whose messages may be compressed.
+    pub(super) gzip_head: Vec<u8>,
     /// Reusable message buffers. They stay boxed because `Call::partial` holds a box.
     #[allow(clippy::vec_box)]
     pool: Vec<Box<PartialMessage>>,
@@ -47,6 +50,13 @@ impl Codec {
             ("grpc-encoding", "identity"),
             ("grpc-accept-encoding", "gzip"),
         ];
+
+        let mut gzip_head = Vec::new();
+        encode::write_status(&mut gzip_head, "200");
+        encode::write_literal(&mut gzip_head, b"content-type", b"application/grpc");
+        encode::write_literal(&mut gzip_head, b"grpc-encoding", b"gzip");
+        encode::write_literal(&mut gzip_head, b"grpc-accept-encoding", b"gzip");
+
         Self {
             http2: http2::Core::new(limits.http2, &head, &[("grpc-status", "0")]),
             counters: GrpcCounters::default(),
@@ -55,6 +65,7 @@ impl Codec {
             body_bytes: 0,
             inflated: Vec::new(),
             block: Vec::new(),
+            gzip_head,
             pool: Vec::new(),
         }
     }

@@ -1,4 +1,4 @@
-//! Compressed requests (gzip). Responses are never compressed, as in Nacos.
+//! Compressed requests (gzip). For responses, see [`super::gzip`].
 
 use std::io::Read;
 

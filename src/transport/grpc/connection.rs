@@ -69,9 +69,17 @@ const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
 /// How a request is handled. Owns its data, so the request headers need not stay borrowed.
 enum Routing {
-    Call { method: Method, encoding: super::compress::Encoding, timeout_ms: u32 },
+    Call {
+        method: Method,
+        encoding: super::compress::Encoding,
+        accepts_gzip: bool,
+        timeout_ms: u32,
+    },
     Fail(Status, String),
-    Plain { path: usize, body: bool },
+    Plain {
+        path: usize,
+        body: bool,
+    },
     Http(&'static str),
 }
 
@@ -131,12 +139,13 @@ impl Connection {
             stream.call.started_ms = started_ms;
         }
         match route_request(codec, service) {
-            Routing::Call { method, encoding, timeout_ms } => {
+            Routing::Call { method, encoding, accepts_gzip, timeout_ms } => {
+                let accepts_gzip = accepts_gzip && codec.limits.gzip_responses;
                 if let Some(stream) = self.http2.streams_mut().get_mut(stream) {
                     let stage = CallStage::Reading;
                     let base =
                         CallState { started_ms, timeout_ms, method, stage, ..CallState::default() };
-                    stream.call = CallState { encoding, ..base };
+                    stream.call = CallState { encoding, accepts_gzip, ..base };
                 }
                 if timeout_ms > 0 {
                     self.schedule_timeout_check(started_ms.wrapping_add(timeout_ms));
@@ -239,6 +248,11 @@ impl Connection {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
     }
 
+    /// Whether the call is open, and may be sent compressed messages.
+    pub fn accepts_gzip(&self, stream: u32) -> bool {
+        self.http2.streams().get(stream).is_some_and(|stream| stream.call.accepts_gzip)
+    }
+
     pub fn stream_count(&self) -> usize {
         self.http2.streams().len()
     }
@@ -263,8 +277,9 @@ impl Connection {
 
 fn route_request(codec: &mut Codec, service: &mut impl Service) -> Routing {
     match call::parse_head(&codec.http2.head, &codec.http2.atoms) {
-        RequestKind::Call { path, encoding, timeout_ms } => match service.route(path) {
-            Some(method) => Routing::Call { method, encoding, timeout_ms },
+        RequestKind::Call { path, encoding, accepts_gzip, timeout_ms } => match service.route(path)
+        {
+            Some(method) => Routing::Call { method, encoding, accepts_gzip, timeout_ms },
             None => {
                 let path = String::from_utf8_lossy(path);
                 codec.counters.unknown_methods += 1;

@@ -41,6 +41,8 @@ pub struct Limits {
     pub connection_body_bytes_max: usize,
     pub core_body_bytes_max: usize,
     pub request_ms: u32,
+    /// Whether responses may be compressed for calls that accept gzip.
+    pub gzip_responses: bool,
     pub plain_paths: Vec<PlainHttpPath>,
 }
 
@@ -52,6 +54,7 @@ impl Default for Limits {
             connection_body_bytes_max: CONNECTION_BODY_BYTES_MAX,
             core_body_bytes_max: CORE_BODY_BYTES_MAX,
             request_ms: REQUEST_MS,
+            gzip_responses: false,
             plain_paths: Vec::new(),
         }
     }

@@ -46,6 +46,8 @@ pub struct Message<'a> {
     pub tail: &'a [u8],
     /// The memory budget has already admitted the message, so queueing it does not check again.
     pub is_admitted: bool,
+    /// The parts form a gzip member. Only for calls that accept gzip.
+    pub is_compressed: bool,
 }
 
 impl<'a> Message<'a> {

@@ -31,6 +31,12 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) {
+        let head = match head {
+            HeaderBlock::OkHeaders if self.accepts_gzip(stream) => {
+                HeaderBlock::Plain(&codec.gzip_head)
+            }
+            head => head,
+        };
         self.http2.send(stream, head, &Body::default(), ResponseEnd::Open, &mut codec.http2, out);
     }
 
@@ -67,10 +73,16 @@ impl Connection {
         codec: &mut Codec,
         out: &mut Vec<u8>,
     ) -> Outcome {
-        let prefix = Prefix::encode(message.len());
-        let Message { head, shared, tail, is_admitted } = message;
+        let Message { head, shared, tail, is_admitted, is_compressed } = message;
+        let mut prefix = Prefix::encode(message.len());
+        prefix[0] = is_compressed.into();
+
         let body = Body { prefix: &prefix, head, shared, tail, is_admitted };
-        self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
+        let headers = match is_compressed {
+            true => HeaderBlock::Plain(&codec.gzip_head),
+            false => HeaderBlock::OkHeaders,
+        };
+        self.http2.send(stream, headers, &body, end, &mut codec.http2, out)
     }
 
     pub fn finish_with_ok(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {

@@ -1,0 +1,111 @@
+//! Compressed responses, whose shared part is deflated once for all clients.
+//!
+//! A message is one ordinary gzip member (RFC 1952): a stored block with the client's own head, the
+//! shared blocks, and a final stored block with the tail. The shared blocks refer only to their own
+//! text and end on a byte boundary, and the checksums of the three parts are combined.
+
+use super::message::Message;
+use bytes::Bytes;
+use flate2::{Compress, Compression, Crc, FlushCompress};
+
+/// The gzip header: deflate, without flags or a time, from an unknown operating system.
+const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
+
+/// The end of the empty stored block that a sync flush writes.
+const SYNC_MARKER: [u8; 4] = [0, 0, 0xff, 0xff];
+
+/// Larger texts get level 3 instead of 1, which takes three times as long and saves a quarter.
+const FAST_BYTES_MAX: usize = 128 << 10;
+
+/// The deflated shared part of a message.
+#[derive(Debug)]
+pub struct Deflated {
+    blocks: Bytes,
+    crc: Crc,
+}
+
+impl Deflated {
+    /// Compresses `plain`. Returns `None` if that saves less than an eighth.
+    pub fn new(plain: &[u8]) -> Option<Self> {
+        let mut blocks = Vec::with_capacity(plain.len() - plain.len() / 8);
+        let level = if plain.len() > FAST_BYTES_MAX { 3 } else { 1 };
+        let mut encoder = Compress::new(Compression::new(level), false);
+        encoder.compress_vec(plain, &mut blocks, FlushCompress::Sync).ok()?;
+
+        let is_complete = encoder.total_in() == plain.len() as u64
+            && blocks.len() < blocks.capacity()
+            && blocks.ends_with(&SYNC_MARKER);
+        is_complete.then(|| Self { blocks: Bytes::copy_from_slice(&blocks), crc: checksum(plain) })
+    }
+
+    /// Returns the compressed form of `message`, whose shared part must be the text that was
+    /// deflated. Overwrites `buffer`. Returns `None` if the head or the tail has 64 KiB or more.
+    pub fn wrap<'a>(
+        &'a self,
+        message: Message<'_>,
+        buffer: &'a mut Vec<u8>,
+    ) -> Option<Message<'a>> {
+        buffer.clear();
+        buffer.extend_from_slice(&HEADER);
+        write_stored_block(buffer, message.head, false)?;
+        let head_bytes = buffer.len();
+        write_stored_block(buffer, message.tail, true)?;
+
+        let mut crc = checksum(message.head);
+        crc.combine(&self.crc);
+        crc.update(message.tail);
+        buffer.extend_from_slice(&crc.sum().to_le_bytes());
+        buffer.extend_from_slice(&(message.len() as u32).to_le_bytes());
+
+        let (head, tail) = buffer.split_at(head_bytes);
+        let is_admitted = message.is_admitted;
+        Some(Message { head, shared: Some(&self.blocks), tail, is_admitted, is_compressed: true })
+    }
+}
+
+fn checksum(bytes: &[u8]) -> Crc {
+    let mut crc = Crc::new();
+    crc.update(bytes);
+    crc
+}
+
+fn write_stored_block(out: &mut Vec<u8>, bytes: &[u8], is_final: bool) -> Option<()> {
+    let length = u16::try_from(bytes.len()).ok()?;
+    out.push(is_final.into());
+    out.extend_from_slice(&length.to_le_bytes());
+    out.extend_from_slice(&(!length).to_le_bytes());
+    out.extend_from_slice(bytes);
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::grpc::compress::inflate;
+
+    #[test]
+    fn wrapped_message_inflates_to_its_three_parts() {
+        for count in [100, 5_000, 300_000] {
+            let lines = (0..count).flat_map(|number| format!("key.{number}=value\n").into_bytes());
+            let shared = Bytes::from_iter(lines);
+            let deflated = Deflated::new(&shared).unwrap();
+
+            for (head, tail) in [(&b""[..], &b""[..]), (b"head", b"tail"), (&[7; 65_535], b"")] {
+                let message = Message { head, shared: Some(&shared), tail, ..Message::default() };
+                let mut buffer = Vec::new();
+                let wrapped = deflated.wrap(message, &mut buffer).unwrap();
+                let member = [wrapped.head, &wrapped.shared.unwrap()[..], wrapped.tail].concat();
+
+                inflate(&member, message.len(), &mut buffer).unwrap();
+                assert!(buffer == [head, &shared[..], tail].concat());
+            }
+            assert!(deflated.wrap(Message::from_slice(&[7; 65_536]), &mut Vec::new()).is_none());
+        }
+    }
+
+    #[test]
+    fn random_bytes_are_not_compressed() {
+        let random: Vec<u8> = (0..100_000).map(|_| rand::random()).collect();
+        assert!(Deflated::new(&random).is_none());
+    }
+}
