@@ -12,6 +12,29 @@ pub struct Quirks {
     pub ignores_resubscribe_responses: bool,
     /// The client cannot parse an agent card whose `securityRequirements` have the A2A 1.0 form.
     pub requires_flat_security: bool,
+    pub receive_limit: ReceiveLimit,
+}
+
+/// The size of the largest gRPC message that an SDK accepts, after decompression.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum ReceiveLimit {
+    /// Probably gRPC's default of 4 MiB.
+    #[default]
+    Unknown,
+    /// 4 MiB, which the application cannot raise.
+    Fixed,
+    /// 10 MiB, unless the application has raised it.
+    Configurable,
+}
+
+impl ReceiveLimit {
+    /// The limit of an application that has not changed it.
+    pub const fn default_bytes(self) -> usize {
+        match self {
+            Self::Unknown | Self::Fixed => 4 << 20,
+            Self::Configurable => 10 << 20,
+        }
+    }
 }
 
 /// The first version of the Rust SDK that accepts `allIps`.
@@ -32,7 +55,15 @@ impl Quirks {
             && parse_version(version).is_none_or(|version| version < JAVA_WRAPPED_SECURITY_SINCE);
         // The Java maintainer SDK sends only the user agent of the JDK.
         let is_maintainer = sdk.starts_with("Java/");
+        let receive_limit = match sdk {
+            "Nacos-Python-Client" | "Nacos-Rust-Client" | "Nacos-CSharp-Client" => {
+                ReceiveLimit::Fixed
+            }
+            "Nacos-Java-Client" | "Nacos-Go-Client" => ReceiveLimit::Configurable,
+            _ => ReceiveLimit::Unknown,
+        };
         Self {
+            receive_limit,
             requires_flat_security: is_old_java || is_maintainer,
             requires_legacy_all_ips: sdk == "Nacos-Hyperf-Client" || is_old_rust,
             caches_stale_responses: is_java_or_port,
@@ -87,6 +118,7 @@ mod tests {
                 caches_stale_responses,
                 ignores_resubscribe_responses: caches_stale_responses,
                 requires_flat_security: client == "Nacos-Java-Client:v2.5.1",
+                ..Quirks::new(client)
             };
             assert_eq!(Quirks::new(client), expected, "{client}");
         }

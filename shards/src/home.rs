@@ -21,6 +21,7 @@ pub(crate) mod fixture;
 pub mod fuzzy;
 pub mod latency;
 mod origins;
+mod oversized;
 pub mod push;
 mod query_cache;
 pub mod queues;
@@ -28,6 +29,7 @@ pub mod requests;
 pub mod turn;
 mod unnumbered_acks;
 
+use crate::auth::resource::for_service;
 use crate::budget::usage::Ledger;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
@@ -185,7 +187,7 @@ impl HomeState {
         match core_reply {
             CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
             CoreReply::Queried { waiter, service, revision, body, lease } => {
-                self.cx.conns.respond(waiter, body, turn);
+                self.cx.respond_if_fits(waiter, body, || for_service(&service), turn);
                 self.query_cache.on_query_reply(&service, waiter, lease);
                 self.subscriptions.record_revision(&mut self.cx, waiter.conn, &service, revision);
             }
@@ -396,6 +398,7 @@ impl HomeState {
     /// Withdraws the connection's publications and subscriptions; a redirected client's instances
     /// are retained instead. The connection record remains in state `Closing`.
     fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        self.subscriptions.report_oversized_lists(&self.cx, conn, turn);
         let Some((resources, is_redirected)) =
             self.cx.conns.detach_resources(&mut self.cx.env, conn, turn)
         else {

@@ -105,6 +105,13 @@ pub const FIRST_PUSH_DELAY_MS: u32 = 500;
 /// keeps its newer list. The push is still needed if the client's first subscription had failed.
 pub const OUTDATED_LIST_DELAY_MS: u32 = 120_000;
 
+/// Maximum size of a message for any gRPC client. A larger list is not pushed, because it would
+/// exceed the connection's send buffer.
+pub const CLIENT_MESSAGE_BYTES_MAX: usize = 16 << 20;
+
+/// Interval at which a list that is too large for its subscriber is reported again.
+pub const OVERSIZED_RECHECK_MS: u32 = 60_000;
+
 /// Assumed duration of a client's reconnect, during which it may have missed changes.
 pub const RECONNECT_GAP_MS: u64 = 30_000;
 

@@ -74,6 +74,7 @@ kinds! {
     NoProviders "no-providers" "a client asks for a service without available instances",
     Unacknowledged "unacknowledged" "a client does not acknowledge changes",
     NotFetched "not-fetched" "a client acknowledges a change but does not fetch it",
+    TooLarge "too-large" "a list or config is too large for a client",
     Limit "limit" "a client is rejected by a limit",
     TlsHandshake "tls-handshake" "a client's TLS handshake fails",
 }

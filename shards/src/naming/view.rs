@@ -228,6 +228,21 @@ impl View {
         self.prebuilt_body(filter).unwrap_or_else(|| self.build_body(filter, true))
     }
 
+    /// The length of [`Self::body`], without building it. Escapes in names are not counted.
+    pub(crate) fn body_len(&self, filter: &Filter) -> usize {
+        match self.prebuilt_body(filter) {
+            Some(body) => body.len(),
+            None => self.selection_len(&self.select_hosts(filter, true), filter),
+        }
+    }
+
+    fn selection_len(&self, selected: &[HostSpan], filter: &Filter) -> usize {
+        let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
+        let clusters = filter.clusters.as_deref();
+        let frame = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
+        bytes.saturating_sub(1) + frame
+    }
+
     /// Returns the JSON prebuilt for [`Filter::all`], if `filter` would produce the same JSON.
     pub(crate) fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
@@ -240,11 +255,8 @@ impl View {
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select_hosts(filter, enabled_only);
         let protection = self.protection_of(&selected);
-        let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
-        let clusters = filter.clusters.as_deref();
-        let frame = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
-        let mut out = Vec::with_capacity(bytes.saturating_sub(1) + frame);
-        write_head(&mut out, &self.service, clusters, self.cache_ms);
+        let mut out = Vec::with_capacity(self.selection_len(&selected, filter));
+        write_head(&mut out, &self.service, filter.clusters.as_deref(), self.cache_ms);
         for (at, span) in selected.iter().enumerate() {
             if at > 0 {
                 out.push(b',');

@@ -309,6 +309,15 @@ pub fn failure_of_response_type(response: &'static str, code: i32, message: &str
     failure_body(response, "", RESULT_FAIL, code, message)
 }
 
+/// Builds a server error of the same type as `response`, which cannot be sent.
+pub fn failure_in_place_of(response: &Body, message: &str) -> Body {
+    let code = Code::ServerError.number();
+    match Kind::ALL.iter().find(|kind| kind.response_kind() == response.kind) {
+        Some(kind) => typed_error(*kind, code, message),
+        None => failure_of_response_type(response.kind, code, message),
+    }
+}
+
 pub fn failed_read_response(kind: Kind, result: &message::result::CallResult) -> Body {
     let message::result::CallResult::Rejected(rejection) = result else {
         unreachable!("{kind:?} is not answered with {result:?}")

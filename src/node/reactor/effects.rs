@@ -24,7 +24,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
 use nacre_shards::problems::Client;
-use nacre_shards::response::naming::{failure_of_response_type, typed_error};
+use nacre_shards::response::naming::failure_in_place_of;
 use nacre_transport::grpc::{self, Outcome};
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -51,11 +51,7 @@ impl CoreState {
             }
             Effect::Reply { conn, stream, body, .. } if body.json.len() > RESPONSE_BYTES_MAX => {
                 let text = self.report_oversized_response(body.json.len());
-                let code = Code::ServerError.number();
-                let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
-                    Some(kind) => typed_error(*kind, code, &text),
-                    None => failure_of_response_type(body.kind, code, &text),
-                };
+                let body = failure_in_place_of(&body, &text);
                 // The delay throttles SDKs, which retry a config query until it succeeds.
                 let delay_ms = REJECTION_DELAY_MS;
                 self.run_effect(sends, Effect::Reply { conn, stream, body, delay_ms });

@@ -1,7 +1,7 @@
 //! Limits of the event loop, with their units and reasons. A turn is one iteration of the loop.
 
 use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
-use nacre_shards::limits::{PUSH_WINDOW, PUSHES_PER_TURN_MAX};
+use nacre_shards::limits::{CLIENT_MESSAGE_BYTES_MAX, PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 
 /// A client with more unread bytes than this is congested and gets no pushes. Nacos also treats a
 /// stream as not ready above 32 KiB.
@@ -132,6 +132,8 @@ pub const POLICY_CALL_BYTES_MAX: usize = 64 * 1024 * 1024;
 pub const READS_WAITING_MAX: usize = 8_192;
 pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+const _: () =
+    assert!(CLIENT_MESSAGE_BYTES_MAX == nacre_transport::http2::limits::PENDING_BYTES_MAX);
 const _: () = assert!(PUSH_RESUME_BYTES < CONGESTED_BYTES, "or congestion would flap");
 const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");
 

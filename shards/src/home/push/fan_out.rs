@@ -9,6 +9,7 @@ use crate::auth::{Resource, ResourceKind};
 use crate::containers::slab::END;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::context::Context;
+use crate::home::oversized::{certain_limit, fits_every_client};
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{FanOutState, QUEUED, Stage, UNVERIFIED, WRITTEN};
 use crate::home::push::trace::TraceEvent;
@@ -16,10 +17,11 @@ use crate::home::push::window::PacedPush;
 use crate::home::push::{PushBudget, Subscriptions};
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
-use crate::limits::{FAN_OUT_SLICE, VISITS_PER_TURN_MAX};
+use crate::limits::{FAN_OUT_SLICE, OVERSIZED_RECHECK_MS, VISITS_PER_TURN_MAX};
 use crate::message::effect::Effect;
 use crate::response;
 use crate::settings::PlantedBug;
+use nacre_proto::quirks::ReceiveLimit;
 
 impl<M: PushModule> Subscriptions<M> {
     /// Whether the subscriber is authorized for a push. If not, marks the subscription as withheld.
@@ -245,9 +247,34 @@ impl<M: PushModule> Subscriptions<M> {
             && (is_owed || subscription.revision < M::due_revision(self.topic_of(index)))
     }
 
-    /// Pushes the latest state, unless the connection is congested or the user lacks permission.
+    /// Returns true, and records a problem, if a push exceeds the `limit` of the subscriber's SDK.
+    pub(super) fn report_oversized_push(
+        &self,
+        cx: &Context,
+        index: u32,
+        limit: fn(ReceiveLimit) -> usize,
+        turn: &Turn<'_>,
+    ) -> bool {
+        let topic = self.topic_of(index);
+        if fits_every_client(topic.paced_bytes as usize) {
+            return false;
+        }
+
+        let slot = self.records[index].conn;
+        let Some(connection) = cx.conns.at(slot) else { return false };
+        let bytes = M::pushed_bytes(self, cx, index);
+        let limit = limit(connection.quirks.receive_limit);
+        cx.report_if_oversized(slot, M::resource(&topic.key), bytes, limit, turn)
+    }
+
+    /// Pushes the latest state, unless it is too large, the connection is congested or the user
+    /// lacks permission.
     fn push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.authorize_or_withhold(cx, index) {
+            return false;
+        }
+        if self.report_oversized_push(cx, index, certain_limit, turn) {
+            self.delay_push(cx, index, OVERSIZED_RECHECK_MS, turn.run_time_ms);
             return false;
         }
         let slot = self.records[index].conn;

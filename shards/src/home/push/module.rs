@@ -69,6 +69,11 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         topic.revision
     }
 
+    /// The size of the payload that a push to this subscription would contain.
+    fn pushed_bytes(_: &Subscriptions<Self>, _: &Context, _index: u32) -> usize {
+        0
+    }
+
     fn counts_against_push_window(_: &Self::Client) -> bool {
         true
     }

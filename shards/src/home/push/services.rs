@@ -90,6 +90,13 @@ impl PushModule for Services {
         topic.state.gate.due_revision
     }
 
+    fn pushed_bytes(all: &Subscriptions<Self>, cx: &Context, index: u32) -> usize {
+        let subscription = &all.records[index];
+        let view = all.topic_of(index).state.view.as_ref();
+        let visible = view.filter(|view| Self::is_visible(cx, subscription.conn, view.service()));
+        visible.map_or(0, |view| view.body_len(all.filters.get(subscription.client)))
+    }
+
     fn is_access_revoked(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
         let hidden = cx.conns.hidden_items(&cx.env, slot, service.namespace());
         hidden.is_some_and(|it| it.has_service(service))

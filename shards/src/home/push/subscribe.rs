@@ -1,5 +1,6 @@
 //! Subscribes connections to services, and unsubscribes them.
 
+use crate::auth::resource::for_service;
 use crate::containers::slab::END;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -20,6 +21,7 @@ use crate::naming::view::{Filter, View};
 use crate::response;
 use crate::response::naming::{GrpcRejection, over_limit_rejection};
 use crate::settings::PlantedBug;
+use nacre_proto::quirks::ReceiveLimit;
 use std::sync::Arc;
 
 impl Subscriptions<Services> {
@@ -62,6 +64,17 @@ impl Subscriptions<Services> {
     ) {
         if let Some(index) = self.find(conn.slot, service) {
             self.remove_subscription(cx, index, watchers, turn);
+        }
+    }
+
+    /// Reports the unconfirmed lists of a closing connection that exceed its SDK's default limit.
+    pub(crate) fn report_oversized_lists(&self, cx: &Context, conn: ConnKey, turn: &Turn<'_>) {
+        let mut index = cx.conns.get(conn).map_or(END, |it| it.subscriptions.first);
+        while let Some(subscription) = self.records.get(index) {
+            if subscription.stage == Stage::InFlight || subscription.number == 0 {
+                self.report_oversized_push(cx, index, ReceiveLimit::default_bytes, turn);
+            }
+            index = subscription.next;
         }
     }
 
@@ -118,7 +131,7 @@ impl Subscriptions<Services> {
     ) {
         let service = self.find_topic(key);
         let body = self.subscribe_response(service, &view, &filter);
-        cx.conns.respond(waiter, body, turn);
+        let is_sent = cx.respond_if_fits(waiter, body, || for_service(key), turn);
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };
         self.update_view(cx, service, &view, turn);
         let Some(quirks) = cx.conns.get(waiter.conn).map(|it| it.quirks) else { return };
@@ -133,6 +146,9 @@ impl Subscriptions<Services> {
         }
         let filter = self.filters.intern(filter);
         self.filters.release_reference(std::mem::replace(&mut subscription.client, filter));
+        if !is_sent {
+            return self.schedule_first_push(cx, index, service, turn);
+        }
         subscription.revision = subscription.revision.max(view.revision);
         self.trace_event(cx, index, TraceEvent::Responded, turn.now.unix_ms);
         let subscription = &mut self.records[index];

@@ -50,10 +50,11 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
             let (slot, resource) = (waiter.conn.slot, for_config_name(op.name));
             home.cx.record_problem(slot, Kind::MissingConfig, resource, turn.now.unix_ms);
         }
-        if listens {
+        let is_sent = home.cx.respond_if_fits(waiter, body, || for_config_name(op.name), turn);
+        if listens && is_sent {
             let key = ServedConfig::requested_key(config.as_ref(), op.name);
             home.listeners.subscriptions_mut().record_queried_md5(waiter.conn, &key, md5);
         }
-        Ok(Some(body))
+        Ok(None)
     }
 }

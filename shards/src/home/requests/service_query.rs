@@ -2,7 +2,7 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::service_permission;
-use crate::auth::resource::{Action, Resource};
+use crate::auth::resource::{Action, Resource, for_service};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
@@ -28,7 +28,8 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, filter) = validate_service_query(self, &home.cx.env.settings.naming)?;
         if let Some(body) = cached_response(home, &service, &filter) {
-            return Ok(Some(body));
+            home.cx.respond_if_fits(call.waiter, body, || for_service(&service), turn);
+            return Ok(None);
         }
         let owner = home.owner_unless_busy(&service, turn)?;
         home.query_cache.on_query_sent(&service, call.waiter, &home.cx.env.tables);

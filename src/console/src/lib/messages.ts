@@ -324,6 +324,7 @@ export interface ClientProblem {
     | "no-providers"
     | "unacknowledged"
     | "not-fetched"
+    | "too-large"
     | "limit"
     | "tls-handshake";
   lastTime: number;

@@ -56,6 +56,7 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::NoProviders => format!("{subject} has no available instance"),
         Kind::Unacknowledged => format!("changes of {subject} are not acknowledged"),
         Kind::NotFetched => format!("a change of {subject} was acknowledged but not fetched"),
+        Kind::TooLarge => format!("{subject} is too large for the client: {detail}"),
         Kind::Limit => format!("rejected by a limit: {detail}"),
         Kind::TlsHandshake => format!("the TLS handshake fails on port {detail}"),
     }
@@ -89,6 +90,7 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::NoProviders => "start or enable a provider, or correct the name",
         Kind::Unacknowledged => "check the application for long pauses, and its network",
         Kind::NotFetched => "check the application's log, and restart it if it is stuck",
+        Kind::TooLarge => "make it smaller; Java and Go clients can raise their limit to 16 MiB",
         Kind::Limit => "reduce the load, or raise the limit",
         Kind::TlsHandshake => "check the client's TLS settings and the CA that it trusts",
     }

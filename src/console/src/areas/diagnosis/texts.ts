@@ -130,6 +130,13 @@ const KINDS_EN: Kinds = {
       "Check the application's log, and restart it if it is stuck.",
     ],
   },
+  "too-large": {
+    title: "Too large",
+    describe: ({ subject, detail }) => [
+      `It cannot receive ${subject}: ${detail}.`,
+      "Make it smaller. Java and Go clients can raise their limit to 16 MiB.",
+    ],
+  },
   limit: {
     title: "Limit reached",
     describe: ({ detail }) => [
@@ -233,6 +240,13 @@ const KINDS_ZH: Kinds = {
     describe: ({ subject }) => [
       `客户端已确认变更，但没有拉取：${subject}。`,
       "请查看应用日志；如果应用已卡住，请重启。",
+    ],
+  },
+  "too-large": {
+    title: "内容过大",
+    describe: ({ subject, detail }) => [
+      `客户端无法接收：${subject}（${detail}）。`,
+      "请缩小内容。Java 和 Go 客户端可将上限提高到 16 MiB。",
     ],
   },
   limit: {

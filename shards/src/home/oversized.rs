@@ -1,0 +1,79 @@
+//! Keeps lists and configs from clients that cannot receive them.
+//!
+//! An SDK that is sent a message over its limit reconnects, and so loses its registrations. If the
+//! limit is certain, a push is withheld and a response is replaced by an error. If the application
+//! may have raised it, the message is sent, and a disconnect before its ack is reported.
+
+use crate::auth::Resource;
+use crate::home::context::Context;
+use crate::home::turn::Turn;
+use crate::limits::{CLIENT_MESSAGE_BYTES_MAX, REJECTION_DELAY_MS};
+use crate::message::body::Body;
+use crate::message::waiter::Waiter;
+use crate::problems::{Kind, Report};
+use crate::response::naming::failure_in_place_of;
+use nacre_proto::quirks::ReceiveLimit;
+
+/// Upper bound on the bytes that a message adds to its list or its JSON.
+const ENVELOPE_BYTES: usize = 256;
+
+/// Whether a list or a JSON body of this size fits into a message for every client.
+pub(super) fn fits_every_client(bytes: usize) -> bool {
+    bytes + ENVELOPE_BYTES <= ReceiveLimit::Fixed.default_bytes()
+}
+
+/// The size above which a message certainly does not reach the client.
+pub(super) fn certain_limit(limit: ReceiveLimit) -> usize {
+    match limit {
+        ReceiveLimit::Fixed => limit.default_bytes(),
+        ReceiveLimit::Configurable | ReceiveLimit::Unknown => CLIENT_MESSAGE_BYTES_MAX,
+    }
+}
+
+impl Context {
+    /// Returns true, and records a problem, if a message around `bytes` would exceed `limit`.
+    pub(super) fn report_if_oversized(
+        &self,
+        slot: u32,
+        resource: Resource<'_>,
+        bytes: usize,
+        limit: usize,
+        turn: &Turn<'_>,
+    ) -> bool {
+        let is_oversized = bytes + ENVELOPE_BYTES > limit;
+        if is_oversized && let Some(report) = self.conns.problem(slot, Kind::TooLarge, resource) {
+            let detail = &format!("{:.1} MiB > {} MiB", bytes as f64 / 1_048_576.0, limit >> 20);
+            self.env.tables.problems().record(&Report { detail, ..report }, turn.now.unix_ms);
+        }
+        is_oversized
+    }
+
+    /// Responds with `body` and returns true, or with an error if the SDK cannot receive it.
+    pub(super) fn respond_if_fits<'a>(
+        &mut self,
+        waiter: Waiter,
+        body: Body,
+        resource: impl FnOnce() -> Resource<'a>,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        let bytes = body.json.len();
+        let limit = ReceiveLimit::Fixed.default_bytes();
+        if !fits_every_client(bytes)
+            && let Some(connection) = self.conns.get(waiter.conn)
+            && connection.quirks.receive_limit == ReceiveLimit::Fixed
+            && self.report_if_oversized(waiter.conn.slot, resource(), bytes, limit, turn)
+        {
+            let text = format!(
+                "the response has {bytes} bytes, and this SDK accepts messages of up to {limit}; \
+                 make the config or list smaller, or read it over HTTP"
+            );
+            let error = failure_in_place_of(&body, &text);
+            // The delay throttles SDKs, which retry until they succeed.
+            self.conns.respond_after(waiter, error, REJECTION_DELAY_MS, turn);
+            return false;
+        }
+
+        self.conns.respond(waiter, body, turn);
+        true
+    }
+}
