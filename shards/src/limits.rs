@@ -55,7 +55,7 @@ pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
 pub const MERGE_LIST_BYTES: std::ops::Range<usize> = 16 << 10..64 << 10;
 
 /// Time between two pushes of a large list that keeps losing instances. Nacos takes 600 to 650 ms.
-pub const MERGE_INTERVAL_MS: u64 = 580;
+pub const MERGE_INTERVAL_MS: u64 = 600;
 
 /// Maximum delay of any change but an addition. Nacos delays it by up to 600 ms.
 pub const MERGE_DELAY_MS_MAX: u64 = 550;

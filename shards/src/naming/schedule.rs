@@ -85,14 +85,14 @@ mod tests {
 
     #[test]
     fn isolated_changes_are_due_immediately() {
-        let changes = [(0, Update, 1), (580, Addition, 1), (1_160, Update, 1)];
-        assert_eq!(due_times(LARGE, &changes), [0, 580, 1_160]);
+        let changes = [(0, Update, 1), (600, Addition, 1), (1_200, Update, 1)];
+        assert_eq!(due_times(LARGE, &changes), [0, 600, 1_200]);
     }
 
     #[test]
     fn interval_grows_with_the_list() {
         let second = |bytes| due_times(bytes, &[(0, Update, 1), (50, Update, 1)])[1];
-        assert_eq!([16 << 10, 40 << 10, LARGE, 4 << 20].map(second), [50, 290, 580, 580]);
+        assert_eq!([16 << 10, 40 << 10, LARGE, 4 << 20].map(second), [50, 300, 600, 600]);
     }
 
     #[test]
