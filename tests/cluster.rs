@@ -14,6 +14,7 @@ mod faults;
 mod firewall;
 mod function_mode;
 mod health;
+mod heap;
 mod hooks;
 mod hosts;
 mod identity;

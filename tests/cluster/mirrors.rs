@@ -17,6 +17,18 @@ fn run_remote(bed: &Testbed, server: &str, line: &str) -> String {
     run_ok(command.args(line.split(' ')).args(["--server", server]))
 }
 
+/// Mirrors the services of the origin's default namespace, as `origin-public`.
+pub(super) fn mirror_services(bed: &Testbed, origin: &Server) {
+    let (address, token_file) = (origin.address(), bed.path_in_home("token"));
+    run_remote(bed, &address, "sharing export all -g * --service * --to-role site");
+    fs::write(&token_file, run_remote(bed, &address, "token create site --role site")).unwrap();
+
+    let importer = bed[0].endpoint().http_address().to_string();
+    let add = format!("--origin http://{address} --origin-token-file {}", token_file.display());
+    run_remote(bed, &importer, &format!("site add origin {add}"));
+    run_remote(bed, &importer, "site mirror origin/public");
+}
+
 /// The number of instances of the last service in the mirror; an error until the node is ready.
 fn mirrored_count(bed: &Testbed, node: usize) -> Result<usize, String> {
     bed[node].endpoint().instance_count(&format!("s{}&namespaceId=origin-public", SERVICES - 1))
@@ -34,14 +46,7 @@ fn a_restarted_node_lists_mirrored_instances_as_soon_as_it_is_ready() {
         provider.register(&service, &instance).expect("register");
     }
 
-    let (address, token_file) = (origin.address(), bed.path_in_home("token"));
-    run_remote(&bed, &address, "sharing export all -g * --service * --to-role site");
-    fs::write(&token_file, run_remote(&bed, &address, "token create site --role site")).unwrap();
-
-    let importer = bed[0].endpoint().http_address().to_string();
-    let add = format!("--origin http://{address} --origin-token-file {}", token_file.display());
-    run_remote(&bed, &importer, &format!("site add origin {add}"));
-    run_remote(&bed, &importer, "site mirror origin/public");
+    mirror_services(&bed, &origin);
     for node in ALL {
         wait_until("the first copy", || mirrored_count(&bed, node) == Ok(1));
     }

@@ -88,6 +88,9 @@ impl MessageReader {
     }
 
     /// Reads the next (call number, payload). Fails on a lost connection or an oversized message.
+    ///
+    /// The payload has an allocation of exactly its size. The Raft log keeps payloads and counts
+    /// their lengths, so a slice of the read buffer would hold memory that nothing limits.
     pub async fn read(&mut self, stream: &PeerStream) -> io::Result<(u32, Bytes)> {
         while self.0.len() < HEADER_BYTES {
             stream.read(&mut self.0).await?;
@@ -100,9 +103,15 @@ impl MessageReader {
             return Err(io::Error::new(ErrorKind::InvalidData, reason));
         }
         self.0.advance(HEADER_BYTES);
-        while self.0.len() < length {
-            stream.read(&mut self.0).await?;
+
+        let mut payload = Vec::with_capacity(length);
+        while payload.len() < length {
+            if self.0.is_empty() {
+                stream.read(&mut self.0).await?;
+            }
+            let missing = length - payload.len();
+            payload.put((&mut self.0).take(missing));
         }
-        Ok((call, self.0.split_to(length).freeze()))
+        Ok((call, payload.into()))
     }
 }
