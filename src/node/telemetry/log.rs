@@ -10,9 +10,12 @@ use std::sync::OnceLock;
 use tracing_subscriber::filter::{Directive, LevelFilter, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
-/// Logs all warnings, the startup lines and the Kubernetes sync's writes. openraft is limited to
-/// errors, because it warns ten times a second about an unreachable member.
-const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
+/// Logs all warnings, the startup lines and the Kubernetes sync's writes.
+const DEFAULT_FILTER: &str = "warn,nacre::start=info,nacre::kubernetes=info";
+
+/// Silences openraft, which logs every retry and the end of its tasks as errors. The Raft group
+/// logs a fatal error once, and the cluster monitor a member that is unreachable or behind.
+const OPENRAFT_FILTER: &str = "openraft=off";
 
 /// Enables the logging of monitored clients' traffic, unless the user's filter disables it.
 const WATCHED_FILTER: &str = "nacre::watched=info";
@@ -74,7 +77,7 @@ fn complete_filter(filter: &str) -> String {
     });
     let default = if has_level { "" } else { DEFAULT_FILTER };
 
-    let parts = [WATCHED_FILTER, KUBE_FILTER, default, filter];
+    let parts = [WATCHED_FILTER, KUBE_FILTER, OPENRAFT_FILTER, default, filter];
     Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(",")
 }
 

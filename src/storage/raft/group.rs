@@ -504,15 +504,20 @@ impl<M: Machine> Inner<M> {
         counters.read_only.set(u64::from(matches!(state, State::ReadOnly(_))));
         counters.latched.set(u64::from(matches!(state, State::Latched(_))));
         let old = self.state.replace(state.clone());
-        if old == state {
+        // The reason of a lasting state changes with the number of free bytes.
+        if std::mem::discriminant(&old) == std::mem::discriminant(&state) {
             return;
         }
         match &state {
             State::Ok if old != State::Starting => {
-                tracing::error!(target: "nacre::raft::group", "writes are accepted again")
+                tracing::warn!(target: "nacre::raft::group", "writes are accepted again")
             }
             State::ReadOnly(cause) => {
-                tracing::error!(target: "nacre::raft::group", reason = %cause, "writes are rejected")
+                tracing::error!(
+                    target: "nacre::raft::group",
+                    reason = %cause,
+                    "disk space is low; writes are rejected unless another member can lead"
+                )
             }
             State::Latched(cause) => {
                 tracing::error!(

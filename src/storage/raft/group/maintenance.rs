@@ -64,7 +64,13 @@ impl<M: Machine> Inner<M> {
         let reserve = self.settings.reserve_bytes;
         match self.store.first_error().or_else(|| self.raft_fatal_error()) {
             Some(StoreError::Full(reason)) => {
-                self.must_reopen.set(true);
+                if !self.must_reopen.replace(true) {
+                    tracing::error!(
+                        target: "nacre::raft::group",
+                        %reason,
+                        "the disk is full; this node's log is stopped until space is freed"
+                    );
+                }
                 self.set_state(State::ReadOnly(reason.into()));
             }
             Some(error) => self.set_state(State::Latched(error.message().into())),

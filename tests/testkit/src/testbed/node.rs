@@ -99,7 +99,7 @@ impl Node {
             format!("nacos.member.list={}", self.member_list.join(",")),
             format!("nacos.inetutils.ip-address={}", advertised_ip(ip)),
             "nacos.deployment.type=server".to_owned(),
-            "nacre.log=warn,openraft=error,nacre=info,nacre::audit=off".to_owned(),
+            "nacre.log=warn,nacre=info,nacre::audit=off".to_owned(),
         ];
         let mut command = Command::new(&self.binary);
         command.args(["--host", &ip.to_string(), "--port", &HTTP_PORT.to_string()]);
