@@ -10,6 +10,7 @@ mod configs;
 mod consistency;
 mod console;
 mod core_links;
+mod disk_space;
 mod faults;
 mod firewall;
 mod function_mode;

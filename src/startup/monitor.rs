@@ -167,7 +167,9 @@ impl ClusterMonitor {
         // Check the disk too: with a hung disk, a follower still applies some entries from memory.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has_impairment(Impairment::Behind));
-        readiness.set_impairment(Impairment::Behind, self.lag.is_behind() || is_stalled);
+        let is_left_behind = cluster.status.is_log_stopped && cluster.is_led_by_peer();
+        let is_behind = self.lag.is_behind() || is_stalled || is_left_behind;
+        readiness.set_impairment(Impairment::Behind, is_behind);
         readiness.set_isolated(assessment.visibility == Reach::Isolated);
         readiness.set_impairment(Impairment::Forked, cluster.status.is_forked);
         if let Some(is_superseded) = cluster.is_replaced_by_other_cluster() {

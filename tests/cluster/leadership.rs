@@ -1,14 +1,10 @@
 //! Leadership moves on request, on shutdown, and away from a node whose disk fails.
 
-use nacre_testkit::skip::skipped;
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::endpoint::HTTP_PORT;
 use nacre_testkit::testbed::network::advertised_ip;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use rustix::process::Signal;
-use std::fs::{self, File};
-use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -101,46 +97,4 @@ fn a_leader_whose_sync_fails_steps_down() {
 #[test]
 fn a_leader_whose_writes_fail_steps_down() {
     assert_leader_steps_down(DiskFault::NoSpace);
-}
-
-/// A tmpfs of 100 MiB, unmounted on drop.
-struct SmallDisk(PathBuf);
-
-impl SmallDisk {
-    fn mount(path: PathBuf) -> Option<Self> {
-        fs::create_dir(&path).expect("create a mount point");
-        let arguments = ["-t", "tmpfs", "-o", "size=100m", "nacre-test"];
-        let status = Command::new("mount").args(arguments).arg(&path).status();
-        status.is_ok_and(|status| status.success()).then(|| Self(path))
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
-    }
-}
-
-#[test]
-fn a_leader_below_its_disk_reserve_steps_down() {
-    let mut bed = Testbed::new(3, &[]);
-    let mut disks = Vec::new();
-    for node in ALL {
-        let Some(disk) = SmallDisk::mount(bed.path_in_home(&format!("disk-{node}"))) else {
-            return skipped("no permission to mount a tmpfs");
-        };
-        bed[node].data = disk.0.join("data");
-        disks.push(disk);
-    }
-    let [leader, followers @ ..] = bed.start_three_nodes();
-    let filler = disks[leader].0.join("filler");
-    let file = File::create(&filler).expect("create the filler");
-    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, 50 << 20).expect("fill");
-    wait_until("a read-only store", || bed[leader].status().json["store"]["state"] == "read-only");
-    bed.publish(followers[0], "app", "v1");
-    bed.wait_leader(&followers);
-
-    fs::remove_file(filler).expect("free the space");
-    bed.publish(leader, "app", "v2");
-    bed.wait_content(&ALL, "app", "v2");
 }

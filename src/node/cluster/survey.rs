@@ -155,6 +155,11 @@ impl<'a> ClusterSurvey<'a> {
         applied.chain(self.status.leader_committed).max().unwrap_or(0)
     }
 
+    /// Whether another member reports that it is ready and leads a quorum.
+    pub fn is_led_by_peer(&self) -> bool {
+        self.peers().any(|it| it.is_ready() && it.view.leader.as_ref() == Some(&it.address))
+    }
+
     /// Returns this node's recorded member address if another process with its ID responds there.
     pub fn duplicate_node_address(&self, local: &LocalNode) -> Option<&'a str> {
         let (_, recorded, _) =
@@ -222,6 +227,7 @@ mod tests {
             is_current: false,
             follower_lag: BTreeMap::new(),
             disk_stall: Duration::ZERO,
+            is_log_stopped: false,
             is_forked: false,
             invitations: BTreeMap::new(),
             membership_index: Some(2),

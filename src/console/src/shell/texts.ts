@@ -42,7 +42,7 @@ export const t = defineTexts(
     writesRejected: "Writes are rejected",
     rejectionCauses: {
       quorum: "This node has no quorum. Reads and ephemeral instances continue.",
-      "disk-full": "This node's disk is full. Writes resume when space is freed.",
+      "disk-full": "This node is low on disk space. Writes fail unless another member has space.",
       "disk-failed": "This node's disk has failed. Check it, then restart the node.",
       database: "The external database is unavailable or read-only.",
       memory: "This node's memory budget is exhausted, so it accepts no additional data.",
@@ -131,7 +131,7 @@ export const t = defineTexts(
     writesRejected: "写入被拒绝",
     rejectionCauses: {
       quorum: "此节点已失去多数派。读取和临时实例不受影响。",
-      "disk-full": "此节点的磁盘已满。释放空间后写入将自动恢复。",
+      "disk-full": "此节点的磁盘空间不足。除非其他成员仍有空间，否则写入会失败。",
       "disk-failed": "此节点的磁盘发生故障。请检查磁盘，然后重启节点。",
       database: "外部数据库不可用或处于只读状态。",
       memory: "此节点的内存预算已耗尽，无法接受新增数据。",

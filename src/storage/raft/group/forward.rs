@@ -1,6 +1,6 @@
 //! Forwards commands to the leader. They complete once applied locally, for read-your-writes.
 
-use super::{Inner, OpenRaft};
+use super::{Inner, OpenRaft, State};
 use crate::raft::group::ProposeError;
 use crate::raft::limits::LEADER_RETRY;
 use crate::raft::machine::{Machine, OutputGuard};
@@ -60,7 +60,11 @@ impl<M: Machine> Inner<M> {
                 return self.await_applied(raft, &awaiting, (id, batch.0.len())).await;
             }
             if self.leaderless.record_attempt(self.settings.timing.leader_timeout()) {
-                return Err(ProposeError::NoLeader(leader.map(|(node, _)| node)));
+                return Err(match (&*self.state.borrow(), leader) {
+                    // A leader stays below its reserve only if no other voter has space either.
+                    (State::ReadOnly(cause), Some(_)) => ProposeError::ReadOnly(cause.clone()),
+                    (_, leader) => ProposeError::NoLeader(leader.map(|(node, _)| node)),
+                });
             }
             sleep(LEADER_RETRY).await;
         }

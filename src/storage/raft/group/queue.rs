@@ -1,6 +1,6 @@
 //! Proposed commands: a bounded queue, and the task that turns them into log entries.
 
-use super::{Inner, OpenRaft, State};
+use super::{Inner, OpenRaft, State, is_sole_voter};
 use crate::raft::encoding::pack_batch;
 use crate::raft::limits::{
     BATCH_BYTES_MAX, BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX,
@@ -154,6 +154,7 @@ impl<M: Machine> Inner<M> {
         let (counter, cause) = match &*self.state.borrow() {
             State::Ok if !self.is_forming_cluster() => return None,
             State::Ok | State::Starting => (&counters.refused_starting, ProposeError::Starting),
+            State::ReadOnly(_) if self.can_follow_another_leader() => return None,
             State::ReadOnly(cause) => {
                 (&counters.refused_read_only, ProposeError::ReadOnly(cause.clone()))
             }
@@ -164,6 +165,15 @@ impl<M: Machine> Inner<M> {
         };
         counter.add(1);
         Some(cause)
+    }
+
+    /// A member below its disk reserve still appends the leader's entries, so forwarding its own
+    /// clients' commands takes no more space than if they had called the leader.
+    fn can_follow_another_leader(&self) -> bool {
+        let has_other_voter = |raft: &OpenRaft<M>| {
+            !is_sole_voter(Self::effective_membership(raft).membership(), self.identity.node)
+        };
+        !self.must_reopen.get() && self.raft.borrow().as_ref().is_some_and(has_other_voter)
     }
 
     fn update_queue_gauges(&self) {
@@ -229,13 +239,15 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Commits and applies a batch. Writes nothing and returns `None` unless this node is leading.
+    /// Commits and applies a batch. Writes nothing and returns `None` unless this node is leading
+    /// and has its disk reserve.
     pub(super) async fn write_as_leader(
         &self,
         raft: &OpenRaft<M>,
         batch: Batch,
     ) -> Result<Option<(LogId, Outputs)>, ProposeError> {
-        if self.leadership.are_writes_paused() || !self.has_quorum(raft) {
+        let is_read_only = matches!(*self.state.borrow(), State::ReadOnly(_));
+        if is_read_only || self.leadership.are_writes_paused() || !self.has_quorum(raft) {
             return Ok(None);
         }
         let bytes = batch.0.len();
@@ -277,6 +289,7 @@ impl<M: Machine> Inner<M> {
         let counters = &self.store.shared.counters;
         match error {
             ProposeError::NoLeader(_) => counters.refused_no_leader.add(commands),
+            ProposeError::ReadOnly(_) => counters.refused_read_only.add(commands),
             ProposeError::Interrupted(_) => counters.interrupted.add(commands),
             // The leader has already counted the other errors.
             _ => {}

@@ -15,7 +15,8 @@ use std::time::Duration;
 pub enum State {
     Starting,
     Ok,
-    /// The disk is full; writes are accepted again once there is space.
+    /// The disk is below its reserve, or full. Until there is space, the node does not write as
+    /// the leader. It forwards commands to another leader while its own log works.
     ReadOnly(Arc<str>),
     /// The disk may have lost data; an operator must check it and restart the node.
     Latched(Arc<str>),
@@ -49,6 +50,8 @@ pub struct GroupStatus {
     pub follower_lag: BTreeMap<u64, u64>,
     /// How long the log writer thread has been busy without completing a write.
     pub disk_stall: Duration,
+    /// A write has failed, so this member neither appends nor applies entries.
+    pub is_log_stopped: bool,
     /// The leader's log contradicts entries that this member has applied.
     pub is_forked: bool,
     /// Addresses that may join and are not voters yet, with the ids of the members they replace.
@@ -85,6 +88,8 @@ impl<M: Machine> Inner<M> {
             is_current: false,
             follower_lag: BTreeMap::new(),
             disk_stall: self.log.stall_duration(),
+            is_log_stopped: self.must_reopen.get()
+                || matches!(*self.state.borrow(), State::Latched(_)),
             is_forked: self.is_forked.get(),
             invitations: self.admission.invitations(),
             membership_index: None,
