@@ -20,6 +20,7 @@ mod kind;
 pub mod kinds;
 pub mod locks;
 pub mod namespace;
+mod namespace_cleanup;
 pub mod naming;
 pub mod ownership;
 pub mod query;

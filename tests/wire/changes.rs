@@ -319,3 +319,36 @@ fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
     create(&node, "name=ci_1&role=deploy&ttlSeconds=600").data();
     assert_eq!([&token, session].map(publish), [403; 2]);
 }
+
+#[test]
+fn recreated_namespace_has_no_changes_or_policies_of_its_predecessor() {
+    const NAMESPACE: &str = "/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev";
+    let node = AuthNode::start(&[]);
+    node.admin_ok("POST", NAMESPACE);
+    node.admin_ok("POST", &format!("{CONFIG}&content=0"));
+    let draft = json!({ "items": items("0", "1") });
+    send_json(&node, "POST", CHANGE, &node.admin_token, &draft).data();
+    node.admin_ok("DELETE", CONFIG);
+    set_approval_policy(&node);
+
+    let delegate = node.create_user("delegate", "/v3/admin/core/namespace", "rw");
+    let denied = node.send("DELETE", NAMESPACE, &delegate);
+    assert!(denied.status == 403 && denied.text().contains("approval policies"), "{denied:?}");
+
+    node.admin_ok("DELETE", NAMESPACE);
+    node.admin_ok("POST", NAMESPACE);
+    let changes = node.admin_ok("GET", "/v3/admin/cs/change/list?namespaceId=dev");
+    assert_eq!(changes.data(), json!([]));
+    node.admin_ok("POST", &format!("{CONFIG}&content=unreviewed"));
+}
+
+#[test]
+fn deleting_the_default_namespace_keeps_its_changes() {
+    let node = AuthNode::start(&[]);
+    node.admin_ok("POST", "/v3/admin/cs/config?groupName=g&dataId=a&content=0");
+    let draft = json!({ "items": items("0", "1") });
+    let change = send_json(&node, "POST", "/v3/admin/cs/change", &node.admin_token, &draft).data();
+
+    node.admin_ok("DELETE", "/v3/admin/core/namespace?namespaceId=public");
+    assert_eq!(node.admin_ok("GET", "/v3/admin/cs/change/list").data()[0]["id"], change["id"]);
+}

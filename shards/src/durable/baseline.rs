@@ -11,6 +11,7 @@ use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use crate::limits::{APPLIES_PER_SOURCE_MAX, BASELINES_PER_CONFIG_MAX};
+use bytes::Bytes;
 use nacre_proto::code::Code;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -108,6 +109,13 @@ impl Baselines {
         Ok(())
     }
 
+    pub fn remove_namespace(&mut self, namespace: &str, cx: &mut ApplyContext) {
+        for key in self.in_namespace(namespace).keys() {
+            cx.records.push(record::delete_record(Table::Baseline, record::config_key(key.name())));
+            self.replace_entry(key.clone(), Vec::new(), cx);
+        }
+    }
+
     fn replace_entry(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut ApplyContext) {
         let name = key.name();
         let amount = |all: &[Baseline]| {
@@ -170,9 +178,21 @@ impl ApplyLogs {
         log.push(ApplyLogEntry { number, ..new }.to_stored());
         let mut writer = record::value_writer(128 * log.len());
         log.iter().for_each(|apply| apply.write(&mut writer));
-        let key = record::config_key(ConfigName { data_id: "", group: source, namespace });
-        cx.records.push(record::put(Table::Baseline, key, writer));
+        cx.records.push(record::put(Table::Baseline, Self::log_key(namespace, source), writer));
         self.replace_log(namespace, source, log, cx);
+    }
+
+    pub fn remove_namespace(&mut self, namespace: &str, cx: &mut ApplyContext) {
+        for source in self.in_namespace(namespace).keys() {
+            let key = Self::log_key(namespace, source);
+            cx.records.push(record::delete_record(Table::Baseline, key));
+            self.replace_log(namespace, source, Vec::new(), cx);
+        }
+        self.0.remove(namespace);
+    }
+
+    fn log_key(namespace: &str, source: &str) -> Bytes {
+        record::config_key(ConfigName { data_id: "", group: source, namespace })
     }
 
     /// Whether a [`Table::Baseline`] key belongs to an apply log, which has an empty data ID.

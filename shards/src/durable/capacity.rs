@@ -7,6 +7,7 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::{CapacityDraft, CapacityLimits, Publish, Scope};
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
+use bytes::Bytes;
 use nacre_proto::code::Code;
 
 /// The config counts before a new config is added.
@@ -73,15 +74,27 @@ impl Capacities {
         let existing = self.get(draft.scope, draft.id);
         let created_ms = existing.map_or(draft.at_ms, |existing| existing.created_ms);
         let capacity = Capacity { limits: draft.sizes, created_ms, modified_ms: draft.at_ms };
-        let mut key = Writer::with_capacity(draft.id.len() + 4);
-        key.u8(draft.scope as u8);
-        key.text(draft.id);
         let mut writer = record::value_writer(40);
         capacity.limits.write(&mut writer);
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);
-        cx.records.push(record::put(Table::Capacity, key.finish().into(), writer));
+        cx.records.push(record::put(Table::Capacity, record_key(draft.scope, draft.id), writer));
         self.set(draft.scope, draft.id.into(), Some(capacity));
         cx.done_reply()
     }
+
+    pub(super) fn remove_namespace(&mut self, id: &str, cx: &mut ApplyContext) {
+        if self.get(Scope::Namespace, id).is_some() {
+            let key = record_key(Scope::Namespace, id);
+            cx.records.push(record::delete_record(Table::Capacity, key));
+            self.set(Scope::Namespace, id.into(), None);
+        }
+    }
+}
+
+fn record_key(scope: Scope, id: &str) -> Bytes {
+    let mut key = Writer::with_capacity(id.len() + 4);
+    key.u8(scope as u8);
+    key.text(id);
+    key.finish().into()
 }

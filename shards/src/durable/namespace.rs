@@ -88,7 +88,7 @@ impl Namespaces {
         cx.done_reply()
     }
 
-    /// Deletes a namespace but keeps its data, as Nacos does. Succeeds if it does not exist.
+    /// Deletes only the namespace's own record. Succeeds if it does not exist.
     fn delete(&mut self, id: &str, cx: &mut ApplyContext) -> CommandReply {
         if self.0.remove(id).is_some() {
             cx.revision += 1;

@@ -22,7 +22,7 @@ use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
 use crate::durable::sharing::guard::SharingValidator;
-use crate::durable::{Record, RecordError, Table, record, sites};
+use crate::durable::{Record, RecordError, Table, namespace_cleanup, record, sites};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -81,13 +81,21 @@ impl ReplicatedState {
 
         if let Command::Site { edit } = command {
             for implied in sites::implied_commands(&sharing.rules, configs, edit) {
-                let applied =
-                    Command::decode(&implied).map(|it| self.kinds.apply(&it, &mut self.cx));
+                let applied = Command::decode(&implied).map(|it| self.apply_checked(&it));
                 debug_assert!(matches!(applied, Ok(CommandReply::Done { .. })), "{applied:?}");
             }
         }
 
+        self.apply_checked(command)
+    }
+
+    /// Applies a command to its own resource kind, and its consequences to the others.
+    fn apply_checked(&mut self, command: &Command<'_>) -> CommandReply {
         match (self.kinds.apply(command, &mut self.cx), command) {
+            (CommandReply::Done { .. }, Command::DeleteNamespace { id }) => {
+                namespace_cleanup::delete_dependents(&mut self.kinds.configs, id, &mut self.cx);
+                self.cx.done_reply()
+            }
             (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
                 self.kinds.configs.void_revoked_approvals(command, &mut self.cx);
                 self.cx.done_reply()

@@ -17,7 +17,7 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 7;
+pub const SUPPORTED: u16 = 8;
 
 /// The first cluster version in which a config publish can carry a comment.
 pub const COMMENTS: u16 = 3;
@@ -44,6 +44,9 @@ pub const CONSUMER_PATTERNS: u16 = 7;
 /// The first cluster version with sites, mirrors, and exports to roles.
 pub const SITES: u16 = 7;
 
+/// The first cluster version in which deleting a namespace also deletes its dependent records.
+pub const NAMESPACE_CLEANUP: u16 = 8;
+
 const KEY: &[u8] = b"version";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -65,6 +68,18 @@ pub fn check_command_supported(command: &[u8]) -> Result<(), UnsupportedError> {
         // rejects them in the same way, so the states do not diverge.
         Ok(_) | Err(INVALID_CONFIG_NAME | INVALID_SERVICE_NAME) => Ok(()),
         Err(reason) => Err(UnsupportedError::Encoding(reason)),
+    }
+}
+
+impl Command<'_> {
+    /// The cluster version from which the command has its full effect. It is also valid, with less
+    /// effect, from [`Self::required_version`] on.
+    pub fn preferred_version(&self) -> u16 {
+        match self {
+            Self::DeleteNamespace { .. } => NAMESPACE_CLEANUP,
+            _ if self.keeps_history() => self.required_version(),
+            _ => self.required_version().max(NO_HISTORY),
+        }
     }
 }
 

@@ -253,6 +253,16 @@ async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     if let Err(illegal) = validate_namespace(id, "", "") {
         return write_response(input, Err(illegal));
     }
+
+    // The deletion would remove the policies, which only an administrator may do.
+    let caller = input.claims.as_ref().map(|claims| &claims.user);
+    let is_administrator = caller.is_none_or(|user| api.authenticator.is_administrator(user));
+    if !is_administrator && !api.tables.changes().policies(id).is_empty() {
+        let text =
+            format!("namespace {id} has approval policies: only an administrator can delete it");
+        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
+    }
+
     let command = Command::DeleteNamespace { id }.encode();
     write_response(input, check_committed(api.call_shard(Call::Propose(command)).await?))
 }

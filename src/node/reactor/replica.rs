@@ -394,17 +394,12 @@ impl ReplicaHandle {
             return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
         let version = match Command::decode(&command) {
-            Ok(command) if command.keeps_history() => command.required_version(),
-            // A command that skips config history is valid in every cluster version. A sole member
-            // still raises the version now, so that skipping takes effect immediately.
             Ok(command) => {
-                let (roster, target) = (group.member_list(), version::NO_HISTORY);
-                let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
-                if is_alone && target <= group.max_supported_version() {
-                    target
-                } else {
-                    command.required_version()
-                }
+                // A sole member raises the version now, so that the command has its full effect.
+                let preferred = command.preferred_version();
+                let is_available = preferred <= self.cluster_version()
+                    || can_raise_version_alone(&group, preferred);
+                if is_available { preferred } else { command.required_version() }
             }
             // Reject an undecodable command now: once in the Raft log, it could halt every member.
             Err(reason) => {

@@ -123,6 +123,15 @@ impl ChangeStore {
         self.replace_change(namespace, id, None, cx);
     }
 
+    /// Removes a namespace's changes, except those whose content clients are receiving.
+    pub fn remove_all_but_rollouts(&mut self, namespace: &str, cx: &mut ApplyContext) {
+        let changes = self.table.in_namespace(namespace).map(|stored| &stored.change);
+        let ids: Vec<_> = changes.filter(|it| !it.state.in_rollout()).map(|it| it.id).collect();
+        for id in ids {
+            self.remove(namespace, id, cx);
+        }
+    }
+
     pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
         let all = self.table.in_namespace(namespace);
         let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();

@@ -1,6 +1,7 @@
 mod fixture;
 mod fleet;
 mod gate;
+mod namespace_deletion;
 mod reviews;
 mod simulation;
 
