@@ -4,6 +4,7 @@ pub(super) mod catalog;
 mod convert;
 mod near;
 mod scan;
+mod spelling;
 mod text;
 
 use super::nodes::{NodeQuery, query_nodes};

@@ -1,5 +1,7 @@
 //! Finds the existing names that a client probably means.
 
+use super::spelling::SpellingIndex;
+use ahash::RandomState;
 use nacre_messages::problems::NearMatch;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::problems::names::{dubbo_interface, stem};
@@ -21,9 +23,6 @@ const DIFFERENCES: [&str; 6] = [EXTENSION, CASE, GROUP, VERSION, NAMESPACE, SPEL
 /// Maximum matches that are kept for one name. The caller may not be allowed to see some of them.
 const MATCHES_MAX: usize = 8;
 
-/// Maximum names of one group that are checked for typing mistakes, which compares all pairs.
-const SPELLED_MAX: usize = 256;
-
 /// Shorter names differ by one letter too often.
 const SPELLED_CHARS_MIN: usize = 5;
 
@@ -31,38 +30,45 @@ const SPELLED_CHARS_MIN: usize = 5;
 pub struct Matcher<'a> {
     kind: ResourceKind,
     wanted: &'a [Name<'a>],
-    by_core: HashMap<String, Vec<usize>>,
-    by_group: HashMap<String, Vec<usize>>,
+    by_core: HashMap<String, Vec<usize>, RandomState>,
+    by_spelling: SpellingIndex,
     matches: Vec<Vec<NearMatch>>,
 }
 
 impl<'a> Matcher<'a> {
     pub fn new(kind: ResourceKind, wanted: &'a [Name<'a>]) -> Self {
-        let (mut by_core, mut by_group) = (HashMap::new(), HashMap::new());
+        let mut by_core = HashMap::<_, Vec<_>, _>::default();
         for (index, name) in wanted.iter().enumerate() {
-            by_core.entry(core(kind, name[2])).or_insert_with(Vec::new).push(index);
-            let spelled = by_group.entry(group_key(*name)).or_insert_with(Vec::new);
-            spelled.extend((spelled.len() < SPELLED_MAX).then_some(index));
+            by_core.entry(core(kind, name[2])).or_default().push(index);
         }
-        Self { kind, wanted, by_core, by_group, matches: vec![Vec::new(); wanted.len()] }
+
+        let spelled = wanted.iter().enumerate().filter_map(|(index, &[namespace, group, name])| {
+            Some((index, [namespace, group], spelled_part(kind, name)?))
+        });
+        let by_spelling = SpellingIndex::new(spelled);
+        Self { kind, wanted, by_core, by_spelling, matches: vec![Vec::new(); wanted.len()] }
     }
 
     pub fn compare(&mut self, existing: Name<'_>) {
-        let same_core = self.by_core.get(&core(self.kind, existing[2]));
-        let same_group = self.by_group.get(&group_key(existing));
+        let [namespace, group, name] = existing;
+        let same_core = self.by_core.get(&core(self.kind, name));
+        let similar = spelled_part(self.kind, name)
+            .map(|part| self.by_spelling.candidates([namespace, group], part));
 
-        for index in same_core.into_iter().chain(same_group).flatten() {
+        for index in same_core.into_iter().chain(&similar).flatten() {
             let Some(difference) = difference(self.kind, self.wanted[*index], existing) else {
                 continue;
             };
+            let matches = &mut self.matches[*index];
+            let position = matches.partition_point(|it| rank(&it.difference) <= rank(difference));
+            if position == MATCHES_MAX {
+                continue;
+            }
+
             let [namespace_id, group_name, name] = existing.map(str::to_owned);
             let found = NearMatch { difference: difference.into(), namespace_id, group_name, name };
-
-            let matches = &mut self.matches[*index];
             if !matches.contains(&found) {
-                matches.push(found);
-                matches
-                    .sort_by_key(|it| DIFFERENCES.iter().position(|name| *name == it.difference));
+                matches.insert(position, found);
                 matches.truncate(MATCHES_MAX);
             }
         }
@@ -74,8 +80,16 @@ impl<'a> Matcher<'a> {
     }
 }
 
-fn group_key([namespace, group, _]: Name<'_>) -> String {
-    format!("{namespace}\0{group}")
+fn rank(difference: &str) -> Option<usize> {
+    DIFFERENCES.iter().position(|name| *name == difference)
+}
+
+/// The part of a name that may have a typing mistake. Dubbo generates its names.
+fn spelled_part(kind: ResourceKind, name: &str) -> Option<&str> {
+    match kind {
+        ResourceKind::Config => Some(stem(name)),
+        _ => dubbo_interface(name).is_none().then_some(name),
+    }
 }
 
 /// The part of a name that all its matches have, except misspelt ones.
