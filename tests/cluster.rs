@@ -32,6 +32,7 @@ mod names;
 mod outages;
 mod partial_faults;
 mod partitions;
+mod proxy_restarts;
 mod revocation;
 mod runbooks;
 mod slow_links;

@@ -109,6 +109,10 @@ pub struct Counters {
     pub fuzzy_pushes: u64,
     /// Liveness probes (detection requests) sent to idle clients.
     pub detections: u64,
+    /// Connections whose instances were retained because their proxy restarted.
+    pub retained_for_proxies: u64,
+    /// Connections of proxies beyond [`crate::limits::PROXIES_MAX`].
+    pub untracked_proxies: u64,
     pub configs: ConfigCounters,
     pub rejections: RejectionCounters,
     pub closes: CloseCounters,

@@ -56,7 +56,7 @@ use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
-use crate::message::{CoreReply, Message};
+use crate::message::{CoreReply, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
 use crate::settings::{PlantedBug, Settings};
@@ -130,7 +130,10 @@ impl HomeState {
             Message::Connected { conn, peer, id_ms } => {
                 self.cx.conns.on_connected(&mut self.cx.env, conn, peer, id_ms, turn)
             }
-            Message::Proxied { conn, client } => self.cx.conns.set_peer(conn, client),
+            Message::Proxied { conn, client } => {
+                self.cx.conns.on_proxied(&mut self.cx.env, conn, client)
+            }
+            Message::EndedByClient { conn } => self.cx.conns.detach_from_proxy(conn),
             Message::Aborted { conn } => {
                 self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
             }
@@ -334,6 +337,7 @@ impl HomeState {
                 self.watchers.on_idle_timeout(cx, index, tick, &self.subscriptions, turn)
             }
             Timer::ConfigFuzzy(slot) => self.config_watches.on_timer(cx, slot, tick),
+            Timer::ProxyWindow => cx.conns.on_proxy_window_end(&mut cx.env, turn),
             Timer::ClientQueries => self.client_queries.expire_client_queries(cx, turn),
             Timer::Heartbeat(_) | Timer::Poller(_) | Timer::Check(_) => {
                 debug_assert!(false, "a timer of the owner side's wheel");
@@ -383,6 +387,7 @@ impl HomeState {
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
+        self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
         self.release_connection(conn, turn);
         self.cx.conns.remove(conn);
     }
@@ -413,8 +418,8 @@ impl HomeState {
         self.cx.conns.withdraw_instances(
             &mut self.cx.env,
             conn,
-            resources.published,
-            is_redirected,
+            resources.published.into_list(),
+            is_redirected.then_some(RetainReason::Disconnected),
             turn,
         );
         if let Some(fuzzy) = resources.service_fuzzy {

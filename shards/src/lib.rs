@@ -34,6 +34,7 @@ pub mod message;
 pub mod naming;
 pub mod owner;
 pub mod problems;
+pub mod proxies;
 pub mod response;
 pub mod settings;
 pub mod shard;

@@ -492,6 +492,17 @@ pub const SECOND_RECONNECT_MS: u64 = 5_000;
 /// Retention after such a disconnect. The client is connected again, and Java registers within 3 s.
 pub const SECOND_RECONNECT_GRACE_MS: u64 = 10_000;
 
+/// Connections of a proxy that end within this time have ended together. It is also how long the
+/// instances of a client behind a proxy stay listed after its exit.
+pub const PROXY_WINDOW_MS: u64 = 150;
+
+/// This many connections that end together always count as a restart of their proxy. A large proxy
+/// needs longer than [`PROXY_WINDOW_MS`] to close most of its connections.
+pub const PROXY_RESTART_CLOSES: u32 = 500;
+
+/// Maximum proxies whose restarts are detected. The clients of further ones count as direct.
+pub const PROXIES_MAX: usize = 256;
+
 /// Time after which a reconnected peer counts as synchronized, even if slot digests still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;
 

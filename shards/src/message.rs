@@ -63,6 +63,10 @@ pub enum Message<'a> {
         conn: ConnKey,
         client: SocketAddr,
     },
+    /// Precedes `Disconnected` if the client ended its stream or TLS session, as no TCP proxy can.
+    EndedByClient {
+        conn: ConnKey,
+    },
     /// Precedes `Disconnected` if the client did not close the connection itself.
     Aborted {
         conn: ConnKey,

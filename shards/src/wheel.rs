@@ -38,6 +38,8 @@ pub enum Timer {
     ConfigFuzzy(u32),
     /// The next timeout of an operator's client metrics query.
     ClientQueries,
+    /// The time to decide about the oldest lost connection of a proxy.
+    ProxyWindow,
     /// The deadline for responses that wait for the verification round with this number.
     Verification(u32),
 }

@@ -180,8 +180,38 @@ fn watch_for_losses(node: &Client, token: &str, should_stop: &AtomicBool) -> Vec
 }
 
 fn rolling_restarts_lose_no_instance(file: &str, sdk: &str, restarts: usize) {
+    assert_no_instance_is_lost(file, sdk, |cluster, _| {
+        for node in (0..3).cycle().take(restarts) {
+            assert!(cluster.nodes.nodes[node].terminate().success());
+            cluster.nodes.nodes[node].respawn();
+            cluster.wait_healthy(node);
+        }
+    });
+}
+
+fn proxy_restarts_lose_no_instance(file: &str) {
+    assert_no_instance_is_lost(file, JAVA, |cluster, proxy| {
+        for _ in 0..5 {
+            let old = cluster.connection_ids();
+            proxy.restart();
+            until("the clients have returned", || {
+                let new = cluster.connection_ids();
+                new.len() == old.len() && new.iter().all(|id| !old.contains(id))
+            });
+            // Outlast the registrations, and the 5 s in which any disconnect is then retained.
+            std::thread::sleep(Duration::from_secs(9));
+        }
+    });
+}
+
+fn assert_no_instance_is_lost(
+    file: &str,
+    sdk: &str,
+    disturb: impl FnOnce(&mut SecureCluster, &mut Proxy),
+) {
     let mut cluster = SecureCluster::start();
-    let proxy = Proxy::start(file, &cluster.nodes, Some(&cluster.certificates.path("authority")));
+    let mut proxy =
+        Proxy::start(file, &cluster.nodes, Some(&cluster.certificates.path("authority")));
     let mut java = cluster.start_java(sdk);
     let instances = Vec::from_iter((1..=PROVIDERS).map(|number| Instance::new(number, "live")));
     for instance in &instances {
@@ -202,11 +232,7 @@ fn rolling_restarts_lose_no_instance(file: &str, sdk: &str, restarts: usize) {
         let watch = |node| scope.spawn(move || watch_for_losses(node, token, should_stop));
         let watchers = Vec::from_iter(watched.iter().map(watch));
 
-        for node in (0..3).cycle().take(restarts) {
-            assert!(cluster.nodes.nodes[node].terminate().success());
-            cluster.nodes.nodes[node].respawn();
-            cluster.wait_healthy(node);
-        }
+        disturb(&mut cluster, &mut proxy);
         assert_stable_with_own_addresses(&cluster);
 
         drop(stop);
@@ -256,5 +282,19 @@ fn rolling_restarts_behind_envoy_lose_no_instance() {
     let sdk = "java-3.2.1";
     if can_run_sdk_driver(sdk) && has_tool("envoy") {
         rolling_restarts_lose_no_instance("envoy.yaml", sdk, 3);
+    }
+}
+
+#[test]
+fn restarting_haproxy_loses_no_instance() {
+    if can_run_sdk_driver(JAVA) && has_tool("haproxy") {
+        proxy_restarts_lose_no_instance("haproxy.cfg");
+    }
+}
+
+#[test]
+fn restarting_nginx_loses_no_instance() {
+    if can_run_sdk_driver(JAVA) && has_tool("nginx") {
+        proxy_restarts_lose_no_instance("nginx.conf");
     }
 }

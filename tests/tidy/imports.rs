@@ -20,6 +20,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "naming",
             "auth",
             "problems",
+            "proxies",
             "config",
             "settings",
             "durable",

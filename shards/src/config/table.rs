@@ -22,6 +22,7 @@ use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
 use crate::problems::Problems;
+use crate::proxies::Proxies;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -87,6 +88,7 @@ pub struct Tables {
     config_revisions: Box<NamespaceRevisions>,
     modules: ClusterFunctionModes,
     problems: Box<Problems>,
+    proxies: Proxies,
 }
 
 impl Default for Tables {
@@ -117,6 +119,7 @@ impl Tables {
             config_revisions: Box::default(),
             modules: ClusterFunctionModes::default(),
             problems: Box::default(),
+            proxies: Proxies::default(),
         }
     }
 
@@ -147,6 +150,10 @@ impl Tables {
     /// A revision counter per namespace, which increases after a change of its configs is visible.
     pub fn config_revisions(&self) -> &NamespaceRevisions {
         &self.config_revisions
+    }
+
+    pub(crate) fn proxies(&self) -> &Proxies {
+        &self.proxies
     }
 
     pub fn budget(&self) -> &Arc<Budget> {

@@ -9,6 +9,7 @@ pub mod ability;
 pub mod connection;
 pub mod liveness;
 mod problems;
+mod proxied;
 pub mod published;
 pub mod setup;
 pub mod storm;
@@ -44,6 +45,7 @@ pub struct Connections {
     stall_window_until_ms: u64,
     /// Closed connections whose instances take several event loop iterations to deregister.
     withdrawals: VecDeque<setup::Withdrawal>,
+    proxied: proxied::ProxiedConnections,
 }
 
 /// Tells the caller to close a connection first, because closing affects every component.
@@ -60,6 +62,7 @@ impl Connections {
             reset_cursor: 0,
             stall_window_until_ms: 0,
             withdrawals: VecDeque::new(),
+            proxied: proxied::ProxiedConnections::default(),
         }
     }
 
@@ -151,13 +154,6 @@ impl Connections {
 
     pub(crate) fn try_profile(&self, connection: &Connection) -> Option<&ClientProfile> {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
-    }
-
-    /// Replaces the address of a connection with the one that a proxy has reported.
-    pub(crate) fn set_peer(&mut self, conn: ConnKey, peer: std::net::SocketAddr) {
-        if let Some(connection) = self.get_mut(conn) {
-            connection.set_peer(peer);
-        }
     }
 
     pub(crate) fn resources_mut(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {

@@ -506,7 +506,9 @@ impl Handler for CoreState {
         let conn = conn_key(self.home, socket);
         let is_peer_close =
             !link.closing && matches!(reason, CloseCause::PeerClosed | CloseCause::Reset);
-        if !is_peer_close && !link.closed_by_client {
+        if link.closed_by_client {
+            self.dispatch(sends, Message::EndedByClient { conn });
+        } else if !is_peer_close {
             self.dispatch(sends, Message::Aborted { conn });
         }
         self.dispatch(sends, Message::Disconnected { conn });

@@ -148,6 +148,7 @@ entries! {
         LimitDnsConnections ["limit" = "dns_connections"],
         LimitChangeTimes ["limit" = "change_times"],
         LimitEventFilter ["limit" = "event_filter"],
+        LimitProxies ["limit" = "proxies"] = home.untracked_proxies,
         LimitEventReaders ["limit" = "event_readers"] = owner.readers_rejected,
     }
     "nacre_refusals", "Requests rejected, by class" {
@@ -289,6 +290,9 @@ entries! {
     }
     "nacre_database_lost", "Times the external database became unavailable" {
         DatabaseLost [] = database?.counters.connections_lost.get()
+    }
+    "nacre_proxy_clients_retained", "Clients whose instances were retained when a proxy restarted" {
+        ProxyClientsRetained [] = home.retained_for_proxies
     }
     "nacre_client_detections", "Detection requests sent to idle clients" {
         Detections [] = home.detections

@@ -1,10 +1,12 @@
 //! Starts a real proxy with a file from `tuning/proxies`, in front of a test cluster.
 
+use nacre_testkit::agent::send_signal;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, free_port};
 use nacre_testkit::wait::until;
+use rustix::process::Signal;
 use std::fs::{self, File};
 use std::net::TcpStream;
 use std::path::Path;
@@ -14,7 +16,8 @@ use std::process::Command;
 pub const PROXY_SOURCE: &str = "127.0.0.2";
 
 pub struct Proxy {
-    _child: Process,
+    child: Process,
+    command: Command,
     /// The HTTP port for SDKs, whose gRPC port is 1000 higher; or the port of an HTTP/2 proxy.
     pub port: u16,
     _home: Directory,
@@ -39,7 +42,14 @@ impl Proxy {
             assert!(!has_exited, "{file}: {:?}", fs::read_to_string(&log));
             TcpStream::connect(("127.0.0.1", port)).is_ok()
         });
-        Self { _child: child, port, _home: home }
+        Self { child, command, port, _home: home }
+    }
+
+    /// Stops the proxy with all its connections, and starts it again.
+    pub fn restart(&mut self) {
+        send_signal(self.child.id(), Signal::TERM);
+        self.child.wait().expect("wait for the proxy");
+        self.child = Process(self.command.spawn().expect("run the proxy"));
     }
 }
 

@@ -3,7 +3,6 @@
 use crate::containers::slab::END;
 use crate::home::conns::ability::server_abilities;
 use crate::home::conns::connection::{Connection, ConnectionResources, ExpectedResponse, Stage};
-use crate::home::conns::published::PublishedServices;
 use crate::home::conns::{Connections, MustClose};
 use crate::home::env::Env;
 use crate::home::turn::{Phase, Turn};
@@ -23,7 +22,7 @@ use std::num::NonZeroU64;
 pub(super) struct Withdrawal {
     conn: ConnKey,
     services: std::vec::IntoIter<ServiceKey>,
-    is_redirected: bool,
+    retention: Option<RetainReason>,
 }
 
 impl Connection {
@@ -77,6 +76,7 @@ impl Connections {
                     return Err(MustClose(conn, CloseReason::Starting));
                 }
                 connection.stage = Stage::Registered;
+                self.proxied.on_setup(conn);
                 connection.last_active_ms = turn.run_time_ms;
                 connection.is_naming = profile.module.is_naming();
                 connection.quirks = Quirks::new(&profile.client_version);
@@ -105,17 +105,18 @@ impl Connections {
         Ok(())
     }
 
+    /// Retains a closed connection's instances for the given reason, or else removes them.
     pub(crate) fn withdraw_instances(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
-        published: PublishedServices,
-        is_redirected: bool,
+        services: Vec<ServiceKey>,
+        retention: Option<RetainReason>,
         turn: &mut Turn<'_>,
     ) {
         if env.phase != Phase::Stopping {
-            let services = published.into_list().into_iter();
-            self.withdraw_batch(env, Withdrawal { conn, services, is_redirected }, turn);
+            let services = services.into_iter();
+            self.withdraw_batch(env, Withdrawal { conn, services, retention }, turn);
         }
     }
 
@@ -130,7 +131,7 @@ impl Connections {
     }
 
     fn withdraw_batch(&mut self, env: &mut Env, mut rest: Withdrawal, turn: &mut Turn<'_>) {
-        let Withdrawal { conn, is_redirected, .. } = rest;
+        let Withdrawal { conn, retention, .. } = rest;
         let waiter = Waiter::without_response(conn);
         for service in rest.services.by_ref().take(WITHDRAWALS_PER_TURN_MAX) {
             let owner = env.map.owner(&service);
@@ -139,9 +140,9 @@ impl Connections {
             {
                 continue;
             }
-            let request = match is_redirected {
-                true => CoreRequest::Retain { conn, service, reason: RetainReason::Disconnected },
-                false => CoreRequest::Deregister { waiter, service },
+            let request = match retention {
+                Some(reason) => CoreRequest::Retain { conn, service, reason },
+                None => CoreRequest::Deregister { waiter, service },
             };
             env.queues.send_mandatory(owner, request, turn);
         }
@@ -193,6 +194,21 @@ impl Connections {
         true
     }
 
+    /// Whether this server has caused the end of the connection, by a redirect or a stall.
+    pub(super) fn is_expected_to_reconnect(
+        &self,
+        env: &Env,
+        conn: ConnKey,
+        turn: &Turn<'_>,
+    ) -> bool {
+        let is_caused_by_stall =
+            env.settings.has_peers && turn.run_time_ms < self.stall_window_until_ms;
+        let is_redirected = self.table.get(conn).is_some_and(Connection::is_being_redirected);
+
+        (is_redirected || is_caused_by_stall)
+            && !env.settings.has_bug(PlantedBug::RedirectWithdraws)
+    }
+
     /// Marks a connection as `Closing`. Returns its resources, and whether it counts as redirected.
     pub(crate) fn detach_resources(
         &mut self,
@@ -200,15 +216,14 @@ impl Connections {
         conn: ConnKey,
         turn: &Turn<'_>,
     ) -> Option<(Option<Box<ConnectionResources>>, bool)> {
+        self.detach_from_proxy(conn);
+        let is_redirected = self.is_expected_to_reconnect(env, conn, turn);
+
         let connection = self.table.get_mut(conn)?;
         connection.stage = Stage::Closing;
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let resources = connection.resources.take();
-        let is_caused_by_stall =
-            env.settings.has_peers && turn.run_time_ms < self.stall_window_until_ms;
-        let is_redirected = (connection.is_being_redirected() || is_caused_by_stall)
-            && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             env.counters.modules[module_index(self.profiles.get(profile).module)] -= 1;
             self.profiles.release_reference(profile);

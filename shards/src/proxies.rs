@@ -1,0 +1,157 @@
+//! Tells the restart of a load balancer from the exit of a client behind it.
+//!
+//! Both close connections in the same way, so the difference is how many close together. A proxy's
+//! connections are spread over all cores, which therefore share its counts.
+
+use crate::limits::{PROXIES_MAX, PROXY_RESTART_CLOSES, PROXY_WINDOW_MS};
+use arc_swap::ArcSwap;
+use std::net::IpAddr;
+use std::sync::{Arc, Weak};
+
+/// The trusted proxies that have connections to this node.
+#[derive(Debug, Default)]
+pub struct Proxies(ArcSwap<Vec<(IpAddr, Weak<Proxy>)>>);
+
+impl Proxies {
+    /// The record of a proxy, which lasts while it is in use. `None` above [`PROXIES_MAX`].
+    pub(crate) fn get_or_insert(&self, address: IpAddr) -> Option<Arc<Proxy>> {
+        let find = |all: &[(IpAddr, Weak<Proxy>)]| {
+            all.iter().find(|(known, _)| *known == address)?.1.upgrade()
+        };
+        let mut proxy = find(&self.0.load());
+        if proxy.is_some() {
+            return proxy;
+        }
+
+        self.0.rcu(|all| {
+            proxy = find(all);
+            let mut live = Vec::clone(all);
+            live.retain(|(_, proxy)| proxy.strong_count() > 0);
+            if proxy.is_none() && live.len() < PROXIES_MAX {
+                live.push((address, Arc::downgrade(proxy.insert(Arc::default()))));
+            }
+            live
+        });
+        proxy
+    }
+}
+
+/// The SDK connections of one proxy, on all cores.
+#[derive(Debug, Default)]
+pub(crate) struct Proxy(ArcSwap<ProxyState>);
+
+#[derive(Debug, Clone, Copy, Default)]
+struct ProxyState {
+    open: u32,
+    burst: Option<Burst>,
+    /// The time of the latest close that was part of a restart.
+    restart_ms: Option<u64>,
+}
+
+/// The connections that were lost within [`PROXY_WINDOW_MS`] of the first one.
+#[derive(Debug, Clone, Copy)]
+struct Burst {
+    start_ms: u64,
+    open_before: u32,
+    lost: u32,
+    publishers: u32,
+    first_client: IpAddr,
+    has_other_clients: bool,
+}
+
+impl Burst {
+    /// One application has several connections, but usually registers on only one of them.
+    fn is_restart(&self) -> bool {
+        let has_several_applications = self.has_other_clients || self.publishers > 1;
+        let three_quarters = self.open_before - self.open_before / 4;
+
+        has_several_applications && self.lost >= three_quarters.min(PROXY_RESTART_CLOSES)
+    }
+}
+
+impl Proxy {
+    pub fn on_opened(&self) {
+        self.0.rcu(|state| ProxyState { open: state.open + 1, ..**state });
+    }
+
+    /// Records the end of a connection that its client or this server has ended.
+    pub fn on_closed(&self) {
+        self.0.rcu(|state| ProxyState { open: state.open - 1, ..**state });
+    }
+
+    /// Records the end of a connection that either the proxy or its client may have caused.
+    pub fn on_lost(&self, client: IpAddr, is_publisher: bool, now_ms: u64) {
+        self.0.rcu(|state| {
+            let current = state.burst.filter(|it| now_ms < it.start_ms + PROXY_WINDOW_MS);
+            let mut burst = current.unwrap_or(Burst {
+                start_ms: now_ms,
+                open_before: state.open,
+                lost: 0,
+                publishers: 0,
+                first_client: client,
+                has_other_clients: false,
+            });
+            burst.lost += 1;
+            burst.publishers += u32::from(is_publisher);
+            burst.has_other_clients |= client != burst.first_client;
+
+            let restart_ms = state.restart_ms.max(burst.is_restart().then_some(now_ms));
+            ProxyState { open: state.open - 1, burst: Some(burst), restart_ms }
+        });
+    }
+
+    /// Whether a restart explains a loss at `lost_ms`. Call it [`PROXY_WINDOW_MS`] after that time.
+    pub fn has_restarted_around(&self, lost_ms: u64) -> bool {
+        self.0.load().restart_ms.is_some_and(|at_ms| at_ms + PROXY_WINDOW_MS >= lost_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(number: u32) -> IpAddr {
+        IpAddr::V4(number.into())
+    }
+
+    /// Loses connections, each given as its client and whether it publishes.
+    fn is_restart(open: u32, interval_ms: u64, lost: impl Iterator<Item = (u32, bool)>) -> bool {
+        let proxy = Proxy::default();
+        (0..open).for_each(|_| proxy.on_opened());
+        for (step, (client, is_publisher)) in (0..).zip(lost) {
+            proxy.on_lost(address(client), is_publisher, step * interval_ms);
+        }
+        proxy.has_restarted_around(0)
+    }
+
+    #[test]
+    fn restart_takes_most_connections_within_the_window() {
+        let providers = |count| (0..count).map(|client| (client, true));
+
+        assert!(is_restart(2, 1, providers(2)));
+        assert!(is_restart(20, 1, providers(15)));
+        assert!(!is_restart(20, 1, providers(14)));
+        assert!(!is_restart(20, PROXY_WINDOW_MS, providers(20)));
+        assert!(is_restart(10_000, 0, providers(PROXY_RESTART_CLOSES)));
+        assert!(!is_restart(10_000, 0, providers(PROXY_RESTART_CLOSES - 1)));
+    }
+
+    #[test]
+    fn exit_of_the_only_application_is_no_restart() {
+        assert!(!is_restart(3, 1, [(1, true), (1, false), (1, false)].into_iter()));
+        assert!(is_restart(2, 1, [(1, true), (2, false)].into_iter()));
+        assert!(is_restart(2, 1, [(1, true), (1, true)].into_iter()));
+    }
+
+    #[test]
+    fn only_proxies_in_use_count_against_the_limit() {
+        let proxies = Proxies::default();
+        let insert = |number| proxies.get_or_insert(address(number));
+        let mut held = Vec::from_iter((1..=PROXIES_MAX as u32).map(|it| insert(it).unwrap()));
+
+        assert!(insert(0).is_none());
+        assert!(Arc::ptr_eq(&insert(1).unwrap(), &held[0]));
+        held.pop();
+        assert!(insert(0).is_some());
+    }
+}
