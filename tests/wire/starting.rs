@@ -115,10 +115,21 @@ fn clients_are_served_as_soon_as_the_port_is_open() {
 #[test]
 fn grpc_port_is_open_once_the_node_is_ready() {
     let mut server = Server::start();
-    for _ in 0..STARTS {
+    for path in [
+        "/actuator/health/readiness",
+        "/v1/console/health/readiness",
+        "/v2/console/health/readiness",
+        "/v3/console/health/readiness",
+        "/v3/admin/core/state/readiness",
+    ] {
         server.kill();
         server.respawn();
-        until("ready", || get_text(&server, "/v3/console/health/readiness").is_some());
+
+        // Poll without pauses, because the HTTP port opens only milliseconds earlier.
+        let deadline = Instant::now() + WAIT;
+        while get_text(&server, &format!("/nacos{path}")).is_none() {
+            assert!(Instant::now() < deadline, "{path} did not succeed");
+        }
         TcpStream::connect(server.grpc_address()).expect("the gRPC port is open when ready");
     }
 }

@@ -167,7 +167,8 @@ pub enum HealthProbe {
 pub enum ResponseFormat {
     /// The v1 console format: the plain text `OK`, or HTTP 500 on failure.
     Text,
-    /// The v2 console and v3 admin format: a JSON envelope; failure is HTTP 200 with code 30000.
+    /// The v2 console and v3 admin format: a JSON envelope; failure is code 30000, with HTTP 503
+    /// during startup and HTTP 200 afterwards.
     Envelope,
     /// The v3 console format: a JSON envelope, with HTTP 500 on failure.
     StrictEnvelope,
@@ -191,6 +192,8 @@ pub fn health_response(probe: HealthProbe, shape: ResponseFormat, state: Readine
         (shape, false) => {
             let status = match shape {
                 ResponseFormat::StrictEnvelope => StatusCode::INTERNAL_SERVER_ERROR,
+                // The gRPC port is still closed, and many probes read only the status.
+                _ if state == ReadinessState::Starting => StatusCode::SERVICE_UNAVAILABLE,
                 _ => StatusCode::OK,
             };
             let body = format!(r#"{{"code":30000,"message":"{NOT_READY}","data":null}}"#);
@@ -212,7 +215,8 @@ mod tests {
             (ResponseFormat::Text, ReadinessState::Starting, 500, NOT_READY),
             (ResponseFormat::Text, ReadinessState::Stopping, 500, NOT_READY),
             (ResponseFormat::Envelope, ReadinessState::Up, 200, ok),
-            (ResponseFormat::Envelope, ReadinessState::Starting, 200, no),
+            (ResponseFormat::Envelope, ReadinessState::Starting, 503, no),
+            (ResponseFormat::Envelope, ReadinessState::Impaired, 200, no),
             (ResponseFormat::StrictEnvelope, ReadinessState::Up, 200, ok),
             (ResponseFormat::StrictEnvelope, ReadinessState::Stopping, 500, no),
         ] {
