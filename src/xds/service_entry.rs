@@ -137,12 +137,10 @@ fn locality(instance: &Instance) -> String {
     present.collect::<Vec<_>>().join("/")
 }
 
-/// Returns an instance's cluster and metadata (keys lowercased) as Kubernetes labels. Omits invalid
-/// ones, because istiod would reject the whole service.
+/// Returns an instance's cluster and metadata as Kubernetes labels. Omits invalid ones, because
+/// istiod would reject the whole service.
 fn instance_labels(instance: &Instance) -> BTreeMap<String, String> {
-    let pairs = instance.metadata.iter().flatten();
-    let mut labels: BTreeMap<_, _> =
-        pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone())).collect();
+    let mut labels: BTreeMap<_, _> = instance.metadata.clone().into_iter().flatten().collect();
     labels.insert("cluster".to_owned(), instance.cluster_name.clone().unwrap_or_default());
     labels.retain(|key, value| is_label_key(key) && is_label_value(value));
     labels
@@ -211,6 +209,6 @@ mod tests {
         let metadata = Some(pairs.into_iter().collect());
         let instance = Instance { metadata, ..Instance::default() };
         let keys: Vec<_> = instance_labels(&instance).into_keys().collect();
-        assert_eq!(keys, ["cluster", "example.com/x", "version"]);
+        assert_eq!(keys, ["Version", "cluster", "example.com/x"]);
     }
 }
