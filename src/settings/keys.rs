@@ -269,6 +269,10 @@ keys! {
         "Dedicated xDS and MCP port. Both protocols are also served on the gRPC port.";
     XDS_DOMAIN = "nacos.istio.domain.suffix", [], ValueType::Text("a domain such as nacos"), "nacos",
         "Domain suffix of service names in xDS and MCP.";
+    XDS_KEEP_HOST_CASE = "nacre.xds.istio.keep-host-case", [], ValueType::Flag, "false",
+        "Keep capital letters in ServiceEntry hosts. Sidecars cannot route HTTP to such hosts.";
+    XDS_DECLARE_HTTP = "nacre.xds.istio.declare-http", [], ValueType::Flag, "false",
+        "Declare ServiceEntry ports as HTTP or gRPC. Sidecars then inspect them on all addresses.";
     XDS_NETWORKS = "nacre.xds.anonymous.networks", [],
         ValueType::Text("networks like 10.0.0.0/8, separated by commas"), "",
         "Networks whose xDS clients, such as istiod, may read nacre.xds.anonymous.namespaces \

@@ -12,6 +12,8 @@ pub struct XdsSettings {
     /// Addresses of the dedicated xDS port, on the same IPs as the gRPC port; empty if disabled.
     pub addresses: Vec<SocketAddr>,
     pub domain: String,
+    pub keeps_host_case: bool,
+    pub declares_http: bool,
     /// Streams without credentials from these networks may read `namespaces`.
     pub networks: Vec<Network>,
     pub namespaces: Vec<String>,
@@ -46,7 +48,9 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     let namespace = |id: &str| (!id.contains('*')).then(|| id.to_owned());
     let networks = read_list_requiring_key(reader, networks_key, namespaces_key, Network::parse);
     let namespaces = read_list_requiring_key(reader, namespaces_key, networks_key, namespace);
-    XdsSettings { addresses, domain, networks, namespaces }
+    let keeps_host_case = reader.flag(&keys::XDS_KEEP_HOST_CASE);
+    let declares_http = reader.flag(&keys::XDS_DECLARE_HTTP);
+    XdsSettings { addresses, domain, keeps_host_case, declares_http, networks, namespaces }
 }
 
 fn read_list_requiring_key<T>(

@@ -247,6 +247,10 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         tables: Arc::clone(&shared.tables),
         cores: shared.settings.cores.len() as u16,
         domain: &xds.domain,
+        entry_options: nacre_xds::EntryOptions {
+            keeps_host_case: xds.keeps_host_case,
+            declares_http: xds.declares_http,
+        },
         metrics: shared.metrics.handle(core),
         reregistration: shared.redo.clone(),
         readiness: shared.readiness.clone(),

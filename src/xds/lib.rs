@@ -9,9 +9,11 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod anonymous;
+mod app_protocol;
 mod bodies;
 mod cluster_names;
 mod endpoints;
+mod entry_address;
 mod fields;
 mod isolation;
 pub mod limits;
@@ -50,6 +52,7 @@ use nacre_shards::key::ServiceKey;
 use nacre_transport::grpc::{CallKind, Method, Status};
 use names::ResourceNames;
 use rule_cache::RuleCache;
+pub use service_entry::EntryOptions;
 use service_names::ServiceCatalog;
 use services::ServiceCache;
 use session::Session;
@@ -124,6 +127,7 @@ pub struct XdsParams<'a> {
     pub cores: u16,
     /// The domain suffix of all host names.
     pub domain: &'a str,
+    pub entry_options: EntryOptions,
     pub metrics: metrics::CoreMetricsHandle,
     pub reregistration: ReregistrationPeriod,
     pub readiness: Readiness,
@@ -137,6 +141,7 @@ pub struct XdsServer {
     rules: Rc<RuleCache>,
     bodies: BodyCache,
     names: ResourceNames,
+    entry_options: EntryOptions,
     authenticator: Authenticator,
     anonymous: AnonymousAccess,
     metrics: metrics::CoreMetricsHandle,
@@ -219,6 +224,7 @@ impl XdsServer {
             rules: RuleCache::new(tables, names.clone()),
             bodies: BodyCache::default(),
             names,
+            entry_options: params.entry_options,
             authenticator,
             anonymous,
             metrics,
@@ -242,7 +248,7 @@ impl XdsServer {
             service = service.text(),
             host = self.names.host_name(service),
             "service gets no ServiceEntry: its host must be a DNS name of at most 253 bytes, with \
-             1 to 63 in each part"
+             1 to 63 in each part, and its address must be unique"
         );
     }
 

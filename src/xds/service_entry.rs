@@ -1,9 +1,10 @@
 //! Converts a service to an Istio `ServiceEntry`, both plain and wrapped with resource metadata.
 
+use super::app_protocol::AppProtocol;
 use super::endpoints;
+use super::entry_address::service_hash;
 use super::names::ResourceNames;
 use super::resource::Resource;
-use super::service_state::AppProtocol;
 use nacre_proto::client::Instance;
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
@@ -11,15 +12,34 @@ use nacre_proto::xds::istio::{
     self, Location, Metadata, Resolution, SERVICE_ENTRY, ServiceEntry, ServicePort, Timestamp,
     WorkloadEntry,
 };
-use nacre_shards::config::md5::Md5;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
 use nacre_shards::naming::labels::LABEL_BYTES_MAX;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::Ipv4Addr;
 use std::rc::Rc;
 
 const HOST_BYTES_MAX: usize = 253;
 
-#[derive(Debug)]
+/// The settings that apply to every `ServiceEntry`.
+#[derive(Debug, Clone, Copy)]
+pub struct EntryOptions {
+    /// Keeps capital letters in hosts. istiod lower-cases a host in a sidecar's routes but not in
+    /// its clusters, so HTTP requests to such a host fail.
+    pub keeps_host_case: bool,
+    /// Declares ports as HTTP or gRPC. Sidecars then inspect all connections to such a port,
+    /// whatever their address. Otherwise they detect the protocol, on the entry's address only.
+    pub declares_http: bool,
+}
+
+/// The parts of a `ServiceEntry` that depend on which other services exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EntryIdentity {
+    /// Whether the service is one of the [`displaced_services`].
+    pub is_displaced: bool,
+    pub address: Ipv4Addr,
+}
+
+#[derive(Debug, Clone)]
 pub struct EncodedEntry {
     pub bare: Rc<Resource>,
     pub wrapped: Rc<Resource>,
@@ -28,9 +48,11 @@ pub struct EncodedEntry {
 /// The inputs of a `ServiceEntry`, other than its instances.
 pub struct EntryParams {
     pub host: String,
+    pub address: Ipv4Addr,
     pub port: u16,
     pub protocol: AppProtocol,
     pub first_seen_ms: u64,
+    pub options: EntryOptions,
 }
 
 /// Converts `name` to a valid DNS name, as Istio requires, by replacing invalid characters with
@@ -69,8 +91,10 @@ pub fn displaced_services(
     for key in services {
         let name = names.host_name(key);
         let Some(host) = to_dns_host(&name) else { continue };
-        let capitals = key.service().bytes().filter(u8::is_ascii_uppercase).count();
-        let rank = ((host != name, capitals, key.group() != DEFAULT_GROUP), key);
+        let capitals = |part: &str| part.bytes().filter(u8::is_ascii_uppercase).count();
+        let group = (key.group() != DEFAULT_GROUP, capitals(key.group()));
+        let distance = (capitals(key.namespace()), host != name, capitals(key.service()), group);
+        let rank = (distance, key);
         let holder = holders.entry(host.to_ascii_lowercase()).or_insert(rank);
         if *holder != rank {
             displaced.insert(rank.max(*holder).1.clone());
@@ -85,8 +109,7 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     const HASH_DIGITS: usize = 8;
     let (first, rest) = host.split_once('.').unwrap_or((host, ""));
     let first = &first[..first.len().min(LABEL_BYTES_MAX - HASH_DIGITS - 1)];
-    let hash =
-        Md5::digest(&format!("{}/{}/{}", key.namespace(), key.group(), key.service())).hex_bytes();
+    let hash = service_hash(key).hex_bytes();
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 
@@ -100,20 +123,27 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
             locality: locality(usable.instance),
             weight: usable.weight,
         });
+
+    let is_declared = params.protocol == AppProtocol::Tcp || params.options.declares_http;
     let port = ServicePort {
         number: params.port.into(),
-        protocol: port_name.to_ascii_uppercase(),
+        protocol: if is_declared { port_name.to_ascii_uppercase() } else { String::new() },
         name: port_name.to_owned(),
     };
+
+    let lower_case_host = params.host.to_ascii_lowercase();
+    let host = if params.options.keeps_host_case { &params.host } else { &lower_case_host };
     let entry = ServiceEntry {
-        hosts: vec![params.host.clone()],
+        hosts: vec![host.clone()],
+        addresses: vec![params.address.to_string()],
         ports: vec![port],
         location: Location::MeshInternal.into(),
         resolution: Resolution::Static.into(),
         endpoints: endpoints.collect(),
     };
+
     // The object's name in Istio's store, as `namespace/name`.
-    let name = format!("{}/{}", key.namespace(), params.host.to_ascii_lowercase());
+    let name = format!("{}/{lower_case_host}", key.namespace());
     let bare = Resource::new(name.as_str().into(), entry.encode_to_vec().into());
     let metadata = Metadata {
         name: name.clone(),

@@ -3,10 +3,11 @@
 //! Linked names are listed only if a stream may read them, because there can be as many as the
 //! product of namespaces and exported services.
 
+use super::entry_address::EntryAddresses;
 use super::limits::{LIST_CHANGES_MAX, RESOURCES_PER_STREAM_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ServiceListWatcher;
 use super::names::ResourceNames;
-use super::service_entry;
+use super::service_entry::{self, EntryIdentity};
 use super::signal::ChangeSignal;
 use nacre_api::typed_api::StreamAccess;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -48,6 +49,8 @@ pub struct ServiceList {
     /// previous result is kept so that only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
     displaced_before: BTreeSet<ServiceKey>,
+    /// Built on demand from `names`.
+    addresses: OnceCell<EntryAddresses>,
 }
 
 impl ServiceList {
@@ -67,13 +70,19 @@ impl ServiceList {
         Some(self.changes.iter().skip(skip))
     }
 
+    /// The identity of a service's `ServiceEntry`; `None` if it gets no address.
+    pub fn entry_identity(&self, names: &ResourceNames, key: &ServiceKey) -> Option<EntryIdentity> {
+        let address = self.addresses.get_or_init(|| EntryAddresses::new(&self.names)).get(key)?;
+        Some(EntryIdentity { is_displaced: self.lost_collision(names, key), address })
+    }
+
     /// Whether this service lost its Istio host name to another service in a collision.
-    pub fn lost_collision(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
+    fn lost_collision(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
         let find = || {
             let displaced = service_entry::displaced_services(names, &self.names);
             for key in displaced.difference(&self.displaced_before) {
                 let host = service_entry::to_dns_host(&names.host_name(key)).unwrap_or_default();
-                let host = service_entry::unique_host(&host, key);
+                let host = service_entry::unique_host(&host, key).to_ascii_lowercase();
                 tracing::warn!(target: "nacre::xds::service_names", service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
             }
             displaced
@@ -113,10 +122,11 @@ impl ServiceList {
     }
 
     fn record_changes(&mut self, changes: Vec<(ServiceKey, bool)>) {
-        if !changes.is_empty()
-            && let Some(displaced) = self.displaced.take()
-        {
-            self.displaced_before = displaced;
+        if !changes.is_empty() {
+            self.addresses.take();
+            if let Some(displaced) = self.displaced.take() {
+                self.displaced_before = displaced;
+            }
         }
         self.latest_change += changes.len() as u64;
         self.changes.extend(changes);

@@ -1,9 +1,10 @@
 //! The xDS resources of a service at one revision. Each is encoded once.
 
+use super::app_protocol::{AppProtocol, uses_http2};
 use super::endpoints::{self, Endpoints};
 use super::names::ResourceNames;
 use super::resource::{Resource, UnnamedResource};
-use super::service_entry;
+use super::service_entry::{self, EncodedEntry, EntryIdentity, EntryOptions, EntryParams};
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_proto::standard::Message;
 use nacre_proto::xds::Any;
@@ -13,37 +14,9 @@ use nacre_proto::xds::envoy::{
 };
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::view::{Filter, View};
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
-
-/// The application protocol of instances, from their metadata key `protocol`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum AppProtocol {
-    #[default]
-    Http,
-    Grpc,
-    Tcp,
-}
-
-impl AppProtocol {
-    fn from_metadata(text: &str) -> Self {
-        match text.to_ascii_lowercase().as_str() {
-            "grpc" | "grpcs" | "tri" | "triple" | "http2" | "h2" | "h2c" => Self::Grpc,
-            "tcp" | "dubbo" | "rmi" | "thrift" | "redis" | "mysql" => Self::Tcp,
-            _ => Self::Http,
-        }
-    }
-
-    /// The protocol's name in Istio.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Http => "http",
-            Self::Grpc => "grpc",
-            Self::Tcp => "tcp",
-        }
-    }
-}
 
 pub struct ServiceState {
     key: ServiceKey,
@@ -53,14 +26,15 @@ pub struct ServiceState {
     /// True if no instance can receive traffic.
     pub is_empty: bool,
     protocol: AppProtocol,
+    is_http2: bool,
     /// The cluster name that proxies use for this service.
     pub cluster_name: Rc<str>,
     cluster: UnnamedResource,
     endpoints: UnnamedResource,
     /// The endpoints split into localities by weight, built on demand; `None` if all weights are 1.
     endpoints_by_weight: OnceCell<Option<UnnamedResource>>,
-    /// The Istio `ServiceEntry` with the plain host name (0), and with a collision-free one (1).
-    entries: [OnceCell<Option<service_entry::EncodedEntry>>; 2],
+    /// The Istio `ServiceEntry`, built on demand, and the identity that it was built for.
+    entry: RefCell<Option<(EntryIdentity, EncodedEntry)>>,
 }
 
 impl ServiceState {
@@ -76,11 +50,9 @@ impl ServiceState {
         let lowest = lowest.filter(|port| *port > 0).min().unwrap_or_default();
         let port = previous.map_or(0, |previous| previous.port);
         let port = if port == 0 { lowest } else { port };
-        let declared = instances.iter().find_map(|it| it.metadata.as_ref()?.get("protocol"));
-        let protocol = match (declared, previous) {
-            (Some(text), _) => AppProtocol::from_metadata(text),
-            (None, Some(previous)) if instances.is_empty() => previous.protocol,
-            (None, _) => AppProtocol::default(),
+        let (protocol, is_http2) = match previous {
+            Some(previous) if instances.is_empty() => (previous.protocol, previous.is_http2),
+            _ => (AppProtocol::from_instances(&instances), uses_http2(&instances)),
         };
         let Endpoints { assignment, is_empty } = endpoints::build_endpoints(&instances);
         let cluster_name = match previous.filter(|previous| previous.port == port) {
@@ -93,11 +65,12 @@ impl ServiceState {
             port,
             is_empty,
             protocol,
+            is_http2,
             cluster_name,
-            cluster: UnnamedResource::new(build_xds_cluster(protocol).encode_to_vec()),
+            cluster: UnnamedResource::new(build_xds_cluster(is_http2).encode_to_vec()),
             endpoints: UnnamedResource::new(assignment.encode_to_vec()),
             endpoints_by_weight: OnceCell::new(),
-            entries: Default::default(),
+            entry: RefCell::default(),
         }
     }
 
@@ -127,22 +100,28 @@ impl ServiceState {
     pub fn istio_service_entry(
         &self,
         names: &ResourceNames,
+        options: EntryOptions,
+        identity: EntryIdentity,
         first_seen_ms: u64,
-        is_displaced: bool,
-    ) -> Option<&service_entry::EncodedEntry> {
-        let make = || {
-            let host = service_entry::entry_host(names, &self.key, is_displaced)
-                .filter(|_| self.port > 0)?;
-            let instances = enabled_instances(&self.view);
-            let params = service_entry::EntryParams {
-                host,
-                port: self.port,
-                protocol: self.protocol,
-                first_seen_ms,
-            };
-            Some(service_entry::build(&self.key, &params, &instances))
+    ) -> Option<EncodedEntry> {
+        let mut cached = self.entry.borrow_mut();
+        if let Some((_, entry)) = cached.as_ref().filter(|(built_for, _)| *built_for == identity) {
+            return Some(entry.clone());
+        }
+
+        let host = service_entry::entry_host(names, &self.key, identity.is_displaced)
+            .filter(|_| self.port > 0)?;
+        let params = EntryParams {
+            host,
+            address: identity.address,
+            port: self.port,
+            protocol: self.protocol,
+            first_seen_ms,
+            options,
         };
-        self.entries[usize::from(is_displaced)].get_or_init(make).as_ref()
+        let entry = service_entry::build(&self.key, &params, &enabled_instances(&self.view));
+        *cached = Some((identity, entry.clone()));
+        Some(entry)
     }
 }
 
@@ -153,7 +132,7 @@ fn enabled_instances(view: &View) -> Vec<Instance> {
 }
 
 /// Builds an xDS cluster with an empty name. Its endpoints are looked up by the cluster's name.
-fn build_xds_cluster(protocol: AppProtocol) -> Cluster {
+fn build_xds_cluster(is_http2: bool) -> Cluster {
     let http2 = ExplicitHttpConfig { http2_protocol_options: Some(Empty {}) };
     let options = HttpProtocolOptions { explicit_http_config: Some(http2) };
     let options = (PROTOCOL_OPTIONS.to_owned(), Any::pack(PROTOCOL_OPTIONS, &options));
@@ -161,9 +140,6 @@ fn build_xds_cluster(protocol: AppProtocol) -> Cluster {
         name: String::new(),
         discovery_type: DiscoveryType::Eds.into(),
         eds_cluster_config: Some(EdsClusterConfig { eds_config: ConfigSource::ads() }),
-        typed_extension_protocol_options: Some(options)
-            .filter(|_| protocol == AppProtocol::Grpc)
-            .into_iter()
-            .collect(),
+        typed_extension_protocol_options: Some(options).filter(|_| is_http2).into_iter().collect(),
     }
 }

@@ -321,7 +321,7 @@ impl Session {
                 continue;
             }
             if self.watches[at].kind == Kind::ServiceEntry {
-                // Adding or removing a service can change another's host name if the names collide.
+                // Adding or removing a service can change another's host or address in a collision.
                 self.watches[at].mark_all_dirty();
             }
             let changes = match &changes {
@@ -391,20 +391,19 @@ impl Session {
             Kind::Endpoints => Some(state.endpoints(key)),
             Kind::Routes => return self.resolve_routes(key, &service.key),
             Kind::ServiceEntry => {
-                let is_displaced =
-                    self.xds.catalog.list().lost_collision(&self.xds.names, &service.key);
-                let entry = state.istio_service_entry(
-                    &self.xds.names,
-                    service.first_seen_ms(),
-                    is_displaced,
-                );
+                let XdsServer { catalog, names, entry_options, .. } = &*self.xds;
+                let identity = catalog.list().entry_identity(names, &service.key);
+                let first_seen_ms = service.first_seen_ms();
+                let entry = identity.and_then(|identity| {
+                    state.istio_service_entry(names, *entry_options, identity, first_seen_ms)
+                });
                 if entry.is_none() && state.port > 0 && !service.is_omission_reported.replace(true)
                 {
                     self.xds.report_omitted_entry(&service.key);
                 }
                 entry.map(|entry| match self.protocol {
-                    Protocol::Delta => Rc::clone(&entry.bare),
-                    _ => Rc::clone(&entry.wrapped),
+                    Protocol::Delta => entry.bare,
+                    _ => entry.wrapped,
                 })
             }
             Kind::Listener | Kind::Other => None,

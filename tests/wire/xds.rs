@@ -1,6 +1,8 @@
 //! Tests of xDS and of Istio's Mesh Configuration Protocol (`ecosystem.md` 1 and 2) with scripted
 //! streams. Tests with real clients are in `tests/tools`.
 
+mod service_entries;
+
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
@@ -310,7 +312,7 @@ fn similarly_named_services_get_distinct_xds_names() {
     for any in stream.recv().resources {
         let body = istio::Resource::decode(&any.value[..]).expect("a resource").body;
         let entry = ServiceEntry::decode(&body.expect("a body").value[..]).expect("an entry");
-        ports.insert(entry.hosts[0].to_ascii_lowercase(), entry.ports[0].number);
+        ports.insert(entry.hosts[0].clone(), entry.ports[0].number);
     }
     let port = |service| ports[&format!("{service}.default-group.public.nacos")];
     assert_eq!((ports.len(), port("orders"), port("order-api")), (5, 1, 3));
@@ -382,9 +384,9 @@ fn assert_user_api_entry(content: &[u8]) {
     let body = resource.body.expect("a body");
     assert_eq!(body.type_url, "type.googleapis.com/istio.networking.v1alpha3.ServiceEntry");
     let entry = ServiceEntry::decode(&body.value[..]).expect("an entry");
-    assert_eq!(entry.hosts, ["user-api.DEFAULT-GROUP.public.nacos"]);
+    assert_eq!(entry.hosts, ["user-api.default-group.public.nacos"]);
     let port = &entry.ports[0];
-    assert_eq!((port.number, port.name.as_str(), port.protocol.as_str()), (8080, "grpc", "GRPC"));
+    assert_eq!((port.number, port.name.as_str(), port.protocol.as_str()), (8080, "grpc", ""));
     let endpoint = &entry.endpoints[0];
     assert_eq!((endpoint.address.as_str(), endpoint.ports["grpc"]), ("127.0.0.1", 8080));
     assert_eq!(endpoint.labels["version"], "v1");
