@@ -15,6 +15,7 @@ mod properties_cluster;
 mod properties_config;
 mod properties_http;
 mod properties_kills;
+mod properties_large;
 mod properties_persistent;
 mod properties_stores;
 mod properties_tls;
@@ -100,6 +101,18 @@ sdk_tests! {
     java_3_2_1_tls is "java-3.2.1": works_over_tls;
     java_2_5_1_tls is "java-2.5.1": works_over_tls;
     go_2_3_2_tls is "go-2.3.2": works_over_tls;
+}
+
+sdk_tests! {
+    properties_large:
+    java_3_2_1_large is "java-3.2.1": receives_large_messages receives_large_messages_over_tls;
+    java_2_5_1_large is "java-2.5.1": receives_large_messages receives_large_messages_over_tls;
+    java_2_2_3_large is "java-2.2.3" (slow): receives_large_messages;
+    java_2_0_4_large is "java-2.0.4" (slow): receives_large_messages;
+    go_2_3_2_large is "go-2.3.2": receives_large_messages;
+    python_3_2_0_large is "python-3.2.0":
+        receives_large_messages receives_large_messages_over_tls survives_an_oversized_list;
+    python_rust_0_8_0_large is "python_rust-0.8.0": survives_an_oversized_list;
 }
 
 sdk_tests! {

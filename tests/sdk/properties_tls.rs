@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Enables TLS in each SDK: system properties for Java, whose paths need a `file:` prefix, and
-/// environment variables for Go.
-fn tls_environment(certificates: &Certificates) -> Vec<(String, String)> {
+/// environment variables for Go and the Python driver.
+pub fn tls_environment(certificates: &Certificates) -> Vec<(String, String)> {
     let settings = [
         ("enable", "true".to_owned()),
         ("mutualAuth", "true".to_owned()),

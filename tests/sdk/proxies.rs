@@ -3,6 +3,7 @@
 mod proxy;
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
+use crate::sdk::properties_large::check_large_messages;
 use nacre_testkit::certificates::Certificates;
 use nacre_testkit::http::{self, Client};
 use nacre_testkit::nodes::Nodes;
@@ -78,6 +79,24 @@ fn sdks_and_the_largest_config_pass_each_tcp_proxy() {
     let tools = ["grpcurl", "haproxy", "nginx", "envoy"];
     if can_run_sdk_driver(GO) && tools.into_iter().all(has_tool) {
         ["haproxy.cfg", "nginx.conf", "envoy.yaml"].into_iter().for_each(sdks_work_without_tls);
+    }
+}
+
+#[test]
+fn compressed_messages_pass_each_tcp_proxy() {
+    let sdks = [JAVA, "python-3.2.0"];
+    let tools = ["haproxy", "nginx", "envoy"];
+    if !sdks.into_iter().all(can_run_sdk_driver) || !tools.into_iter().all(has_tool) {
+        return;
+    }
+
+    for file in ["haproxy.cfg", "nginx.conf", "envoy.yaml"] {
+        let nodes = Nodes::start_with(3, &[&trust_proxy()]);
+        let proxy = Proxy::start(file, &nodes, None);
+        let address = format!("127.0.0.1:{}", proxy.port);
+        for sdk in sdks {
+            check_large_messages(sdk, &mut SdkDriver::start(sdk), &nodes.nodes, &address);
+        }
     }
 }
 

@@ -124,3 +124,26 @@ fn udp_pushes_stop_when_the_client_does_not_acknowledge_them() {
     let count = std::iter::from_fn(|| next_datagram(&client)).count();
     assert!((1..=4).contains(&count), "{count}");
 }
+
+#[test]
+fn changes_of_a_large_list_are_merged() {
+    let server = Server::start();
+    (1..=200).for_each(|last| register_instance(&server, "udp_merged", last));
+    let client = bind_udp("127.0.0.1");
+    poll_instances(&server, "udp_merged", client.local_addr().unwrap().port(), JAVA_AGENT);
+    let wait_for = |count: usize| loop {
+        let (number, hosts) = next_datagram(&client).expect("a push");
+        send_ack(&client, number);
+        if hosts == count {
+            break;
+        }
+    };
+    wait_for(200);
+
+    let started = std::time::Instant::now();
+    for last in [201, 202] {
+        register_instance(&server, "udp_merged", last);
+        wait_for(last);
+    }
+    assert_elapsed(started.elapsed(), std::time::Duration::from_millis(500));
+}

@@ -1,28 +1,51 @@
 //! Large lists and configs: slow readers get backpressure and stay connected.
 
+mod compression;
 mod deltas;
+mod deployment;
+mod oversized;
 mod streams;
 mod watchers;
 
 use crate::wire::support::*;
-use nacre_client::{Client, Push, ServiceName, instance};
+use nacre_client::{CallResponse, Client, Push, ServiceName, instance};
 use nacre_testkit::server::{Server, setting_args};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const PUSHES_SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
 const PUSHES_ACKED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
 const PUSHES_FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
 
-/// Starts a node with one shard, so that all clients share the same limits.
+/// Starts a node with one shard, so that all clients share the same limits. It does not
+/// compress, so that large messages fill the buffers.
 fn single_shard_server(settings: &[&str]) -> Server {
-    Server::start_with(&[vec!["--cores", "0"], setting_args(settings)].concat())
+    Server::start_with(
+        &[vec!["--cores", "0", "-D", "nacre.grpc.compression=false"], setting_args(settings)]
+            .concat(),
+    )
 }
 
 /// Registers a list of 2 MB, twice the flow-control window of a client.
 fn register_large_list(publisher: &Client, service: &ServiceName) {
+    register_padded(publisher, service, "10.0.0.1", 1_700);
+}
+
+/// Registers a batch of `count` instances of about 1.2 KB each.
+fn register_padded(publisher: &Client, service: &ServiceName, ip: &str, count: u16) {
     let padding = "x".repeat(900);
-    let instances = (1..=1_700).map(|port| instance("10.0.0.1", port, &[("p", &padding)]));
+    let instances = (1..=count).map(|port| instance(ip, port, &[("p", &padding)]));
     publisher.batch_register(service, &instances.collect::<Vec<_>>()).unwrap();
+}
+
+fn query_config(client: &Client, data_id: &str) -> CallResponse {
+    call(client, "ConfigQueryRequest", &json!({"dataId": data_id, "group": "G", "tenant": ""}))
+}
+
+/// The instances in the client's next push of a list, and that push.
+fn next_list(client: &Client) -> (Vec<Value>, Push) {
+    let push = client.wait_push(WAIT, "a list", |it| it.kind == "NotifySubscriberRequest").unwrap();
+    let body: Value = serde_json::from_slice(&push.body).unwrap();
+    (body["serviceInfo"]["hosts"].as_array().unwrap().clone(), push)
 }
 
 /// Subscribes to the empty services, acknowledges their initial pushes, then stops reading.

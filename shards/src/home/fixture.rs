@@ -222,6 +222,13 @@ pub fn view(service: &ServiceKey, revision: u64) -> Arc<View> {
     Arc::new(View::build(&frame, std::iter::empty()))
 }
 
+/// A change of a service whose push the owner core has scheduled for `due_ms`.
+pub fn merged_change(service: &ServiceKey, revision: u64, due_ms: u64) -> CoreReply {
+    let mut view = view(service, revision);
+    Arc::get_mut(&mut view).unwrap().push_due_ms = due_ms;
+    CoreReply::ViewChanged { service: service.clone(), view }
+}
+
 pub fn body_text(body: &Body) -> String {
     String::from_utf8(body.json.chunks().concat()).unwrap()
 }

@@ -7,6 +7,7 @@ import os
 import sys
 import time
 
+from v2.nacos.common.client_config import TLSConfig
 from v2.nacos.common.client_config_builder import ClientConfigBuilder
 from v2.nacos.config.model.config_param import ConfigParam
 from v2.nacos.config.nacos_config_service import NacosConfigService
@@ -220,6 +221,14 @@ def settings(request):
     )
     config.set_update_cache_when_empty(True)
     config.disable_use_config_cache = True
+    prefix = "nacos_remote_client_rpc_tls_"
+    if prefix + "enable" in os.environ:
+        config.tls_config = TLSConfig(
+            enabled=True,
+            ca_file=os.environ[prefix + "trustCollectionChainPath"],
+            cert_file=os.environ[prefix + "certChainFile"],
+            key_file=os.environ[prefix + "certPrivateKey"],
+        )
     return config
 
 

@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, pushes, service};
+use crate::home::fixture::{Fixture, merged_change, pushes, service};
 use crate::key::ConnKey;
 use crate::limits::{FAN_OUT_SLICE, STORM_SERVICE_PERIOD_MS};
 use crate::message::{Message, PushKind};
@@ -21,6 +21,22 @@ fn first_change_is_pushed_immediately_and_ids_increase() {
     bench.notify_service_changed(&service(0), 3);
     let second = pushes(&bench.drain());
     assert!(second[0].0 > first[0].0);
+}
+
+#[test]
+fn merged_changes_wait_for_the_earliest_due_time_and_not_for_an_ack() {
+    let mut bench = Fixture::new(Settings::default());
+    let conn = bench.connect_subscriber(1, &service(0));
+    bench.notify_service_changed(&service(0), 2);
+    let id = pushes(&bench.drain())[0].0;
+
+    for (revision, delay_ms) in [(3, 1_000), (4, 500), (5, 1_500)] {
+        bench.deliver_reply(merged_change(&service(0), revision, bench.now_ms + delay_ms));
+    }
+    assert_eq!(bench.ack(conn, id, true), []);
+    assert_eq!(bench.advance(480), []);
+    assert_eq!(pushed_revisions(&bench.advance(40)), [5]);
+    assert_eq!(bench.advance(2_000), []);
 }
 
 #[test]

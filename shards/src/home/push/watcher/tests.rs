@@ -1,5 +1,5 @@
 use super::*;
-use crate::home::fixture::{Fixture, OWNER, view};
+use crate::home::fixture::{Fixture, OWNER, merged_change, view};
 use crate::key::{Core, CoreMap};
 use crate::message::call::{Call, RawName};
 use crate::message::effect::Effect;
@@ -54,6 +54,20 @@ fn core_request_kinds(effects: &[Effect]) -> Vec<&'static str> {
         other => panic!("{other:?}"),
     };
     effects.iter().map(name).collect()
+}
+
+#[test]
+fn only_merging_watchers_wait_for_the_due_time() {
+    let mut bench = Fixture::new(Settings::default());
+    watch(&mut bench, 1, 3);
+    deliver_subscribed_reply(&mut bench, 3);
+    let call = Call::Watch { name: RawName::from_key(&remote_service()), after: 3, merges: true };
+    bench.handle(Message::ApiCall { ticket: 2, call });
+
+    let change = merged_change(&remote_service(), 4, bench.now_ms + 500);
+    assert_eq!(view_replies(&bench.deliver_reply(change)), [(1, 4)]);
+    assert_eq!(view_replies(&bench.advance(480)), []);
+    assert_eq!(view_replies(&bench.advance(40)), [(2, 4)]);
 }
 
 #[test]
