@@ -37,6 +37,12 @@ impl ReceiveLimit {
     }
 }
 
+/// Whether the SDK repeats a query without a pause while its response is too large. Only such an
+/// SDK gets a delayed error instead; that error would stop the config listeners of the Rust SDK.
+pub fn repeats_oversized_queries(client_version: &str) -> bool {
+    client_version.starts_with("Nacos-Python-Client")
+}
+
 /// The first version of the Rust SDK that accepts `allIps`.
 const RUST_ALL_IPS_SINCE: [u32; 3] = [0, 5, 2];
 

@@ -1,8 +1,8 @@
 //! Keeps lists and configs from clients that cannot receive them.
 //!
-//! An SDK that is sent a message over its limit reconnects, and so loses its registrations. If the
-//! limit is certain, a push is withheld and a response is replaced by an error. If the application
-//! may have raised it, the message is sent, and a disconnect before its ack is reported.
+//! An SDK that is pushed a message over its limit reconnects, and so loses its registrations. If
+//! the limit is certain, the push is withheld. If the application may have raised it, the push is
+//! sent, and a disconnect before its ack is reported. An oversized response fails only its call.
 
 use crate::auth::Resource;
 use crate::home::context::Context;
@@ -12,7 +12,7 @@ use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::problems::{Kind, Report};
 use crate::response::naming::failure_in_place_of;
-use nacre_proto::quirks::ReceiveLimit;
+use nacre_proto::quirks::{ReceiveLimit, repeats_oversized_queries};
 
 /// Upper bound on the bytes that a message adds to its list or its JSON.
 const ENVELOPE_BYTES: usize = 256;
@@ -48,7 +48,7 @@ impl Context {
         is_oversized
     }
 
-    /// Responds with `body` and returns true, or with an error if the SDK cannot receive it.
+    /// Responds to a call. Returns false, and records a problem, if the SDK cannot receive `body`.
     pub(super) fn respond_if_fits<'a>(
         &mut self,
         waiter: Waiter,
@@ -63,12 +63,17 @@ impl Context {
             && connection.quirks.receive_limit == ReceiveLimit::Fixed
             && self.report_if_oversized(waiter.conn.slot, resource(), bytes, limit, turn)
         {
+            let profile = self.conns.try_profile(connection);
+            if !profile.is_some_and(|it| repeats_oversized_queries(&it.client_version)) {
+                self.conns.respond(waiter, body, turn);
+                return false;
+            }
+
             let text = format!(
                 "the response has {bytes} bytes, and this SDK accepts messages of up to {limit}; \
                  make the config or list smaller, or read it over HTTP"
             );
             let error = failure_in_place_of(&body, &text);
-            // The delay throttles SDKs, which retry until they succeed.
             self.conns.respond_after(waiter, error, REJECTION_DELAY_MS, turn);
             return false;
         }
