@@ -2,6 +2,7 @@
 
 use nacre_proto::client::Instance;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// The values of the metadata key `protocol` that mean HTTP/2 without TLS.
 const HTTP2_NAMES: [&str; 6] = ["grpc", "tri", "triple", "http2", "h2", "h2c"];
@@ -22,10 +23,31 @@ struct DubboEndpoint {
 }
 
 impl AppProtocol {
-    /// HTTP if no instance declares a protocol, and TCP if they declare different ones.
-    pub fn from_instances(instances: &[Instance]) -> Self {
-        let declared = instances.iter().filter_map(Self::from_instance);
-        declared.reduce(|a, b| if a == b { a } else { Self::Tcp }).unwrap_or(Self::Http)
+    /// Returns the protocol on `port`, or else on the lowest port, and keeps only the instances
+    /// that speak it. Spring and Dubbo often register different ports under one name, and istiod
+    /// applies an entry's protocol to the inbound ports of all its endpoints.
+    pub fn select_instances(instances: &mut Vec<Instance>, port: u16) -> Self {
+        let by_port = Self::by_port(instances);
+        let selected = by_port.get(&port.into()).or(by_port.values().next());
+
+        instances.retain(|instance| by_port.get(&instance.port) == selected);
+        selected.copied().unwrap_or(Self::Http)
+    }
+
+    /// A port has HTTP if no instance on it declares a protocol, and TCP if they disagree.
+    fn by_port(instances: &[Instance]) -> BTreeMap<i64, Self> {
+        let mut protocols = BTreeMap::new();
+        for instance in instances {
+            let Some(declared) = Self::from_instance(instance) else { continue };
+            if *protocols.entry(instance.port).or_insert(declared) != declared {
+                protocols.insert(instance.port, Self::Tcp);
+            }
+        }
+
+        for instance in instances {
+            protocols.entry(instance.port).or_insert(Self::Http);
+        }
+        protocols
     }
 
     fn from_instance(instance: &Instance) -> Option<Self> {

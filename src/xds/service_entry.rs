@@ -50,7 +50,6 @@ pub struct EntryParams {
     pub host: String,
     pub address: Ipv4Addr,
     pub port: u16,
-    pub protocol: AppProtocol,
     pub first_seen_ms: u64,
     pub options: EntryOptions,
 }
@@ -113,10 +112,11 @@ pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     format!("{first}-{}.{rest}", String::from_utf8_lossy(&hash[..HASH_DIGITS]))
 }
 
-pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> EncodedEntry {
-    let port_name = params.protocol.name();
+pub fn build(key: &ServiceKey, params: &EntryParams, mut instances: Vec<Instance>) -> EncodedEntry {
+    let protocol = AppProtocol::select_instances(&mut instances, params.port);
+    let port_name = protocol.name();
     let endpoints =
-        endpoints::usable_instances(instances).into_iter().map(|usable| WorkloadEntry {
+        endpoints::usable_instances(&instances).into_iter().map(|usable| WorkloadEntry {
             address: usable.ip.to_string(),
             ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
             labels: instance_labels(usable.instance),
@@ -124,7 +124,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
             weight: usable.weight,
         });
 
-    let is_declared = params.protocol == AppProtocol::Tcp || params.options.declares_http;
+    let is_declared = protocol == AppProtocol::Tcp || params.options.declares_http;
     let port = ServicePort {
         number: params.port.into(),
         protocol: if is_declared { port_name.to_ascii_uppercase() } else { String::new() },

@@ -1,6 +1,6 @@
 //! The xDS resources of a service at one revision. Each is encoded once.
 
-use super::app_protocol::{AppProtocol, uses_http2};
+use super::app_protocol::uses_http2;
 use super::endpoints::{self, Endpoints};
 use super::names::ResourceNames;
 use super::resource::{Resource, UnnamedResource};
@@ -25,7 +25,6 @@ pub struct ServiceState {
     pub port: u16,
     /// True if no instance can receive traffic.
     pub is_empty: bool,
-    protocol: AppProtocol,
     is_http2: bool,
     /// The cluster name that proxies use for this service.
     pub cluster_name: Rc<str>,
@@ -50,9 +49,9 @@ impl ServiceState {
         let lowest = lowest.filter(|port| *port > 0).min().unwrap_or_default();
         let port = previous.map_or(0, |previous| previous.port);
         let port = if port == 0 { lowest } else { port };
-        let (protocol, is_http2) = match previous {
-            Some(previous) if instances.is_empty() => (previous.protocol, previous.is_http2),
-            _ => (AppProtocol::from_instances(&instances), uses_http2(&instances)),
+        let is_http2 = match previous {
+            Some(previous) if instances.is_empty() => previous.is_http2,
+            _ => uses_http2(&instances),
         };
         let Endpoints { assignment, is_empty } = endpoints::build_endpoints(&instances);
         let cluster_name = match previous.filter(|previous| previous.port == port) {
@@ -64,7 +63,6 @@ impl ServiceState {
             view,
             port,
             is_empty,
-            protocol,
             is_http2,
             cluster_name,
             cluster: UnnamedResource::new(build_xds_cluster(is_http2).encode_to_vec()),
@@ -115,11 +113,10 @@ impl ServiceState {
             host,
             address: identity.address,
             port: self.port,
-            protocol: self.protocol,
             first_seen_ms,
             options,
         };
-        let entry = service_entry::build(&self.key, &params, &enabled_instances(&self.view));
+        let entry = service_entry::build(&self.key, &params, enabled_instances(&self.view));
         *cached = Some((identity, entry.clone()));
         Some(entry)
     }

@@ -96,7 +96,7 @@ fn http_is_declared_only_on_request_and_never_against_the_metadata() {
         ("dubbo", dubbo(80, "dubbo"), "TCP"),
         ("triple", dubbo(80, "tri"), "GRPC"),
         ("other-port", dubbo(20880, "dubbo"), "HTTP"),
-        ("mixed", json!({"protocol": "tri"}), "TCP"),
+        ("mixed", json!({}), "HTTP"),
     ];
 
     for declares_http in [false, true] {
@@ -112,6 +112,7 @@ fn http_is_declared_only_on_request_and_never_against_the_metadata() {
             let expected = if declares_http || protocol == "TCP" { protocol } else { "" };
             assert_eq!(entry.ports[0].protocol, expected, "{service}");
             assert_eq!(entry.addresses.len(), 1, "{service}");
+            assert_eq!(entry.endpoints.len(), 1, "{service}");
         }
     }
 }
