@@ -113,7 +113,8 @@ fn delete_namespace(session: &Session, force: bool, dry_run: bool) -> Result<(),
         return Err(Error::NotFound(unknown_namespace_message(session)));
     }
     let consequence = "deleting a namespace does not delete its configs and services; clients \
-                       still receive them, and they are listed again if the ID is recreated";
+                       still receive them, and they are listed again if the ID is recreated. \
+                       Its drafts, changes and baselines are deleted";
     match describe_contents(session) {
         Ok(None) => {}
         Ok(Some(contents)) if force => {

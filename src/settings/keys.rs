@@ -462,7 +462,7 @@ keys! {
         "Maximum size of the configs, persistent instances and service metadata in a namespace.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
         ValueType::Integer { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
-        "Free disk space in the data directory below which writes are rejected.";
+        "Free disk space in the data directory that a node needs to lead writes.";
     DATASOURCE = "spring.sql.init.platform", [],
         ValueType::Text("empty, derby, embedded, mysql or postgresql"), "",
         "Storage of configs, namespaces and users: embedded, or a database with Nacos' schema.";

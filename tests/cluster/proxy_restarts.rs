@@ -1,5 +1,5 @@
-//! A load balancer's restart, with clients that stand in for its connections. `tests/sdk/proxies.rs`
-//! has real proxies and SDKs.
+//! A load balancer's restart, with clients that stand in for its connections.
+//! `tests/sdk/proxies.rs` has real proxies and SDKs.
 
 use nacre_client::{Client, ServiceName, instance};
 use nacre_testkit::http::{get_json, metric};

@@ -510,7 +510,7 @@ impl<M: Machine> Inner<M> {
         }
         match &state {
             State::Ok if old != State::Starting => {
-                tracing::warn!(target: "nacre::raft::group", "writes are accepted again")
+                tracing::warn!(target: "nacre::raft::group", "disk space is available again")
             }
             State::ReadOnly(cause) => {
                 tracing::error!(
