@@ -2,6 +2,7 @@
 
 import base64
 import getpass
+import itertools
 import json
 import math
 import os
@@ -18,13 +19,18 @@ import time
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
+from link import SERVER_ADDRESS, limited_link
+
 # The variable with the location of each other server.
-PEERS = {"Nacos": "NACOS_HOME", "r-nacos": "RNACOS", "etcd": "ETCD"}
+PEERS = {"Nacos": "NACOS_HOME", "r-nacos": "RNACOS", "etcd": "ETCD", "previous": "NACRE_PREVIOUS"}
+ROOT = Path(__file__).resolve().parent.parent
+JAVA_SDK_VERSION = "2.5.1"
+JAVA_SUBSCRIBER = ROOT / f"target/bench-java-{JAVA_SDK_VERSION}"
 CPUS = sorted(os.sched_getaffinity(0))
 PORT = int(os.environ.get("PORT", "18848"))
 GRPC_OFFSET = 1000
@@ -43,6 +49,8 @@ NACOS_OPENS = ["java.lang", "java.lang.reflect", "java.util"]
 QUIET_FLEET = "fleet --keepalive 0s --change-every 0s --settle 0s --hold 60m --clients".split()
 # A subscriber's first push follows its subscription within this time.
 FIRST_PUSH_SECONDS = 1
+# nacre returns free memory to the kernel within this time.
+SETTLE_SECONDS = 10
 # For each request of `Server.http_requests`: the method, the path below /nacos/v1, and a pattern
 # for its response.
 HTTP_REQUESTS = {
@@ -76,13 +84,16 @@ class Setup:
     is_rsa: bool = False
     # The nodes of a cluster share the cores.
     nodes: int = 1
+    # Unless 0, the bandwidth from a single node to the generator. Needs a network namespace.
+    link_mbit_per_s: int = 0
 
     def ports(self) -> list[int]:
         """The HTTP port of each node."""
         return [PORT + 10 * node for node in range(self.nodes)]
 
     def addresses(self) -> str:
-        return ",".join(f"127.0.0.1:{port}" for port in self.ports())
+        host = SERVER_ADDRESS if self.link_mbit_per_s else "127.0.0.1"
+        return ",".join(f"{host}:{port}" for port in self.ports())
 
     def is_available(self) -> bool:
         return self.product not in PEERS or bool(os.environ.get(PEERS[self.product]))
@@ -105,7 +116,7 @@ def taskset(cpus: list[int]) -> list[str]:
 
 def security_settings(setup: Setup, data: Path) -> list[str]:
     if not setup.permissions:
-        return []
+        return ["nacos.core.auth.enabled=false"]
     auth, tls = "nacos.core.auth", "nacos.remote.server.rpc.tls"
     files = f"{'file:' if setup.product == 'Nacos' else ''}{data}/tls"
     key = base64.b64encode(secrets.token_bytes(48)).decode()
@@ -127,7 +138,8 @@ def replace_with_rsa(directory: Path) -> None:
 
 
 def nacre_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str]:
-    command = [str(binary), "--host", "127.0.0.1", "--port", str(port), "--data", f"{data}/nacre"]
+    host = "0.0.0.0" if setup.link_mbit_per_s else "127.0.0.1"
+    command = [str(binary), "--host", host, "--port", str(port), "--data", f"{data}/nacre"]
     settings = ["nacos.deployment.type=server", *security_settings(setup, data), *setup.settings]
     if setup.nodes > 1:
         (data / "secret").write_text(CLUSTER_SECRET)
@@ -246,6 +258,7 @@ def echo_command(nacre: Path, setup: Setup, _: Path, port: int) -> list[str]:
 # The command of each server, and the port offset and path of its readiness check, if it has one.
 PRODUCTS = {
     "nacre": (nacre_command, 0, "/nacos/v1/console/health/readiness"),
+    "previous": (nacre_command, 0, "/nacos/v1/console/health/readiness"),
     "Nacos": (nacos_command, 0, "/nacos/v1/console/health/readiness"),
     "r-nacos": (rnacos_command, 0, "/health"),
     "etcd": (etcd_command, GRPC_OFFSET, "/health"),
@@ -305,6 +318,18 @@ def create_user(process: subprocess.Popen[bytes], permissions: int) -> None:
     wait_for(process, PORT, f"/nacos/v1/ns/service/list?{query}")
 
 
+def build_java_subscriber() -> None:
+    """Downloads the Java SDK with Maven, and compiles Subscriber.java, unless that is done."""
+    source, compiled = ROOT / "bench/Subscriber.java", JAVA_SUBSCRIBER / "Subscriber.class"
+    if compiled.exists() and compiled.stat().st_mtime > source.stat().st_mtime:
+        return
+
+    maven = ["mvn", "-q", f"--file={ROOT}/tests/sdk/java/pom.xml", "dependency:copy-dependencies"]
+    maven += [f"-Dnacos.version={JAVA_SDK_VERSION}", f"-DoutputDirectory={JAVA_SUBSCRIBER}"]
+    subprocess.run(maven, check=True)
+    subprocess.run(["javac", "-cp", "*", "-d", ".", source], cwd=JAVA_SUBSCRIBER, check=True)
+
+
 def read_result(out: Path) -> Figures:
     """The figures of the generator's result file in `out`."""
     file = next(out.glob("*.hlog"), None)
@@ -346,11 +371,14 @@ class Server:
     binaries: Path
 
     def memory_bytes(self, field: str) -> int:
+        return sum(self.node_memory_bytes(field))
+
+    def node_memory_bytes(self, field: str) -> list[int]:
         status = "".join(Path(f"/proc/{pid}/status").read_text() for pid in self.pids)
         found = re.findall(rf"{field}:\s*(\d+) kB", status)
         if len(found) < len(self.pids):
             raise RunError("the server has exited; see server.log")
-        return sum(map(int, found)) * 1024
+        return [int(kib) * 1024 for kib in found]
 
     def cpu_seconds(self) -> float:
         # A process' CPU-time clock, as clock_getcpuclockid(3) computes it.
@@ -379,6 +407,10 @@ class Server:
                 figures = self.disconnects(int(count), out)
             case ["returns", count]:
                 figures = self.returns(int(count), out)
+            case ["aging", count]:
+                figures = self.aging(int(count))
+            case ["deployment", *options]:
+                figures = self.deployment(options, out)
             case ["http", request, "--duration", duration, "--warmup", warmup]:
                 self.http_requests(request, warmup)
                 figures = self.http_requests(request, duration)
@@ -399,16 +431,23 @@ class Server:
         if self.setup.product == "echo":
             options += [f"127.0.0.1:{GRPC_PORT}", *self.setup.settings]
         else:
-            options += [f"--target={self.setup.product}={self.setup.addresses()}"]
+            nodes = self.setup.addresses()
+            if self.setup.product == "Nacos" and arguments[0] == "rolling":
+                # Its first list comes from a cache, and may be incomplete. The generator accepts
+                # that only from a cluster.
+                nodes += f",{nodes}"
+            options += [f"--target={self.setup.product}={nodes}"]
             options += [f"--threads={len(cpus)}"]
         options += [f"--username={USER}"] if self.setup.permissions else []
         options += [f"--tls={self.data}/tls/authority.pem"] if self.setup.has_tls() else []
         command = [*taskset(cpus), str(self.binaries / "nacre-loadgen"), *arguments, *options]
         environment = os.environ | {"NACRE_LOADGEN_PASSWORD": PASSWORD}
+        rate = self.setup.link_mbit_per_s
         with (
+            limited_link(rate) if rate else nullcontext(list[str]()) as behind_link,
             open(out / "generator.log", "w") as log,
             subprocess.Popen(
-                command, env=environment, stdout=log, stderr=log, text=True
+                behind_link + command, env=environment, stdout=log, stderr=log, text=True
             ) as process,
         ):
             try:
@@ -420,6 +459,38 @@ class Server:
         with self.generator(arguments, out) as process:
             process.wait(RUN_SECONDS_MAX)
         return read_result(out)
+
+    def deployment(self, options: list[str], out: Path) -> Figures:
+        """Runs the scenario `rolling` with one more subscriber, a new JVM with the Java SDK."""
+        name = f"orders-{secrets.token_hex(2)}"
+        command = ["java", "-XX:+UseSerialGC", f"-Duser.home={self.data}", "-cp", ".:*"]
+        command += ["Subscriber", self.setup.addresses(), f"{name}-0000000"]
+        with subprocess.Popen(command, cwd=JAVA_SUBSCRIBER, stdout=subprocess.PIPE) as java:
+            try:
+                if not java.stdout or java.stdout.readline() != b"subscribed\n":
+                    raise RunError("the Java client did not subscribe")
+                figures = self.generate(["rolling", f"--name={name}", *options], out)
+                return figures | {"java_cpu_s": float(java.communicate(timeout=30)[0])}
+            finally:
+                java.kill()
+
+    def aging(self, count: int) -> Figures:
+        """Each node's memory before and after `count` updates of one config, one at a time."""
+        time.sleep(SETTLE_SECONDS)
+        new = self.node_memory_bytes("VmRSS")
+
+        for number, port in zip(range(count), itertools.cycle(self.setup.ports())):
+            form = {"dataId": "updated", "group": "G", "content": f"count={number}"}
+            if http(port, "/nacos/v1/cs/configs", **form) != b"true":
+                raise RunError(f"write {number} failed")
+
+        time.sleep(SETTLE_SECONDS)
+        aged = self.node_memory_bytes("VmRSS")
+        return {
+            "new_node_bytes": sum(new) / len(new),
+            "aged_node_bytes": sum(aged) / len(aged),
+            "growth_bytes_max": max(after - before for before, after in zip(new, aged)),
+        }
 
     def rest(self, seconds: float) -> Figures:
         """The CPU time of a node without clients, after the work of its start has ended."""

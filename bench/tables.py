@@ -1,5 +1,6 @@
 """The tables of bench/figures: a column for each server setup, and rows for each workload."""
 
+import os
 from dataclasses import dataclass
 
 from harness import CPUS, Setup
@@ -83,6 +84,9 @@ def latency(label: str, series: str) -> list[Row]:
     ]
 
 
+SENT = Row("sent to clients, KB per second", "received_bytes_per_second", 1e3)
+
+
 def cluster_rows(change: str) -> list[Row]:
     return [
         Row("cores used, all nodes", "server_cpu_share"),
@@ -142,6 +146,7 @@ class Workloads:
             *latency("registration to each subscriber", "change_each"),
             *latency("config change to each listener's new content", "known"),
             *latency("keepalive", "keepalive"),
+            SENT,
         ]
         warmups = self.seconds(5), self.seconds(JVM_WARMUP_SECONDS)
         return Workload(f"{arguments} --keep-configs", rows, "", True, *warmups)
@@ -150,7 +155,7 @@ class Workloads:
         arguments = f"production --applications {self.count(applications)} --keep-configs"
         arguments += f" --hold {self.seconds(15, 3)}"
         warmups = self.seconds(5), self.seconds(JVM_WARMUP_SECONDS)
-        return Workload(arguments, cluster_rows("registration"), "", True, *warmups)
+        return Workload(arguments, [*cluster_rows("registration"), SENT], "", True, *warmups)
 
     def rest(self) -> Workload:
         row = Row("without clients: CPU per node, ms per second", "node_cpu_ms_per_s")
@@ -230,9 +235,38 @@ class Workloads:
             Row("… during the deployment, ms", "beside_ns_p99", 1e6),
             Row("… ratio", "beside_p99_ratio"),
             Row("last batch to each subscriber's final list: p50, s", "final_list_ns_p50", 1e9),
+            Row("… maximum, s", "final_list_ns_max", 1e9),
+            Row("sent to all subscribers, GB", "received_bytes", 1e9),
             Row("peak resident memory, MiB", "peak_bytes", MIB),
         ]
         return Workload(f"{arguments} --quiet {self.seconds(4)} --every {self.seconds(3)}", rows)
+
+    def deployment(self, framework: str) -> Workload:
+        size = self.count(200)
+        subscribers = int(os.environ.get("SUBSCRIBERS", size))
+        arguments = (
+            f"deployment --instances {size} --subscribers {subscribers}"
+            f" --batch {size // 4} --every {self.seconds(8.5)} --staggered --isolated-changes 3"
+            f" --metadata {framework.lower()} --bystanders 1 --bystander-every 0s --quiet 2s"
+        )
+        rows = [
+            Row(f"**{framework}**: pushes per subscriber", "lists", subscribers),
+            Row("received per subscriber, MB", "received_bytes", subscribers * 1e6),
+            Row("CPU of the Java subscriber, s", "java_cpu_s"),
+            *latency("removal to each subscriber", "removal"),
+            *latency("addition to each subscriber", "addition"),
+            Row("isolated change to each subscriber: p50, ms", "isolated_ns_p50", 1e6),
+        ]
+        return Workload(arguments, rows)
+
+    def aging(self) -> Workload:
+        count = self.count(20_000)
+        rows = [
+            Row("resident memory per node, new, MiB", "new_node_bytes", MIB),
+            Row(f"… after {count:,} writes, MiB", "aged_node_bytes", MIB),
+            Row("largest growth of a node, MiB", "growth_bytes_max", MIB),
+        ]
+        return Workload(f"aging {count}", rows, needs_new_server=True)
 
     def engine(self) -> list[Workload]:
         many = self.count(1000)
@@ -272,10 +306,14 @@ def tables(scale: float) -> dict[str, Table]:
     stores = {name: Setup(name, nodes=3) for name in ["nacre", "etcd"]}
     patient = {"nacre": Setup(settings=("nacre.connection.idle-ms=900000",))}
     apis = {name: Setup(name) for name in ["nacre", "Nacos"]}
+    linked = {it: Setup(it, link_mbit_per_s=1000) for it in ["nacre", "previous", "Nacos"]}
+    pushers = {name: Setup(name, cores=2) for name in ["nacre", "Nacos"]}
+    deployments = [load.deployment("Spring"), load.deployment("Dubbo")]
     requests = load.saturating(*REQUESTS, jvm=JVM_REQUEST_WARMUP_SECONDS)
     requests += map(load.h2, [QUERY, READ, PUBLISH])
     return {
         "cluster": Table(clusters, [load.clustered(1000)]),
+        "aging": Table(clusters, [load.aging()]),
         "nodes": Table(sizes, [load.clustered(5000), load.rest()]),
         "writes": Table(stores, [load.writes()]),
         "dubbo": Table(sizes, [load.dubbo()]),
@@ -291,6 +329,8 @@ def tables(scale: float) -> dict[str, Table]:
         "handshakes": Table(keys, [load.handshakes()]),
         "polls": Table(nacre, [load.polls()]),
         "rolling": Table(nacre, [load.rolling()]),
+        "link": Table(linked, [load.rolling()]),
+        "deployment": Table(pushers, deployments, shared_column="Nacos"),
         "cores": Table(cores, load.saturating(QUERY, REGISTER)),
         "engines": Table(engines, load.engine()),
         "locks": Table(nacre | etcd, load.locks()),
