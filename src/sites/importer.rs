@@ -241,7 +241,8 @@ impl Importer {
     ) -> MirrorError {
         let namespace = follower.borrow().mirror().source_namespace.clone();
         let follow = async |connection: &Connection| {
-            let request = WatchExportsRequest { namespace: namespace.clone() };
+            let request =
+                WatchExportsRequest { namespace: namespace.clone(), accepts_patches: true };
             let mut stream = connection.open(wire::WATCH_EXPORTS, &request).await?;
             follower.borrow_mut().begin_stream(&server.authority());
 

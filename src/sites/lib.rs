@@ -15,6 +15,7 @@ mod follower;
 mod importer;
 mod limits;
 mod origin;
+mod patches;
 mod peers;
 mod publisher;
 mod state;

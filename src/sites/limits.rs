@@ -42,7 +42,7 @@ pub const STREAMS_MAX: usize = 1_024;
 /// A stream's message ends when it has reached this size.
 pub const MESSAGE_BYTES: usize = 32 << 10;
 
-/// Maximum encoded size of one service, which is always sent whole.
+/// Maximum encoded size of one service, which a new stream sends in one message.
 pub const SERVICE_BYTES_MAX: usize = 8 << 20;
 
 /// A larger service is not passed to a starting node, because it would not fit in a node query.

@@ -207,6 +207,7 @@ impl OriginService {
         let listed = self.config_state(&grant);
         let listing = self.list_configs(&grant).await?;
         let publisher = Publisher::new(grant.clone(), Arc::default(), listing);
+        let publisher = publisher.with_patches(request.accepts_patches);
         let stream = Stream { service: self, call, next_listing: RefCell::new(None) };
         future::or(stream.send_changes(publisher), stream.follow_configs(&grant, listed)).await
     }

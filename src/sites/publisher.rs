@@ -4,6 +4,7 @@
 //! message from the latest state. A slow reader therefore costs no more than a fast one.
 
 use crate::limits::{BATCH_BYTES, CONFIGS_MAX, MESSAGE_BYTES, SERVICE_BYTES_MAX};
+use crate::patches::PatchEncoder;
 use crate::wire::{self, Version};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::site::{
@@ -152,6 +153,8 @@ pub struct Publisher {
     service_patterns: Vec<Name>,
     listing: ConfigListing,
     services: Sent<ServiceKey>,
+    /// `None` if the reader needs whole services.
+    patches: Option<PatchEncoder>,
     configs: Sent<ConfigKey>,
     sent_exports: Option<Exports>,
 }
@@ -164,12 +167,17 @@ impl Publisher {
             service_patterns: Vec::new(),
             listing: ConfigListing::default(),
             services: Sent::new(),
+            patches: None,
             configs: Sent::new(),
             sent_exports: None,
         };
         publisher.set_sharing(sharing);
         publisher.set_configs(listing);
         publisher
+    }
+
+    pub fn with_patches(self, is_accepted: bool) -> Self {
+        Self { patches: is_accepted.then(PatchEncoder::default), ..self }
     }
 
     /// The epoch of the export rules that the next message follows.
@@ -239,7 +247,7 @@ impl Publisher {
             let (group, name) = (key.group(), key.service());
             let is_covered = wire::is_covered(&self.service_patterns, Kind::Service, group, name);
             let copy = self.sharing.copies.get(&key).filter(|_| is_covered);
-            let service = copy.map(|copy| wire::export_service(copy));
+            let mut service = copy.map(|copy| wire::export_service(copy));
 
             let size = service.as_ref().map_or(key.text().len(), Message::encoded_len);
             if size > SERVICE_BYTES_MAX {
@@ -248,6 +256,9 @@ impl Publisher {
             }
 
             if self.services.record(&key, service.as_ref().map(|it| it.fingerprint)) {
+                if let Some(patches) = &mut self.patches {
+                    patches.encode(&key, service.as_mut());
+                }
                 match service {
                     Some(service) => message.services.push(service),
                     None => message.removed_services.push(wire::name(group, name)),

@@ -94,6 +94,8 @@ impl World {
         let tables = &self.sites[1 - at].nodes[origin_node].tables;
         let listing = grant().list_configs(tables).unwrap();
         let publisher = Publisher::new(grant(), tables.sharing().load_full(), listing);
+        // Each site's second node reads as nacre 0.3 does.
+        let publisher = publisher.with_patches(node == 0);
         let stream = Stream { origin_node, publisher, in_flight: VecDeque::new() };
         self.sites[at].nodes[node].stream = Some(stream);
         self.follower(at, node).begin_stream("origin");

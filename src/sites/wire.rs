@@ -40,18 +40,21 @@ pub fn fingerprint(message: &impl Message) -> u64 {
     u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"))
 }
 
+/// Combines fingerprints, whatever their order.
+pub fn digest<'a>(fingerprints: impl IntoIterator<Item = &'a u64>) -> u64 {
+    fingerprints.into_iter().copied().fold(0, u64::wrapping_add)
+}
+
 pub fn export_service(copy: &SourceCopy) -> ExportedService {
     let mut service = ExportedService {
         name: Some(name(copy.key.group(), copy.key.service())),
-        instances: Vec::new(),
         protect_threshold: copy.metadata.map(|it| it.protect_threshold),
-        fingerprint: 0,
+        ..ExportedService::default()
     };
 
     // Nodes list a service's instances in different orders, so their hashes are summed.
     let instances: Vec<_> = copy.hosts.iter().map(export_instance).collect();
-    let sum = instances.iter().map(fingerprint).fold(0, u64::wrapping_add);
-    service.fingerprint = sum;
+    service.fingerprint = digest(instances.iter().map(|it| &it.fingerprint));
     service.fingerprint = fingerprint(&service);
 
     ExportedService { instances, ..service }
@@ -69,7 +72,10 @@ fn export_instance(host: &Host) -> ExportedInstance {
         persistent: !host.ephemeral(),
         metadata: pairs.iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
     };
-    ExportedInstance { instance: Some(instance), id: host.stored_id().to_owned() }
+
+    let id = host.stored_id().to_owned();
+    let exported = ExportedInstance { instance: Some(instance), id, fingerprint: 0 };
+    ExportedInstance { fingerprint: fingerprint(&exported), ..exported }
 }
 
 /// Builds the stored form of an instance of the mirrored service `key`.

@@ -1,7 +1,7 @@
 //! The mirrored services of one mirror, which it publishes as copies in the sharing table.
 
 use crate::error::MirrorError;
-use crate::wire;
+use crate::{patches, wire};
 use nacre_messages::sites::MirrorStatus;
 use nacre_proto::typed::site::{Checkpoint, ExportedService, Name};
 use nacre_shards::budget::usage::{Amount, Ledger};
@@ -10,7 +10,6 @@ use nacre_shards::config::sharing::rules::is_ai_registry_name;
 use nacre_shards::config::sharing::sites::Mirror;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::naming::host::Host;
 use nacre_shards::naming::sources::{Provenance, SourceCopy};
 use nacre_shards::naming::view::ServiceMetadata;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +23,8 @@ struct Held {
     copy: Arc<SourceCopy>,
     /// `None` if the copy must be rebuilt even though the origin's service is unchanged.
     fingerprint: Option<u64>,
+    /// The origin's fingerprints of the copy's instances, in the same order.
+    instance_fingerprints: Box<[u64]>,
 }
 
 #[derive(Debug)]
@@ -112,14 +113,21 @@ impl ServiceCopies {
         self.unlist(&key);
         self.digest = self.digest.wrapping_add(service.fingerprint);
 
-        let fingerprint = Some(service.fingerprint);
-        if self.held.get(&key).is_some_and(|old| old.fingerprint == fingerprint) {
+        // A copy from nacre 0.3 lacks the fingerprints of its instances, which patches refer to.
+        let instances_digest = wire::digest(service.instances.iter().map(|it| &it.fingerprint));
+        let is_unchanged = |old: &Held| {
+            old.fingerprint == Some(service.fingerprint)
+                && wire::digest(&old.instance_fingerprints) == instances_digest
+        };
+        // After an overflow, a patch may lack its base.
+        let is_skipped = service.patch.is_some() && self.overflow.is_some();
+        if is_skipped || self.held.get(&key).is_some_and(is_unchanged) {
             return Ok(());
         }
 
         // Skip what does not fit, and fail only at the checkpoint: its removals may make room.
-        let copy = self.build_copy(mirror, key, service)?;
-        if let Err(text) = self.store(mirror, Held { copy, fingerprint }) {
+        let new = self.build_copy(mirror, key, service)?;
+        if let Err(text) = self.store(mirror, new) {
             self.overflow.get_or_insert(text);
         }
         Ok(())
@@ -136,8 +144,8 @@ impl ServiceCopies {
         let result = services.iter().try_for_each(|service| {
             let key = service_key(mirror, service.name.as_ref())?;
             if !self.held.contains_key(&key) {
-                let copy = self.build_copy(mirror, key.clone(), service)?;
-                self.store(mirror, Held { copy, fingerprint: None })
+                let new = self.build_copy(mirror, key.clone(), service)?;
+                self.store(mirror, Held { fingerprint: None, ..new })
                     .map_err(MirrorError::TooLarge)?;
                 self.unlisted.insert(key);
             }
@@ -153,22 +161,39 @@ impl ServiceCopies {
         mirror: &Mirror,
         key: ServiceKey,
         service: &ExportedService,
-    ) -> Result<Arc<SourceCopy>, MirrorError> {
-        if service.instances.is_empty()
-            || is_ai_registry_name(Kind::Service, key.group(), key.service())
-        {
+    ) -> Result<Held, MirrorError> {
+        let base = self.held.get(&key).filter(|it| it.fingerprint.is_some());
+        let kept = service.patch.as_ref().zip(base).map(|(patch, base)| {
+            patches::kept_instances(patch, &base.copy.hosts, &base.instance_fingerprints)
+        });
+        let (mut hosts, mut fingerprints) = kept.unwrap_or_default();
+        for instance in &service.instances {
+            hosts.push(wire::import_instance(mirror, &key, instance)?);
+            fingerprints.push(instance.fingerprint);
+        }
+
+        let digest = wire::digest(&fingerprints);
+        if service.patch.as_ref().is_some_and(|patch| patch.instances_digest != digest) {
+            let text = format!("the digest of service {} differs", key.grouped());
+            return Err(MirrorError::Protocol(text));
+        }
+        if hosts.is_empty() || is_ai_registry_name(Kind::Service, key.group(), key.service()) {
             let text = format!("service {} is empty or reserved", key.grouped());
             return Err(MirrorError::Protocol(text));
         }
 
-        let hosts = service.instances.iter().map(|it| wire::import_instance(mirror, &key, it));
-        Ok(Arc::new(SourceCopy {
-            hosts: hosts.collect::<Result<Vec<Host>, _>>()?.into(),
+        let copy = Arc::new(SourceCopy {
+            hosts: hosts.into(),
             metadata: service.protect_threshold.map(|it| ServiceMetadata { protect_threshold: it }),
             paced_until_ms: 0,
             provenance: self.provenance,
             key,
-        }))
+        });
+        Ok(Held {
+            copy,
+            fingerprint: Some(service.fingerprint),
+            instance_fingerprints: fingerprints.into(),
+        })
     }
 
     /// Fails, and keeps the old copy, if the new one exceeds a quota.

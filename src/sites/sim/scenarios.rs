@@ -245,3 +245,45 @@ fn too_many_exported_configs_fail_the_listing() {
     let error = grant().list_configs(&world.sites[1].nodes[0].tables).unwrap_err();
     assert!(error.contains("more than 10000 configs"), "{error}");
 }
+
+/// Replaces one of 50 instances, and leaves the message about it in flight to both nodes.
+fn world_with_a_replaced_instance() -> World {
+    let mut world = world_with_configs(0, 0);
+    (1..=50).for_each(|port| world.sites[1].set_instance("shop-b", port, true, world.now));
+    world.settle(2);
+
+    world.sites[1].set_instance("shop-b", 1, false, world.now);
+    world.sites[1].set_instance("shop-b", 51, true, world.now);
+    world.advance(1_000);
+    (0..2).for_each(|node| world.send(0, node, false));
+    world
+}
+
+fn message_in_flight(world: &World, node: usize) -> WatchExportsResponse {
+    world.sites[0].nodes[node].stream.as_ref().unwrap().in_flight[0].clone()
+}
+
+#[test]
+fn a_reader_that_accepts_patches_receives_only_the_changed_instances() {
+    let mut world = world_with_a_replaced_instance();
+    let counts = [0, 1].map(|node| message_in_flight(&world, node).services[0].instances.len());
+    assert_eq!(counts, [1, 50]);
+
+    world.settle(2);
+    assert_eq!(ports(&mut world, MIRROR, "shop-b"), Vec::from_iter(2..=51));
+    assert_eq!(world.mirrored_ports(0, 0), world.mirrored_ports(0, 1));
+}
+
+#[test]
+fn a_patch_that_does_not_match_ends_the_stream_and_keeps_the_copy() {
+    let mut world = world_with_a_replaced_instance();
+    let mut message = message_in_flight(&world, 0);
+    message.services[0].patch.as_mut().unwrap().removed_fingerprints.clear();
+
+    let now = world.now;
+    let result = world.follower(0, 0).receive(message, now);
+    assert!(matches!(result, Err(MirrorError::Protocol(_))), "{result:?}");
+
+    world.advance(1_000);
+    assert_eq!(ports(&mut world, MIRROR, "shop-b"), Vec::from_iter(1..=50));
+}
