@@ -162,11 +162,13 @@ impl Importer {
     /// Until the origin has been read, takes the copies of each other node once.
     async fn copy_from_peers(&self, follower: &RefCell<Follower>) {
         let mut copied = BTreeSet::new();
+        let mut positions = BTreeMap::new();
         while !self.is_standalone && follower.borrow().needs_peer_copies() {
             for member in self.members.snapshot().iter() {
+                let position = positions.entry(member.node).or_default();
                 if member.status == MemberStatus::Up
                     && !copied.contains(&member.node)
-                    && self.copy_from_peer(follower, member).await.is_some()
+                    && self.copy_from_peer(follower, member, position).await.is_some()
                 {
                     copied.insert(member.node);
                     if !self.tables.is_ready() {
@@ -179,16 +181,23 @@ impl Importer {
         }
     }
 
-    /// Returns `None` if the peer must be asked again.
-    async fn copy_from_peer(&self, follower: &RefCell<Follower>, member: &Member) -> Option<()> {
+    /// Returns `None` if the peer must be asked again, from `position`.
+    async fn copy_from_peer(
+        &self,
+        follower: &RefCell<Follower>,
+        member: &Member,
+        position: &mut [String; 2],
+    ) -> Option<()> {
         let namespace = follower.borrow().mirror().namespace.clone();
-        let mut position = Some(Default::default());
 
-        while let Some(after) = position.filter(|_| follower.borrow().needs_peer_copies()) {
+        while follower.borrow().needs_peer_copies() {
+            let after = position.clone();
             let bytes =
                 self.api.fetch_mirror_page(member.clone(), namespace.clone(), after).await?;
             let page = WatchExportsResponse::decode(&*bytes).ok()?;
-            position = peers::next_position(&page);
+            let Some(next) = peers::next_position(&page) else { break };
+            *position = next;
+            self.state.count_peer_page();
 
             if let Err(error) = self.change(follower, |it, _| it.add_peer_copies(&page.services)) {
                 self.record_error(follower, format!("{}: {error}", member.address), true);

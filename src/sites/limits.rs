@@ -48,7 +48,7 @@ pub const SERVICE_BYTES_MAX: usize = 8 << 20;
 /// A larger service is not passed to a starting node, because it would not fit in a node query.
 pub const PEER_SERVICE_BYTES_MAX: usize = 4 << 20;
 
-/// How long a starting node waits for its peers' copies before it serves clients without them.
+/// How long a starting node waits for the next page of its peers' copies before it serves clients.
 pub const PEER_COPY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum size of a message that an importer accepts. The largest config must fit.

@@ -13,12 +13,13 @@ use nacre_node::telemetry::members::{MemberStatus, Members};
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::site::{GetOriginRequest, GetOriginResponse};
-use nacre_runtime::executor::{sleep, with_timeout};
+use nacre_runtime::executor::{now, sleep};
 use nacre_shards::config::sharing::sites::Site;
 use nacre_shards::config::table::Tables;
 use nacre_transport::grpc::Status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// One per node.
 #[derive(Debug)]
@@ -27,6 +28,8 @@ pub struct SiteState {
     readers: ArcSwap<Vec<Arc<ExportReader>>>,
     /// The mirrors and the nodes whose copies of them this node has taken while it was starting.
     peer_copies: ArcSwap<BTreeSet<(String, u64)>>,
+    /// The number of pages that other nodes have sent.
+    peer_pages: AtomicU64,
     /// Wakes the origin's streams on all cores.
     changed: Arc<Event>,
     /// By reason: unavailable, denied, limit, protocol, write.
@@ -62,39 +65,60 @@ impl SiteState {
             SharedCounter::new("nacre_export_errors", help, [("reason", reason)])
         });
 
-        let (statuses, readers, peer_copies) = Default::default();
-        Arc::new(Self { statuses, readers, peer_copies, changed, mirror_errors, rejected_calls })
+        let (statuses, readers, peer_copies, peer_pages) = Default::default();
+        Arc::new(Self {
+            statuses,
+            readers,
+            peer_copies,
+            peer_pages,
+            changed,
+            mirror_errors,
+            rejected_calls,
+        })
     }
 
     /// Waits until each mirror has the instances of its origin, or those of every reachable member.
     /// Call it after the node has joined its cluster, and before it serves clients.
     pub async fn wait_for_mirrors(&self, tables: &Tables, members: &Members) {
-        let copied = async {
-            while let Some(mirror) = self.first_incomplete_mirror(tables, members) {
-                let reason = format!("waiting for the instances of the mirror {mirror}");
-                members.set_alert("startup", Some(reason));
-                sleep(POLL_INTERVAL).await;
+        let mut progress = (0, now());
+        while let Some(mirror) = self.first_incomplete_mirror(tables, members) {
+            let pages = self.peer_pages.load(Ordering::Relaxed);
+            if pages != progress.0 {
+                progress = (pages, now());
+            } else if now() >= progress.1 + PEER_COPY_TIMEOUT {
+                let [unavailable, ..] = &self.mirror_errors;
+                unavailable.inc();
+                tracing::warn!(target: "nacre::sites", "timed out waiting for the mirrored instances of other members");
+                break;
             }
-        };
 
-        if with_timeout(PEER_COPY_TIMEOUT, copied).await.is_none() {
-            let [unavailable, ..] = &self.mirror_errors;
-            unavailable.inc();
-            tracing::warn!(target: "nacre::sites", "timed out waiting for the mirrored instances of other members");
+            let reason = format!("waiting for the instances of the mirror {mirror}");
+            members.set_alert("startup", Some(reason));
+            sleep(POLL_INTERVAL).await;
         }
         members.set_alert("startup", None);
     }
 
     fn first_incomplete_mirror(&self, tables: &Tables, members: &Members) -> Option<String> {
         let (statuses, copies) = (self.statuses.load(), self.peer_copies.load());
+        let has_quorum = members.health().is_some_and(|it| it.has_quorum);
         let members = members.snapshot();
+
+        // A running peer counts as down until this node's link to it is open. A quorum proves
+        // that there is one.
+        let has_peer = has_quorum && members.iter().filter(|it| it.is_voter).count() > 1;
         let is_complete = |mirror: &str| {
             let mut peers = members.iter().filter(|it| it.status == MemberStatus::Up);
             statuses.iter().any(|it| it.namespace_id == mirror && it.age_ms.is_some())
                 || peers.all(|peer| copies.contains(&(mirror.to_owned(), peer.node)))
+                    && (!has_peer || copies.iter().any(|(copied, _)| copied == mirror))
         };
 
         tables.sharing().rules().sites.mirrors.keys().find(|it| !is_complete(it)).cloned()
+    }
+
+    pub(crate) fn count_peer_page(&self) {
+        self.peer_pages.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn record_peer_copy(&self, mirror: &str, node: u64) {

@@ -161,5 +161,10 @@ fn send_query<'a>(
 async fn decode_reply(result: Result<CallResult, CallError>) -> Option<Value> {
     let Ok(CallResult::Distro(reply)) = result else { return None };
     let Reply::QueryResponse { response: result } = *reply else { return None };
+
+    // A string builds no tree, so a mirror's page need not wait for the low-priority job thread.
+    if result.starts_with(b"\"") {
+        return serde_json::from_slice(&result).ok();
+    }
     memory::parse_json(result.len(), move || serde_json::from_slice(&result).ok()).await.ok()?
 }
