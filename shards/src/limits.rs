@@ -271,9 +271,10 @@ pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 /// delay requests. Each change may build an instance list (about 1 µs for ten instances).
 pub const CHANGES_PER_TURN_MAX: usize = 1_024;
 
-/// Rebuilds of a service's instance list pause for 1 ms per this many instances. A rebuild costs
-/// about 0.1 µs per instance, so even constant changes take only a few percent of a core.
+/// Rebuilds of a service's instance list pause for [`CHANGE_PACE_MS`] per this many instances. A
+/// running fan-out also compresses each version, which takes about 1 ms for them.
 pub const CHANGE_PACE_INSTANCES: usize = 256;
+pub const CHANGE_PACE_MS: u64 = 8;
 
 /// Maximum pause between two rebuilds of a service's instance list. Equals Nacos' push delay.
 pub const CHANGE_PACE_MS_MAX: u64 = 500;

@@ -2,7 +2,7 @@
 
 use crate::containers::index::RecordIndex;
 use crate::key::ServiceKey;
-use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS_MAX};
+use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
 use crate::naming::host::Host;
 use crate::naming::linked::SourceSelection;
@@ -313,8 +313,8 @@ impl Service {
             if now_ms < self.paced_until_ms {
                 return None;
             }
-            let pause_ms = self.view(context).len() / CHANGE_PACE_INSTANCES;
-            self.paced_until_ms = now_ms + (pause_ms as u64).min(CHANGE_PACE_MS_MAX);
+            let steps = (self.view(context).len() / CHANGE_PACE_INSTANCES) as u64;
+            self.paced_until_ms = now_ms + (steps * CHANGE_PACE_MS).min(CHANGE_PACE_MS_MAX);
         }
         Some(self.view(context))
     }

@@ -344,7 +344,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
         2,
         "the first is not delayed"
     );
-    for tick in [1, 3] {
+    for tick in [1, 24] {
         for (key, slot) in [(&large, 3), (&small, 3)] {
             let core_request =
                 publish(waiter(1, slot), key, single_instance(key, &format!("new-{tick}")));
@@ -355,14 +355,14 @@ fn large_list_is_not_rebuilt_for_every_change() {
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
         assert!(state.drain(at(tick), &mut unlimited_credit(), &mut vec![]), "reported as blocked");
     }
-    let (changes, _) = drain_due(&mut state, at(4), &mut unlimited_credit());
+    let (changes, _) = drain_due(&mut state, at(25), &mut unlimited_credit());
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
     assert!(!state.has_pending_output());
     // If a query has already rebuilt the instance list, the list is pushed without delay.
-    state.handle(at(4), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
-    assert!(query_list(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
-    assert_eq!(drain_due(&mut state, at(4), &mut unlimited_credit()).0.len(), 2);
+    state.handle(at(25), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
+    assert!(query_list(&mut state, at(25), &large).0.contains(&"newer".to_owned()));
+    assert_eq!(drain_due(&mut state, at(25), &mut unlimited_credit()).0.len(), 2);
 }
 
 #[test]
