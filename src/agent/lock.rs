@@ -16,7 +16,7 @@ use crate::error::Error;
 use crate::process::ProcessTable;
 use crate::report::Report;
 use crate::run::block_on;
-use crate::settings::connection::{self, ConnectionSettings};
+use crate::settings::connection::{ConnectionSettings, SelectDefaults};
 use crate::settings::options::ConnectionOptions;
 use crate::settings::value::{Delay, NonZeroDuration};
 use channel::{WatchdogMessage, WatchdogSender};
@@ -77,7 +77,7 @@ impl Options {
 ///
 /// # Errors
 /// A setting is invalid, the command cannot be started, or the lock was not acquired or was lost.
-pub fn run(mut options: Options) -> Result<u8, Error> {
+pub fn run(mut options: Options, select: SelectDefaults<'_>) -> Result<u8, Error> {
     if options.watchdog {
         return block_on(watchdog::run(&options.command, options.stop_timeout()));
     }
@@ -91,8 +91,11 @@ pub fn run(mut options: Options) -> Result<u8, Error> {
     if options.stop_timeout() > options.lease.0 / 2 {
         return Err(Error::Settings("--stop-timeout must be at most half of --lease".into()));
     }
-    connection::apply_environment(&mut options.connection);
-    let connection = ConnectionSettings::new(&options.connection, None).map_err(Error::Settings)?;
+
+    let defaults = select(&options.connection).map_err(Error::Settings)?;
+    defaults.apply(&mut options.connection);
+    let connection =
+        ConnectionSettings::new(&options.connection, &defaults, None).map_err(Error::Settings)?;
     if connection.exposes_credentials() {
         tracing::warn!(target: LOG, "credentials are sent without TLS");
     }

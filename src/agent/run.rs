@@ -4,6 +4,7 @@ use crate::context::{Context, FileState, wait_for};
 use crate::error::Error;
 use crate::files::render::{self, FileError};
 use crate::settings::Settings;
+use crate::settings::connection::SelectDefaults;
 use crate::settings::options::Options;
 use crate::signals::Signals;
 use crate::store::Origin;
@@ -18,8 +19,8 @@ use tokio::time::{sleep, timeout};
 /// Startup waits this many request timeouts for a server that is reachable but unresponsive.
 const STARTUP_TIMEOUTS: u32 = 3;
 
-pub fn run(options: Options) -> Result<u8, Error> {
-    let settings = Settings::load(options).map_err(Error::Settings)?;
+pub fn run(options: Options, select: SelectDefaults<'_>) -> Result<u8, Error> {
+    let settings = Settings::load(options, select).map_err(Error::Settings)?;
     if let Some(path) = settings.cache.as_ref().filter(|path| cache::is_unrelated_file(path)) {
         let path = path.display();
         return Err(Error::Settings(format!(

@@ -11,7 +11,7 @@ pub mod value;
 use crate::atomic;
 use crate::limits::{SERVICES_MAX, WATCHES_MAX};
 use crate::store::Key;
-use connection::ConnectionSettings;
+use connection::{ConnectionSettings, Defaults, SelectDefaults};
 use file::OutputFile;
 use options::{FileOptions, Options, ServiceOptions};
 use rustix::process::Signal;
@@ -66,18 +66,43 @@ pub struct ChildSettings {
     pub stop_timeout: Duration,
 }
 
+/// Completes the flags with the environment, then the settings file, then the context.
+fn merge_sources(
+    mut flags: Options,
+    select: SelectDefaults<'_>,
+) -> Result<(Options, Defaults), String> {
+    let file = flags.settings.as_deref().map(document::parse).transpose()?.unwrap_or_default();
+    let mut merged = flags.clone();
+    merged.merge(file.clone());
+    if merged.connection.context.is_some() && merged.connection.server.is_some() {
+        return Err("--context conflicts with `server` in the settings file".into());
+    }
+
+    let defaults = select(&merged.connection)?;
+    let apply_defaults = |options: &mut Options| {
+        defaults.apply(&mut options.connection);
+        defaults.fill(&mut options.namespace, "NACRE_NAMESPACE");
+    };
+    if !defaults.is_from_context {
+        apply_defaults(&mut flags);
+    }
+    flags.merge(file);
+    apply_defaults(&mut flags);
+    Ok((flags, defaults))
+}
+
 impl Settings {
-    pub fn load(mut options: Options) -> Result<Self, String> {
-        connection::apply_environment(&mut options.connection);
-        options.namespace = options.namespace.or_else(|| connection::env_var("NACRE_NAMESPACE"));
-        if let Some(path) = options.settings.clone() {
-            options.merge(document::parse(&path)?);
-        }
+    pub fn load(flags: Options, select: SelectDefaults<'_>) -> Result<Self, String> {
+        let (options, defaults) = merge_sources(flags, select)?;
         let group = options.group.as_deref().unwrap_or("DEFAULT_GROUP");
         let debounce = options.debounce.map_or(Duration::from_millis(200), |it| it.0);
         let settings = Self {
-            connection: ConnectionSettings::new(&options.connection, options.namespace.as_deref())?
-                .into(),
+            connection: ConnectionSettings::new(
+                &options.connection,
+                &defaults,
+                options.namespace.as_deref(),
+            )?
+            .into(),
             once: options.once.map(|it| it.0).or(options.dry_run.then_some(ONCE_TIMEOUT)),
             is_dry_run: options.dry_run,
             cache: options.cache.clone(),

@@ -1,6 +1,8 @@
 use crate::cli::command::Command;
-use nacre_agent::{Error, LogWriter, Options, lock};
+use crate::cli::context;
+use nacre_agent::{ConnectionOptions, Defaults, Error, LogWriter, Options, lock};
 use nacre_node::telemetry::log;
+use nacre_remote::args::ConnectionArgs;
 use nacre_remote::variable::{self, Environment};
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::process::ExitCode;
@@ -64,7 +66,7 @@ pub fn run(
         ));
     }
     init_log(environment, DEFAULT_LOG_FILTER)?;
-    exit_code(nacre_agent::run(options.clone()))
+    exit_code(nacre_agent::run(options.clone(), &|it| select_defaults(it, environment)))
 }
 
 pub fn run_lock(
@@ -79,7 +81,19 @@ pub fn run_lock(
         ));
     }
     init_log(environment, "warn")?;
-    exit_code(lock::run(options.clone()))
+    exit_code(lock::run(options.clone(), &|it| select_defaults(it, environment)))
+}
+
+fn select_defaults(
+    options: &ConnectionOptions,
+    environment: &Environment,
+) -> Result<Defaults, String> {
+    let ConnectionOptions { context, server, user, .. } = options.clone();
+    let connection = ConnectionArgs { context, server, user, ..ConnectionArgs::default() };
+    let resolved = context::resolve(&connection, environment).map_err(|error| error.to_string())?;
+
+    resolved.announce();
+    Ok(Defaults { is_from_context: resolved.name.is_some(), variables: resolved.environment })
 }
 
 fn init_log(environment: &Environment, default_filter: &str) -> Result<(), FatalError> {

@@ -52,31 +52,48 @@ impl Secret {
     }
 }
 
-pub fn apply_environment(options: &mut ConnectionOptions) {
-    fn fill_from_env<T: From<String>>(option: &mut Option<T>, name: &str) {
-        *option = option.take().or_else(|| env_var(name).map(T::from));
-    }
-    fill_from_env(&mut options.server, "NACRE_SERVER");
-    fill_from_env(&mut options.context_path, "NACRE_CONTEXT_PATH");
-    fill_from_env(&mut options.ca_file, "NACRE_CA_FILE");
-    if options.token_file.is_none() {
-        fill_from_env(&mut options.user, "NACRE_USER");
-    }
+/// The values for options that are not set, by the names of their environment variables.
+pub struct Defaults {
+    pub variables: Vec<(String, String)>,
+    pub is_from_context: bool,
 }
 
-pub fn env_var(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+/// Chooses between the environment and a context, as for every other command.
+pub type SelectDefaults<'a> = &'a dyn Fn(&ConnectionOptions) -> Result<Defaults, String>;
+
+impl Defaults {
+    pub(crate) fn get(&self, name: &str) -> Option<String> {
+        let (_, value) = self.variables.iter().find(|(other, _)| other == name)?;
+        (!value.is_empty()).then(|| value.clone())
+    }
+
+    pub(crate) fn fill<T: From<String>>(&self, option: &mut Option<T>, name: &str) {
+        *option = option.take().or_else(|| self.get(name).map(T::from));
+    }
+
+    pub(crate) fn apply(&self, options: &mut ConnectionOptions) {
+        self.fill(&mut options.server, "NACRE_SERVER");
+        self.fill(&mut options.context_path, "NACRE_CONTEXT_PATH");
+        self.fill(&mut options.ca_file, "NACRE_CA_FILE");
+        if options.token_file.is_none() {
+            self.fill(&mut options.user, "NACRE_USER");
+        }
+    }
 }
 
 impl ConnectionSettings {
-    pub fn new(options: &ConnectionOptions, namespace: Option<&str>) -> Result<Self, String> {
+    pub fn new(
+        options: &ConnectionOptions,
+        defaults: &Defaults,
+        namespace: Option<&str>,
+    ) -> Result<Self, String> {
         let addresses =
             list::words_or_whole_input(options.server.as_deref().unwrap_or("127.0.0.1"));
         let servers = addresses.map(|address| parse_server(address, options));
         let servers = servers.collect::<Result<_, _>>();
         Ok(Self {
             servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,
-            login: parse_login(options)?,
+            login: parse_login(options, defaults)?,
             timeout: options.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0),
             namespace: namespace.unwrap_or("public").to_owned(),
         })
@@ -128,12 +145,12 @@ fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, String> {
         .map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn parse_login(options: &ConnectionOptions) -> Result<Login, String> {
+fn parse_login(options: &ConnectionOptions, defaults: &Defaults) -> Result<Login, String> {
     let file = |path: &PathBuf| input::read_secret(path).map(|_| Secret::File(path.clone()));
     if let Some(path) = &options.token_file {
         return Ok(Login::Token(file(path)?));
     }
-    let [password, token] = SECRET_VARIABLES.map(|name| env_var(name).map(Secret::Value));
+    let [password, token] = SECRET_VARIABLES.map(|name| defaults.get(name).map(Secret::Value));
     let password = options.password_file.as_ref().map(file).transpose()?.or(password);
     match (options.user.clone(), password, token) {
         (Some(user), Some(password), _) => Ok(Login::Password { user, password }),

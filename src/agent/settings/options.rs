@@ -156,6 +156,9 @@ pub struct Options {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionOptions {
+    /// Context with the servers and the login (NACRE_CONTEXT; default: the selected one)
+    #[arg(long, value_name = "NAME", conflicts_with = "server")]
+    pub context: Option<String>,
     /// HOST, HOST:PORT or URL with the HTTP port; separate the nodes of one cluster by commas
     /// (NACRE_SERVER; default 127.0.0.1:8848)
     #[arg(long, short, value_name = "ADDRESS")]

@@ -10,6 +10,7 @@ use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_remote::args::ConnectionArgs;
 use nacre_remote::client::parse_servers;
 use nacre_remote::http::MIGRATION_USER_AGENT;
+use nacre_remote::variable::{self, get_variable};
 use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::TrustRoots;
 use std::path::{Path, PathBuf};
@@ -68,7 +69,8 @@ pub struct SourceAccess {
 /// The address and the credentials of the new server.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct TargetAccess {
-    /// Address of the new server [default: the selected context's first, or http://127.0.0.1:8848]
+    /// Address of the new server [default: the first of NACRE_SERVER or of the selected context,
+    /// or http://127.0.0.1:8848]
     #[arg(long, value_name = "ADDRESS")]
     to: Option<String>,
     /// Context with the address, the CA and the login of the new server (NACRE_CONTEXT)
@@ -161,7 +163,7 @@ impl TargetAccess {
         Ok(target)
     }
 
-    /// Takes the first server of the context, if one applies, and its login unless flags give one.
+    /// Takes the first server of the environment or context, and its login unless flags give one.
     fn apply_context(
         &self,
         target: &mut Remote,
@@ -169,7 +171,7 @@ impl TargetAccess {
     ) -> Result<(), nacre_remote::Error> {
         let options = ConnectionArgs { context: self.context.clone(), ..ConnectionArgs::default() };
         let resolved = context::resolve(&options, environment)?;
-        if resolved.name.is_none() {
+        if get_variable(&resolved.environment, variable::SERVER).is_none() {
             return Ok(());
         }
         resolved.announce();
