@@ -265,11 +265,13 @@ impl NodeCommand {
         match self {
             Self::Inspect { action, .. } => matches!(action, Some(InspectAction::Backups { .. })),
             Self::User { action, .. } => matches!(action, UserAction::Admin(_)),
-            Self::Cluster { action, .. } => {
-                matches!(action, ClusterAction::Recover | ClusterAction::Reset)
-            }
+            Self::Cluster { .. } => self.replaces_data(),
             other => other.connection().is_none(),
         }
+    }
+
+    pub fn replaces_data(&self) -> bool {
+        matches!(self, Self::Cluster { action: ClusterAction::Recover | ClusterAction::Reset, .. })
     }
 
     pub fn is_write(&self) -> bool {

@@ -8,6 +8,8 @@ use crate::cli::command::{
 };
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, context, help, load, manual, prompt, remote};
+use crate::settings::keys;
+use crate::settings::source::Origin;
 use crate::startup::saved_instances::carry_over;
 use clap::CommandFactory;
 use nacre_api::local_admin::wire::{
@@ -80,6 +82,15 @@ pub fn run(
         },
         Tool::Restore { directory, replace, plaintext, .. } => {
             let settings = load::load_settings(command, environment)?;
+            let is_configured = settings
+                .inventory
+                .effective
+                .iter()
+                .any(|it| it.key == keys::DATA.name && it.origin != Origin::Default);
+            if *replace && !is_configured {
+                return print_result(Err(unnamed_directory_error()));
+            }
+
             let options = restore::RestoreOptions {
                 address: settings.grpc.first().map(ToString::to_string).unwrap_or_default(),
                 kms: settings.kms.as_ref(),
@@ -104,6 +115,11 @@ fn dispatch_node_command(
     let selected = remote::select_cluster(tool, command, &environment, || data().ok());
 
     let Some(resolved) = selected.map_err(fatal)? else {
+        let is_named = command.data.is_some() || get_variable(&environment, "NACRE_DATA").is_some();
+        if tool.replaces_data() && !is_named {
+            return print_result(Err(unnamed_directory_error()));
+        }
+
         let path = data()?;
         let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
         silence_file_check_panics();
@@ -116,6 +132,12 @@ fn dispatch_node_command(
     }
     let namespace = get_variable(&resolved.environment, variable::NAMESPACE).unwrap_or(PUBLIC);
     print_result(run_node_command(tool, &Target::Cluster(Cluster(&client)), namespace))
+}
+
+fn unnamed_directory_error() -> CommandError {
+    CommandError::cannot_run(
+        "this command replaces a node's data, so it uses no default directory; specify --data",
+    )
 }
 
 fn print_result(result: ToolResult) -> Result<ExitCode, FatalError> {
