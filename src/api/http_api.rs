@@ -31,6 +31,7 @@ mod memory;
 mod namespace;
 mod node;
 mod node_info;
+mod nodes;
 pub mod operation;
 mod operator;
 pub mod ops;
@@ -191,7 +192,7 @@ impl Api {
     /// Handles a query from another cluster node. An unknown query gets an empty reply.
     pub fn handle_node_query(&self, query: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
-        Box::pin(async move { console_api::nodes::handle_node_query(&api, &query).await })
+        Box::pin(async move { console_api::handle_node_query(&api, &query).await })
     }
 
     pub fn buffered_body_bytes(&self) -> usize {

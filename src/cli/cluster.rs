@@ -129,7 +129,9 @@ impl Cluster<'_> {
             if is_services { ("service", "subscribers") } else { ("data_id", "listeners") };
         let mut rows: Vec<_> =
             parts.iter().filter_map(Value::as_array).flatten().cloned().collect();
-        for rows in rows.chunks_mut(COUNTED_MAX) {
+        // Without rows, one empty request still finds the nodes that are missing.
+        let empty: Option<&mut [Value]> = rows.is_empty().then(Default::default);
+        for rows in rows.chunks_mut(COUNTED_MAX).chain(empty) {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let names =
                 rows.iter().map(|row| ["namespace", "group", name].map(|it| text(&row[it])));

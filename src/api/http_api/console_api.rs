@@ -10,71 +10,90 @@ mod explain;
 mod health;
 mod locks;
 mod me;
-pub(super) mod nodes;
 mod polls;
 mod problems;
 mod routes;
 mod rules;
 mod service_problems;
+#[cfg(test)]
+mod tests;
 mod watchers;
 
 use super::changes::local_survey;
 use super::client::subscribers;
 use super::config::own_listeners;
+use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
+use super::nodes::NodeQuery;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
+use bytes::Bytes;
 pub(super) use delivery::{WatchKind, delivery_status};
+use nacre_messages::to_json;
 use nacre_proto::text::Pairs;
+use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::message::call::Call;
 use nacre_shards::naming::host::Edit;
-use nodes::NodeQuery;
 pub(super) use routes::OPERATIONS;
+use serde::Serialize;
 use serde_json::Value;
 pub use service_problems::ProblemCache;
 use std::collections::BTreeSet;
 
+/// Handles a query from another node. Returns an empty reply on failure.
+pub async fn handle_node_query(api: &Api, query: &[u8]) -> Bytes {
+    let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
+    match query_local_node(api, &query).await {
+        Ok(reply) => Document::from(reply).into_bytes().await.unwrap_or_default(),
+        Err(_) => Bytes::new(),
+    }
+}
+
 async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallError> {
-    match query {
-        NodeQuery::Health { service, places } => health::local_health(api, service, places).await,
+    Ok(match query {
+        NodeQuery::Health { service, places } => {
+            to_json(&health::local_health(api, service, places).await?)
+        }
         NodeQuery::Clients { text, stuck, from, rows } => {
-            clients::list_local_clients(api, text, *stuck, *from, *rows).await
+            to_json(&clients::list_local_clients(api, text, *stuck, *from, *rows).await?)
         }
-        NodeQuery::Client { id } => clients::get_local_client(api, id).await,
-        NodeQuery::PollReceipts(name) => polls::collect_local_receipts(api, name).await,
-        NodeQuery::Delivery { of: target, name } => {
-            delivery::query_local_delivery(api, *target, name).await
+        NodeQuery::Client { id } => clients::get_local_client(api, id).await?,
+        NodeQuery::PollReceipts(name) => to_json(&polls::collect_local_receipts(api, name).await?),
+        NodeQuery::Delivery { of, name } => {
+            to_json(&delivery::query_local_delivery(api, *of, name).await?)
         }
-        NodeQuery::Troubles => service_problems::local_problem_report(api).await,
-        NodeQuery::Subscribers { of: target, from, rows } => {
-            let page = subscribers::local_page(api, target, *from, *rows).await?;
-            serde_json::to_value(page).map_err(|_| unexpected_reply())
+        NodeQuery::Troubles => {
+            to_large_json(service_problems::local_problem_report(api).await?).await
         }
-        NodeQuery::Listeners(target) => Ok(own_listeners(api, target).await?.into()),
+        NodeQuery::Subscribers { of, from, rows } => {
+            to_json(&subscribers::local_page(api, of, *from, *rows).await?)
+        }
+        NodeQuery::Listeners(target) => own_listeners(api, target).await?.into(),
         NodeQuery::RolloutSurvey(query) => {
-            let survey = local_survey::survey_this_node(api, query, false).await?;
-            let encoded =
-                nacre_runtime::executor::run_blocking(move || serde_json::to_value(survey));
-            encoded.await.map_err(|_| unexpected_reply())
+            to_large_json(local_survey::survey_this_node(api, query, false).await?).await
         }
-        NodeQuery::Problems => problems::local_problems(api).await,
+        NodeQuery::Problems => to_large_json(problems::node_problems(api).await?).await,
         NodeQuery::ConfigClients { name, address } => {
-            explain::config::local_clients(api, name, address.as_deref()).await
+            to_json(&explain::config::local_clients(api, name, address.as_deref()).await?)
         }
         NodeQuery::ServiceClients { name, address } => {
-            explain::service::local_clients(api, name, address.as_deref()).await
+            to_json(&explain::service::local_clients(api, name, address.as_deref()).await?)
         }
-        NodeQuery::Admin(request) => admin::run_forwarded(api, request).await,
-        NodeQuery::Sites => Ok(sites::local_report(api)),
-        NodeQuery::MirrorPage { namespace, after } => Ok(sites::local_page(api, namespace, after)),
-        NodeQuery::Rules => Ok(rules::local_rules(api)),
-        NodeQuery::Plugins => Ok(plugin::plugin_states(api)),
+        NodeQuery::Admin(request) => admin::run_forwarded(api, request).await?,
+        NodeQuery::Sites => to_json(&sites::local_report(api)?),
+        NodeQuery::MirrorPage { namespace, after } => sites::local_page(api, namespace, after),
+        NodeQuery::Rules => to_json(&rules::local_rules(api)),
+        NodeQuery::Plugins => to_json(&plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {
-            Ok(rules::put_local_rule(api, point.as_deref(), text).await)
+            to_json(&rules::put_local_rule(api, point.as_deref(), text).await)
         }
-    }
+    })
+}
+
+async fn to_large_json(reply: impl Serialize + Send + 'static) -> Value {
+    run_blocking(move || to_json(&reply)).await
 }
 
 /// Edits instances; omitted parameters are unchanged. `metadata` sets overrides, and
@@ -118,9 +137,4 @@ async fn edit_instances(api: &Api, input: &Input<'_>) -> Outcome {
 
 fn may_read(api: &Api, input: &Input<'_>, resource: &Resource<'_>) -> bool {
     api.is_allowed(input, Action::Read, resource)
-}
-
-/// The rows of a node's reply; empty if it is malformed.
-fn reply_rows(reply: &Value) -> &[Value] {
-    reply["rows"].as_array().map_or(&[], Vec::as_slice)
 }

@@ -3,40 +3,56 @@
 
 use super::console_api::{WatchKind, delivery_status};
 use super::input::Input;
-use super::{Api, CallError, Outcome, response, unexpected_reply};
+use super::{Api, CallError, Outcome, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{
     Inspection, InspectionReply, PushOutcome as Pushed, PushStage, SubscriberTrace, Topic,
 };
 use nacre_shards::validate::call::validated_key;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 /// The maximum number of clients listed in a delivery report. The counts include all clients.
 const ROWS_MAX: usize = 100;
 
-#[derive(Default)]
-struct DeliveryReport {
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DeliveryReport {
     clients: usize,
-    up_to_date: usize,
+    have_newest: usize,
     slowest_ms: u64,
     long_polls: usize,
     /// The config's MD5 on this node, or empty if it does not exist. It reveals a lagging node,
     /// whose listeners match that node's stale content and so appear to be up to date.
-    md5: Option<String>,
-    /// Outdated clients, which are listed first.
-    outdated: Vec<Value>,
-    current: Vec<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub md5: Option<String>,
+    /// Outdated clients are first.
+    rows: Vec<DeliveryRow>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DeliveryRow {
+    client_id: String,
+    ip: String,
+    app_name: String,
+    has_newest: bool,
+    state: String,
+    pushed_time: Option<u64>,
+    acknowledged_after_ms: Option<u64>,
 }
 
 /// Reports which local listeners have a config's latest content (`/v3/console/cs/config/delivery`).
-pub(super) async fn local_config_delivery(api: &Api, key: ConfigKey) -> Outcome {
+pub(super) async fn local_config_delivery(
+    api: &Api,
+    key: ConfigKey,
+) -> Result<DeliveryReport, CallError> {
     let entry = api.tables.get(key.name());
     let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
     let all = collect_delivery(api, &topics, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let md5 = formal.map(|formal| formal.md5.to_hex());
-    Ok(delivery_response(DeliveryReport { md5: Some(md5.unwrap_or_default()), ..all }))
+    Ok(DeliveryReport { md5: Some(md5.unwrap_or_default()), ..all })
 }
 
 /// Reports which subscribers have a service's latest revision (`/v3/console/ns/service/delivery`).
@@ -49,16 +65,17 @@ pub(super) async fn get_service_delivery(api: &Api, input: &Input<'_>) -> Outcom
         .await
 }
 
-pub(super) async fn local_service_delivery(api: &Api, key: ServiceKey) -> Outcome {
+pub(super) async fn local_service_delivery(
+    api: &Api,
+    key: ServiceKey,
+) -> Result<DeliveryReport, CallError> {
     let owner = api.core_query.core_map().owner(&key).0;
     let query = Inspection::Service { service: key.clone() };
     let InspectionReply::Services { rows, .. } = api.inspect(owner, query).await? else {
         return Err(unexpected_reply());
     };
     let revision = rows.first().map_or(0, |row| row.revision);
-    Ok(delivery_response(
-        collect_delivery(api, &[Topic::Service(key)], |client| client.revision >= revision).await?,
-    ))
+    collect_delivery(api, &[Topic::Service(key)], |client| client.revision >= revision).await
 }
 
 async fn collect_delivery(
@@ -91,22 +108,35 @@ async fn collect_delivery(
 impl DeliveryReport {
     fn add(&mut self, client: &SubscriberTrace, has_newest: bool) {
         self.clients += 1;
-        self.up_to_date += usize::from(has_newest);
+        self.have_newest += usize::from(has_newest);
         let last = client.pushes.last();
         let acknowledged = last.filter(|push| push.outcome == Pushed::Acknowledged);
         self.slowest_ms = self.slowest_ms.max(acknowledged.map_or(0, |push| push.after_ms));
-        let rows = if has_newest { &mut self.current } else { &mut self.outdated };
-        if rows.len() < ROWS_MAX {
-            rows.push(json!({
-                "clientId": client.id,
-                "ip": client.ip,
-                "appName": client.app,
-                "hasNewest": has_newest,
-                "state": delivery_state(client),
-                "pushedTime": last.map(|push| push.unix_ms),
-                "acknowledgedAfterMs": acknowledged.map(|push| push.after_ms),
-            }));
+        self.insert_row(has_newest, || DeliveryRow {
+            client_id: client.id.clone(),
+            ip: client.ip.clone(),
+            app_name: client.app.to_string(),
+            has_newest,
+            state: delivery_state(client).to_owned(),
+            pushed_time: last.map(|push| push.unix_ms),
+            acknowledged_after_ms: acknowledged.map(|push| push.after_ms),
+        });
+    }
+
+    fn insert_row(&mut self, has_newest: bool, row: impl FnOnce() -> DeliveryRow) {
+        let index = self.rows.partition_point(|other| has_newest || !other.has_newest);
+        if index < ROWS_MAX {
+            self.rows.insert(index, row());
+            self.rows.truncate(ROWS_MAX);
         }
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.clients += other.clients;
+        self.have_newest += other.have_newest;
+        self.slowest_ms = self.slowest_ms.max(other.slowest_ms);
+        self.long_polls += other.long_polls;
+        other.rows.into_iter().for_each(|row| self.insert_row(row.has_newest, || row));
     }
 }
 
@@ -119,26 +149,4 @@ fn delivery_state(client: &SubscriberTrace) -> &'static str {
         PushStage::Scheduled { .. } => "told again soon",
         PushStage::Withheld => "lacks the right",
     }
-}
-
-fn delivery_response(delivery: DeliveryReport) -> super::Reply {
-    let DeliveryReport {
-        clients,
-        up_to_date: newest,
-        slowest_ms,
-        long_polls: polls,
-        md5,
-        outdated: behind,
-        current: others,
-    } = delivery;
-    let rows: Vec<Value> = behind.into_iter().chain(others).take(ROWS_MAX).collect();
-    let all = json!({
-        "clients": clients,
-        "haveNewest": newest,
-        "slowestMs": slowest_ms,
-        "longPolls": polls,
-        "md5": md5,
-        "rows": rows,
-    });
-    response::ok_envelope(all.to_string().as_bytes())
 }

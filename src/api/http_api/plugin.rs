@@ -1,14 +1,15 @@
 //! Lists the built-in plugins in the format of Nacos 3.3 (`plugins.md` 14). They are configured in
 //! the settings file, so requests to change one are rejected with the setting to use.
 
-use super::console_api::nodes::{self, NodeQuery};
 use super::input::{self, Input};
 use super::operation::prelude::*;
 use super::{Api, CallError, Outcome, response};
+use crate::http_api::nodes::{self, NodeQuery};
 use nacre_proto::code::Code;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Copy)]
 struct PluginType {
@@ -84,9 +85,11 @@ fn plugins(api: &Api) -> Vec<Plugin> {
     .into()
 }
 
-/// Returns a JSON object that maps each plugin ID to whether it is enabled on this node.
-pub(super) fn plugin_states(api: &Api) -> Value {
-    plugins(api).iter().map(|plugin| (plugin.id(), Value::Bool(plugin.is_enabled))).collect()
+/// Whether each plugin is enabled on a node, by its ID.
+type PluginStates = BTreeMap<String, bool>;
+
+pub(super) fn plugin_states(api: &Api) -> PluginStates {
+    plugins(api).iter().map(|plugin| (plugin.id(), plugin.is_enabled)).collect()
 }
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -128,7 +131,8 @@ fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find_plugin(api, input)?.id();
     let members = member_states(api, input).await?.into_iter();
-    let states = members.map(|(address, states)| (address, (states[&id] == true).into()));
+    let states =
+        members.map(|(address, states)| (address, (states.get(&id) == Some(&true)).into()));
     Ok(Value::Object(states.collect::<Map<_, _>>()))
 }
 
@@ -146,7 +150,7 @@ async fn list_plugins(api: &Api, input: &Input<'_>) -> Result<Value, CallError> 
     let matches = |plugin: &Plugin| type_filter.is_none_or(|name| name == plugin.plugin_type.name);
     let rows = plugins(api).into_iter().filter(matches).map(|plugin| {
         let (id, mut row) = (plugin.id(), plugin.summary_json());
-        let enabled = members.iter().filter(|(_, states)| states[&id] == true);
+        let enabled = members.iter().filter(|(_, states)| states.get(&id) == Some(&true));
         row["availableNodeCount"] = enabled.count().into();
         row["totalNodeCount"] = members.len().into();
         row
@@ -177,12 +181,18 @@ fn find_plugin(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     })
 }
 
-/// The address and the [`plugin_states`] of each member; null for a member that does not respond.
-async fn member_states(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Value)>, CallError> {
+/// The address and the [`plugin_states`] of each member; none for a member that does not respond.
+async fn member_states(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Vec<(String, PluginStates)>, CallError> {
     if api.info.members.snapshot().is_empty() {
         return Ok(vec![(input.local.to_string(), plugin_states(api))]);
     }
-    let responses = nodes::query_nodes(api, &NodeQuery::Plugins).await?;
-    let unreachable = responses.unreachable.into_iter().map(|address| (address, Value::Null));
-    Ok(responses.replies.into_iter().chain(unreachable).collect())
+    let (replies, missing) =
+        nodes::gather(api, &NodeQuery::Plugins, async { Ok(plugin_states(api)) })
+            .await?
+            .into_parts();
+    let missing = missing.into_iter().map(|address| (address, PluginStates::new()));
+    Ok(replies.into_iter().chain(missing).collect())
 }

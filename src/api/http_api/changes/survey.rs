@@ -2,7 +2,7 @@
 
 use super::local_survey::{LocalSurvey, SurveyQuery, survey_this_node};
 use crate::http_api::Api;
-use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_other_nodes};
+use crate::http_api::nodes::{NodeQuery, gather_from_peers, local_address};
 use futures_lite::future;
 use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::run_blocking;
@@ -12,7 +12,6 @@ use nacre_shards::config::change::observation::{
 };
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
-use serde::Deserialize;
 use std::collections::HashMap;
 use std::net::IpAddr;
 
@@ -20,11 +19,15 @@ use std::net::IpAddr;
 pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateStatus>) {
     let query = SurveyQuery::new(change);
     let peer_query = NodeQuery::RolloutSurvey(query.clone());
-    let (peers, local) =
-        future::zip(query_other_nodes(api, &peer_query), survey_this_node(api, &query, true)).await;
+    let (peers, local) = future::zip(
+        gather_from_peers::<LocalSurvey>(api, &peer_query),
+        survey_this_node(api, &query, true),
+    )
+    .await;
 
+    let (replies, unreachable) = peers.into_parts();
     let unix_ms = api.authenticator.now().unix_ms;
-    let mut survey = Survey { unix_ms, unreachable: peers.unreachable, ..Survey::default() };
+    let mut survey = Survey { unix_ms, unreachable, ..Survey::default() };
     survey.has_incomplete_lists =
         api.info.members.health().is_some_and(|it| !it.has_complete_lists);
     let local = local.unwrap_or_else(|_| {
@@ -37,12 +40,7 @@ pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateSta
     let change = change.clone();
     run_blocking(move || {
         let mut nodes = vec![local];
-        for (node, reply) in peers.replies {
-            match LocalSurvey::deserialize(reply) {
-                Ok(reply) => nodes.push(reply),
-                Err(_) => survey.unreachable.push(node),
-            }
-        }
+        nodes.extend(replies.into_iter().map(|(_, reply)| reply));
 
         let status = nodes.iter_mut().find_map(|node| node.gate.take());
         merge(&mut survey, nodes);

@@ -2,8 +2,8 @@
 
 use super::find::format_address;
 use super::service::{may_read, query_subscribers, service_key};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, Outcome, response, unexpected_reply};
 use nacre_node::telemetry::members::MemberStatus;
@@ -50,6 +50,9 @@ impl SubscriberQuery {
 pub struct SubscriberPage {
     count: u64,
     rows: Vec<Subscriber>,
+    /// The nodes whose subscribers are missing.
+    #[serde(skip)]
+    missing: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -113,11 +116,12 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
     let (page_no, page_size) = input.paging(default_size, PAGE_SIZE_MAX)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
+    let is_console = input.path.contains("/v3/console/");
     let search = SubscriberQuery {
         // Without permission to read the whole namespace, only the named service is searched.
         is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
         // The console lists individual connections.
-        are_merged: !input.path.contains("/v3/console/"),
+        are_merged: !is_console,
         name: (key.namespace().to_owned(), key.group().to_owned(), key.service().to_owned()),
     };
     let from = (page_no - 1).saturating_mul(page_size) as u64;
@@ -127,6 +131,16 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
         false => local_page(api, &search, from, size).await?,
     };
     let rows: Vec<Value> = page.rows.iter().map(|row| row.to_json(input.version)).collect();
+    if is_console && !page.missing.is_empty() {
+        let partial = json!({
+            "totalCount": page.count,
+            "pageNumber": page_no,
+            "pagesAvailable": page.count.div_ceil(page_size as u64),
+            "pageItems": rows,
+            "silent": page.missing,
+        });
+        return Ok(response::ok_envelope(partial.to_string().as_bytes()));
+    }
     if input.version != Version::V1 {
         let items = Value::from(rows).to_string();
         return Ok(response::page_reply(page.count as usize, page_no, page_size, items.as_bytes()));
@@ -155,8 +169,11 @@ async fn cluster_page(
             local_page(api, search, from, rows).await?
         } else {
             let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
-            let reply = query_node(api, member, &query).await;
-            reply.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
+            let Some(page) = query_node(api, member, &query).await else {
+                all.missing.push(member.address.clone());
+                continue;
+            };
+            page
         };
         all.count += page.count;
         all.rows.extend(page.rows);
@@ -191,7 +208,7 @@ pub async fn local_page(
             at = next;
         }
     }
-    Ok(SubscriberPage { count: all, rows })
+    Ok(SubscriberPage { count: all, rows, missing: Vec::new() })
 }
 
 async fn count_subscribers(
@@ -236,5 +253,5 @@ async fn deduplicated_page(
             at = next;
         }
     }
-    Ok(SubscriberPage { count: seen.len() as u64, rows })
+    Ok(SubscriberPage { count: seen.len() as u64, rows, missing: Vec::new() })
 }

@@ -2,10 +2,10 @@
 
 use super::search::namespace_param;
 use super::{HandlerError, HandlerResult, NameParams, required_param};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_nodes};
 use crate::http_api::console_api::{WatchKind, delivery_status};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, memory, unexpected_result};
 use nacre_runtime::executor::for_each;
@@ -84,11 +84,8 @@ async fn collect_listeners(
     if input.flag("aggregation")? == Some(false) {
         return Ok(local_listeners(api, &query).await?);
     }
-    let replies = query_nodes(api, &NodeQuery::Listeners(query)).await?;
-    let mut maps = replies.replies.into_iter().filter_map(|(_, reply)| match reply {
-        Value::Object(listeners) => Some(listeners),
-        _ => None,
-    });
+    let peer_query = NodeQuery::Listeners(query.clone());
+    let mut maps = gather(api, &peer_query, local_listeners(api, &query)).await?.ignoring_missing();
     let mut all = maps.next().unwrap_or_default();
     for_each(maps.flatten(), |(name, md5)| drop(all.insert(name, md5))).await;
     Ok(all)

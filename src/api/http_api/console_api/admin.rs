@@ -1,9 +1,9 @@
 //! The administration commands over HTTP: `/v3/console/nacre/commands`. The response is a stream in
 //! the format of the administration socket.
 
-use super::nodes::{NodeQuery, query_node};
 use crate::admin_channel::Caller;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, query_node};
 use crate::http_api::{Api, CallError, Outcome};
 use bytes::Bytes;
 use futures_lite::{Stream, StreamExt};
@@ -96,10 +96,8 @@ async fn forward(
 
     audit::describe_change("admin.read", format!("member/{node}"), String::new());
     audit::record_before_execution();
-    Ok(Some(match query_node(api, member, &NodeQuery::Admin(request.clone())).await {
-        Some(Value::String(response)) => response,
-        _ => refusal("it does not respond, or runs an earlier release"),
-    }))
+    let response = query_node(api, member, &NodeQuery::Admin(request.clone())).await;
+    Ok(response.or_else(|| Some(refusal("it does not respond, or runs an earlier release"))))
 }
 
 fn refusal(text: &str) -> String {

@@ -1,9 +1,9 @@
 //! Connected clients of all nodes, and the details of one: `/v3/console/nacre/clients`.
 
-use super::nodes::{self, NodeQuery, local_address, query_nodes};
-use super::{Api, CallError, may_read, reply_rows, unexpected_reply};
+use super::{Api, CallError, may_read, unexpected_reply};
 use crate::http_api::client::find::{self, ClientData};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{self, NodeQuery, gather, local_address};
 use crate::http_api::route::Version;
 use crate::http_api::{memory, response};
 use nacre_node::telemetry::members::MemberStatus;
@@ -18,6 +18,7 @@ use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole, Pub
 use nacre_shards::message::inspection::{ClientRow, Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Edit;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -26,6 +27,13 @@ const PAGE_SIZE_MAX: i64 = 100;
 /// The maximum number of core queries per request; each visits at most 2,048 connections. When the
 /// limit is reached, the response includes a cursor to continue from.
 const QUERIES_MAX: usize = 64;
+
+#[derive(Serialize, Deserialize)]
+pub struct ClientPage {
+    rows: Vec<Value>,
+    /// The core and the slot at which the next page starts.
+    next: Option<(u16, u32)>,
+}
 
 fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
     let mut parts = text.splitn(3, '.');
@@ -61,26 +69,25 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
             break;
         }
         let text = input.string("text");
-        let query = NodeQuery::Clients { text, stuck, from: at, rows: size - clients.len() };
-        at = (0, 0);
+        let from = std::mem::take(&mut at);
+        let rows = size - clients.len();
         let reply = match members.iter().find(|member| member.address == address) {
             Some(other) if other.status != MemberStatus::Local => {
-                nodes::query_node(api, other, &query).await
+                nodes::query_node(api, other, &NodeQuery::Clients { text, stuck, from, rows }).await
             }
-            _ => Some(super::query_local_node(api, &query).await?),
+            _ => Some(list_local_clients(api, &text, stuck, from, rows).await?),
         };
         let Some(reply) = reply else {
             unreachable.push(address.to_owned());
             continue;
         };
-        clients.extend(
-            reply_rows(&reply).iter().filter(|row| may_see_client(api, input, row)).map(|row| {
-                let mut row = row.clone();
+        clients.extend(reply.rows.into_iter().filter(|row| may_see_client(api, input, row)).map(
+            |mut row| {
                 row["node"] = address.into();
                 row
-            }),
-        );
-        if let (Some(core), Some(slot)) = (reply["next"][0].as_u64(), reply["next"][1].as_u64()) {
+            },
+        ));
+        if let Some((core, slot)) = reply.next {
             next = Some(format!("{core}.{slot}.{address}"));
             break;
         }
@@ -109,11 +116,11 @@ pub async fn list_local_clients(
     stuck: bool,
     (mut core, mut slot): (u16, u32),
     size: usize,
-) -> Result<Value, CallError> {
+) -> Result<ClientPage, CallError> {
     let mut clients: Vec<Value> = Vec::new();
     for _ in 0..QUERIES_MAX {
         if core >= api.core_query.core_map().cores {
-            return Ok(json!({ "rows": clients, "next": null }));
+            return Ok(ClientPage { rows: clients, next: None });
         }
         if clients.len() >= size {
             break;
@@ -128,7 +135,7 @@ pub async fn list_local_clients(
         clients.extend(rows.iter().map(client_row_json));
         (core, slot) = next.map_or((core + 1, 0), |slot| (core, slot));
     }
-    Ok(json!({ "rows": clients, "next": [core, slot] }))
+    Ok(ClientPage { rows: clients, next: Some((core, slot)) })
 }
 
 fn client_row_json(row: &ClientRow) -> Value {
@@ -152,9 +159,17 @@ fn client_row_json(row: &ClientRow) -> Value {
 /// Returns a client's publications, subscriptions and listeners, filtered by read permission.
 pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
-    let replies = query_nodes(api, &NodeQuery::Client { id: id.to_owned() }).await?;
-    let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
+    let query = NodeQuery::Client { id: id.to_owned() };
+    let (replies, missing) = gather(api, &query, get_local_client(api, id)).await?.into_parts();
+    let matching = replies.into_iter().find(|(_, reply)| reply.is_object());
     let Some((address, mut client)) = matching else {
+        if !missing.is_empty() {
+            let text = format!(
+                "the client may be on a node that does not respond: {}",
+                missing.join(", ")
+            );
+            return Err(CallError::new(ErrorKind::Busy, Code::OverThreshold, text));
+        }
         let text = format!("Client id {} not exist.", response::truncate_path(id));
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
@@ -183,7 +198,7 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     }
     client["node"] = address.into();
-    client["silent"] = json!(replies.unreachable);
+    client["silent"] = missing.into();
     Ok(client)
 }
 

@@ -1,14 +1,13 @@
 //! Reports which clients, on all nodes, have the latest state of a config or service.
 
-use super::nodes::{NodeQuery, ResourceName, query_nodes};
-use super::{Api, CallError, polls, reply_rows, response, unexpected_reply};
-use crate::http_api::{Outcome, delivery};
+use super::{Api, CallError, polls, response};
+use crate::http_api::Outcome;
+use crate::http_api::delivery::{self, DeliveryReport};
+use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
+use nacre_messages::to_json;
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-
-/// Maximum number of clients that are listed individually. All clients are counted.
-const ROWS_MAX: usize = 100;
+use serde_json::json;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchKind {
@@ -25,32 +24,25 @@ pub async fn delivery_status(
     with_polls: bool,
 ) -> Outcome {
     let name: ResourceName = name.map(str::to_owned).into();
-    let replies = query_nodes(api, &NodeQuery::Delivery { of: kind, name: name.clone() }).await?;
-    let numbers = |key: &str| -> Vec<u64> {
-        replies.replies.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
-    };
-    let sum = |key| numbers(key).iter().sum::<u64>();
-    let mut clients: Vec<&Value> =
-        replies.replies.iter().flat_map(|(_, all)| reply_rows(all)).collect();
-    clients.sort_by_key(|client| client["hasNewest"] == true);
-    clients.truncate(ROWS_MAX);
-    let mut all = json!({
-        "clients": sum("clients"),
-        "haveNewest": sum("haveNewest"),
-        "slowestMs": numbers("slowestMs").into_iter().max(),
-        "longPolls": sum("longPolls"),
-        "rows": clients,
-        "silent": replies.unreachable,
-    });
+    let query = NodeQuery::Delivery { of: kind, name: name.clone() };
+    let (reports, missing) =
+        gather(api, &query, query_local_delivery(api, kind, &name)).await?.into_parts();
+
+    let mut total = DeliveryReport::default();
+    let mut versions = Vec::new();
+    for (node, report) in reports {
+        versions.push(json!({ "node": node, "md5": report.md5 }));
+        total.merge(report);
+    }
+
+    let mut all = to_json(&total);
     if kind == WatchKind::Config {
-        let node =
-            |(address, reply): &(String, Value)| json!({ "node": address, "md5": reply["md5"] });
-        all["versions"] = replies.replies.iter().map(node).collect();
+        all["versions"] = versions.into();
     }
     if with_polls {
-        all["outdatedPolls"] =
-            polls::find_outdated_clients(api, name, replies.unreachable.len()).await?;
+        all["outdatedPolls"] = polls::find_outdated_clients(api, name, missing.len()).await?;
     }
+    all["silent"] = missing.into();
     Ok(response::ok_envelope(all.to_string().as_bytes()))
 }
 
@@ -58,18 +50,15 @@ pub async fn query_local_delivery(
     api: &Api,
     kind: WatchKind,
     name: &ResourceName,
-) -> Result<Value, CallError> {
+) -> Result<DeliveryReport, CallError> {
     let (namespace, group, name) = name;
-    let reply = match kind {
+    match kind {
         WatchKind::Config => {
             let name = ConfigName { data_id: name, group, namespace };
-            delivery::local_config_delivery(api, ConfigKey::new(name)?).await?
+            delivery::local_config_delivery(api, ConfigKey::new(name)?).await
         }
         WatchKind::Service => {
-            delivery::local_service_delivery(api, ServiceKey::new(namespace, group, name)?).await?
+            delivery::local_service_delivery(api, ServiceKey::new(namespace, group, name)?).await
         }
-    };
-    let mut body: Value =
-        serde_json::from_slice(reply.body().bytes()).map_err(|_| unexpected_reply())?;
-    Ok(body["data"].take())
+    }
 }

@@ -3,12 +3,12 @@
 pub mod config;
 pub mod service;
 
-use super::nodes::{NodeQuery, query_nodes};
 use super::problems::catalog::Namespaces;
 use super::problems::{self, concerns_client};
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::namespace::sites::local_status;
+use crate::http_api::nodes::Gathered;
 use nacre_messages::explain::{ExplanationContext, WatchingClient};
 use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_messages::sites::MirrorStatus;
@@ -17,8 +17,6 @@ use nacre_shards::config::sharing::record::Kind as SharedKind;
 use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::message::inspection::diagnosis::Watcher;
 use nacre_shards::problems::Kind;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use std::net::IpAddr;
 
 /// Maximum clients in an explanation. A node reports one more, to show that there are others.
@@ -64,16 +62,21 @@ impl Subject<'_> {
         may_read(self.api, self.input, &resource)
     }
 
-    /// Collects the clients of all nodes, without those of namespaces that the caller may not read.
-    async fn clients<T: DeserializeOwned>(
+    /// Merges the clients of all nodes, without those of namespaces that the caller may not read.
+    fn clients<T>(
         self,
-        query: &NodeQuery,
+        gathered: Gathered<Vec<T>>,
         common: impl Fn(&mut T) -> &mut WatchingClient,
         context: &mut ExplanationContext,
-    ) -> Result<Vec<T>, CallError> {
+    ) -> Vec<T> {
+        let (replies, missing) = gathered.into_parts();
+        context.silent.extend(missing);
+        context.silent.sort();
+        context.silent.dedup();
+
         let mut all = Vec::new();
-        for (node, reply) in query_nodes(self.api, query).await?.replies {
-            for mut row in Vec::<T>::deserialize(reply).unwrap_or_default() {
+        for (node, rows) in replies {
+            for mut row in rows {
                 let client = common(&mut row);
                 client.node.clone_from(&node);
                 if self.may_read_in(&client.namespace_id, &client.group_name) {
@@ -89,7 +92,7 @@ impl Subject<'_> {
 
         context.has_more_clients = all.len() > CLIENTS_MAX;
         all.truncate(CLIENTS_MAX);
-        Ok(all)
+        all
     }
 
     /// The mirrors that the name is in or links to, with only this name's pending change. Only

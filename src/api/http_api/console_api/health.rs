@@ -4,20 +4,34 @@
 
 mod listing;
 
-use super::nodes::{self, InstanceKey, NodeQuery, NodeResponses, ResourceName};
-use super::{Api, CallError, reply_rows, unexpected_reply};
+use super::{Api, CallError, unexpected_reply};
 use crate::http_api::client::find::fetch_ids_and_activity;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{self, InstanceKey, NodeQuery, ResourceName};
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
 use nacre_shards::message::call::{Call, ExistenceCheck, Page};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 use std::collections::HashMap;
 
 const PAGE_SIZE_MAX: i64 = 500;
+
+#[derive(Serialize, Deserialize)]
+pub struct HealthDetails {
+    rows: Vec<HealthDetail>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct HealthDetail {
+    /// The instance's index in the query.
+    at: usize,
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+}
 
 pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (clusters, name) = (input.string("clusterName"), input.service_name()?);
@@ -39,11 +53,12 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
         let port = host["port"].as_i64().and_then(|port| i32::try_from(port).ok());
         (text(&host["ip"]), port.unwrap_or_default(), text(&host["clusterName"]))
     };
-    let service = (key.namespace().into(), key.group().into(), key.service().into());
+    let service: ResourceName = (key.namespace().into(), key.group().into(), key.service().into());
     let addresses: Vec<InstanceKey> = hosts.iter().map(address).collect();
-    let replies =
-        nodes::query_nodes(api, &NodeQuery::Health { service, places: addresses.clone() }).await?;
-    let (mut rows, unreachable) = merge_replies(&addresses, &hosts, replies);
+    let query = NodeQuery::Health { service: service.clone(), places: addresses.clone() };
+    let (replies, unreachable) =
+        nodes::gather(api, &query, local_health(api, &service, &addresses)).await?.into_parts();
+    let mut rows = merge_replies(&addresses, &hosts, replies);
     let Some(counts) = counts else {
         return Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable }));
     };
@@ -59,8 +74,8 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
 fn merge_replies(
     addresses: &[InstanceKey],
     hosts: &[Value],
-    replies: NodeResponses,
-) -> (Vec<Value>, Vec<String>) {
+    replies: Vec<(String, HealthDetails)>,
+) -> Vec<Value> {
     let empty_row = |((ip, port, cluster), host): (&InstanceKey, &Value)| {
         json!({
             "ip": ip, "port": port, "clusterName": cluster, "healthy": host["healthy"],
@@ -69,26 +84,16 @@ fn merge_replies(
         })
     };
     let mut all: Vec<Value> = addresses.iter().zip(hosts).map(empty_row).collect();
-    for (address, reply) in &replies.replies {
-        for detail in reply_rows(reply) {
-            let at = detail["at"].as_u64().and_then(|at| usize::try_from(at).ok());
-            let (Some(Value::Object(row)), Value::Object(detail)) =
-                (at.and_then(|at| all.get_mut(at)), detail)
-            else {
-                continue;
-            };
-            row.extend(
-                detail
-                    .iter()
-                    .filter(|(key, _)| *key != "at")
-                    .map(|(key, value)| (key.clone(), value.clone())),
-            );
+    for (address, reply) in replies {
+        for detail in reply.rows {
+            let Some(Value::Object(row)) = all.get_mut(detail.at) else { continue };
+            row.extend(detail.fields);
             if !address.is_empty() {
                 row.insert("node".to_owned(), address.as_str().into());
             }
         }
     }
-    (all, replies.unreachable)
+    all
 }
 
 /// Returns this node's health details for `addresses`, each entry with its index in that slice.
@@ -96,7 +101,7 @@ pub async fn local_health(
     api: &Api,
     service: &ResourceName,
     addresses: &[InstanceKey],
-) -> Result<Value, CallError> {
+) -> Result<HealthDetails, CallError> {
     let (namespace, group, name) = service;
     let service = ServiceKey::new(namespace, group, name)?;
     let core = api.core_query.core_map().owner(&service).0;
@@ -124,15 +129,18 @@ pub async fn local_health(
     };
     let conns: Vec<ConnKey> = sources.iter().filter_map(conn).collect();
     let clients = fetch_ids_and_activity(api, &conns).await?;
-    let rows: Vec<Value> = sources
-        .iter()
-        .filter_map(|(at, liveness)| health_row(*at, liveness, &addresses[*at], &clients))
-        .collect();
-    Ok(json!({ "rows": rows }))
+    let detail = |(at, liveness): (usize, HealthSource)| match health_row(
+        &liveness,
+        &addresses[at],
+        &clients,
+    )? {
+        Value::Object(fields) => Some(HealthDetail { at, fields }),
+        _ => None,
+    };
+    Ok(HealthDetails { rows: sources.into_iter().filter_map(detail).collect() })
 }
 
 fn health_row(
-    at: usize,
     liveness: &HealthSource,
     address: &InstanceAddr,
     clients: &HashMap<ConnKey, (String, u64)>,
@@ -140,10 +148,9 @@ fn health_row(
     Some(match liveness {
         HealthSource::Connection(conn) => {
             let (id, active_ms) = clients.get(conn).filter(|(id, _)| !id.is_empty())?;
-            json!({ "at": at, "livesBy": "connection", "lastSign": active_ms, "clientId": id })
+            json!({ "livesBy": "connection", "lastSign": active_ms, "clientId": id })
         }
         HealthSource::Heartbeats { last_ms, unhealthy_ms } => json!({
-            "at": at,
             "livesBy": "beat",
             "lastSign": last_ms,
             "unhealthySince": unhealthy_ms,
@@ -151,7 +158,6 @@ fn health_row(
             "clientId": format!("{}:{}#true", address.ip, address.port),
         }),
         HealthSource::Checked { unchecked, last, unhealthy_ms } => json!({
-            "at": at,
             "livesBy": "check",
             "lastSign": last.map(|(_, at_ms)| at_ms),
             "unhealthySince": unhealthy_ms,
@@ -160,7 +166,7 @@ fn health_row(
                 None => last.and_then(|(outcome, _)| failure_reason(outcome)),
             },
         }),
-        HealthSource::Unchecked => json!({ "at": at, "livesBy": "nothing" }),
+        HealthSource::Unchecked => json!({ "livesBy": "nothing" }),
         HealthSource::Remote => return None,
     })
 }

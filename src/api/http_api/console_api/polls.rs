@@ -1,7 +1,7 @@
 //! Reports long-polling clients that were notified of a config change but have not confirmed it.
 
-use super::nodes::{NodeQuery, ResourceName, query_nodes};
 use super::{Api, CallError, unexpected_reply};
+use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, PollReceipt};
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,7 @@ const RECEIPTS_MAX: usize = 65_536;
 
 /// A serialized [`PollReceipt`]: the notification counts of one client for one config version.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct WireReceipt {
+pub struct WireReceipt {
     ip: String,
     tag: String,
     version: u64,
@@ -31,7 +31,7 @@ struct WireReceipt {
 pub async fn collect_local_receipts(
     api: &Api,
     (namespace, group, data_id): &ResourceName,
-) -> Result<Value, CallError> {
+) -> Result<Vec<WireReceipt>, CallError> {
     let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
     let mut all = Vec::new();
     let names = api.tables.served_names(config);
@@ -52,7 +52,7 @@ pub async fn collect_local_receipts(
         let (ip, tag) = (receipt.ip.into(), receipt.tag.into());
         WireReceipt { ip, tag, version, changed_ms, notified, returned, held, has_outdated_poll }
     });
-    serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
+    Ok(receipts.collect())
 }
 
 /// Reports the outdated long-polling clients of all nodes, and counts the up-to-date ones. Returns
@@ -62,14 +62,14 @@ pub async fn find_outdated_clients(
     name: ResourceName,
     unreachable: usize,
 ) -> Result<Value, CallError> {
-    let responses = query_nodes(api, &NodeQuery::PollReceipts(name)).await?;
-    if responses.unreachable.len() > unreachable {
+    let query = NodeQuery::PollReceipts(name.clone());
+    let (replies, missing) =
+        gather(api, &query, collect_local_receipts(api, &name)).await?.into_parts();
+    if missing.len() > unreachable {
         return Ok(Value::Null);
     }
-    let mut receipts = Vec::new();
-    for (_, response) in responses.replies {
-        receipts.extend(Vec::<WireReceipt>::deserialize(response).map_err(|_| unexpected_reply())?);
-    }
+
+    let receipts: Vec<_> = replies.into_iter().flat_map(|(_, receipts)| receipts).collect();
     let outdated = count_outdated_clients(&receipts);
     let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
     let current: u32 = receipts.iter().map(|receipt| receipt.held).sum();

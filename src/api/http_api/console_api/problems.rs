@@ -7,17 +7,16 @@ mod scan;
 mod spelling;
 mod text;
 
-use super::nodes::{NodeQuery, query_nodes};
-use super::{Api, CallError, may_read, unexpected_reply};
+use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, gather};
 use nacre_messages::problems::{ClientProblem, ClientProblems, NearMatch, ProblemResource};
 use nacre_messages::to_json;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::problems::Kind;
 use nacre_shards::problems::names::dubbo_interface;
-pub use scan::ScanCache;
-use serde::Deserialize;
+pub use scan::{ScanCache, node_problems};
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -31,12 +30,6 @@ const LOGIN_GAP_MS_MAX: u64 = 30_000;
 
 /// Maximum near matches of one problem.
 const MATCHES_MAX: usize = 3;
-
-pub async fn local_problems(api: &Api) -> Result<Value, CallError> {
-    let rows = scan::node_problems(api).await?;
-    let encoded = nacre_runtime::executor::run_blocking(move || serde_json::to_value(rows));
-    encoded.await.map_err(|_| unexpected_reply())
-}
 
 pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (namespace, client) = (input.get("namespaceId"), input.get("client").map(str::trim));
@@ -54,22 +47,13 @@ pub(super) async fn collect(
     input: &Input<'_>,
     is_wanted: impl Fn(&ClientProblem) -> bool,
 ) -> Result<ClientProblems, CallError> {
-    let responses = query_nodes(api, &NodeQuery::Problems).await?;
+    let (replies, silent) =
+        gather(api, &NodeQuery::Problems, node_problems(api)).await?.into_parts();
     let mut merged = BTreeMap::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
-    let mut silent = responses.unreachable;
 
-    for (node, reply) in responses.replies {
-        let Value::Array(rows) = reply else {
-            silent.push(node);
-            continue;
-        };
-        let mut is_readable = true;
-        for_each(rows, |row| {
-            let Ok(mut problem) = ClientProblem::deserialize(row) else {
-                is_readable = false;
-                return;
-            };
+    for (node, rows) in replies {
+        for_each(rows, |mut problem| {
             problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
             let kind = Kind::from_name(&problem.kind);
             if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
@@ -80,7 +64,6 @@ pub(super) async fn collect(
             }
         })
         .await;
-        silent.extend((!is_readable).then_some(node));
     }
 
     let mut explained = HashMap::<String, Vec<ClientProblem>>::new();

@@ -1,44 +1,56 @@
 //! Lists and changes the rate and connection limit rules. Each node has its own rule files, so a
 //! change is sent to all nodes; the response lists those that did not apply it.
 
-use super::nodes::{NodeQuery, local_address, query_nodes};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, gather, gather_from_peers, local_address};
 use crate::http_api::{Api, CallError};
 use nacre_node::rate_limit::{Point, RateLimitRule, RuleStatus, RuleTarget, apply_rule};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_proto::list;
 use nacre_runtime::executor::run_blocking;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
 const DISABLED_MESSAGE: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
-pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
-    let replies = query_nodes(api, &NodeQuery::Rules).await?;
-    let nodes = replies.replies.into_iter().map(|(node, mut rules)| {
-        rules["node"] = node.into();
-        rules
-    });
-    let points: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
-    Ok(
-        json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": replies.unreachable, "points": points }),
-    )
+#[derive(Serialize, Deserialize)]
+pub struct NodeRules {
+    on: bool,
+    rules: Vec<Value>,
+    connections: Value,
 }
 
-pub fn local_rules(api: &Api) -> Value {
+#[derive(Serialize, Deserialize)]
+pub struct RuleOutcome {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refused: Option<String>,
+}
+
+pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
+    let (replies, missing) =
+        gather(api, &NodeQuery::Rules, async { Ok(local_rules(api)) }).await?.into_parts();
+    let nodes = replies.into_iter().map(|(node, NodeRules { on, rules, connections })| {
+json!({ "node": node, "on": on, "rules": rules, "connections": connections })
+});
+    let points: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
+    Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": missing, "points": points }))
+}
+
+pub fn local_rules(api: &Api) -> NodeRules {
     let (limits, metrics) = (&api.info.limits, &api.info.metrics);
     let (max, rejected) = limits.connection_limit_status();
-    json!({
-        "on": api.info.plugins.rules.is_some(),
-        "rules": limits.rule_statuses().iter().map(rule_json).collect::<Vec<_>>(),
-        "connections": {
+    NodeRules {
+        on: api.info.plugins.rules.is_some(),
+        rules: limits.rule_statuses().iter().map(rule_json).collect(),
+        connections: json!({
             "countLimit": max,
             "open": metrics.connection_count() + metrics.gauge(Gauge::LongPolls),
             "refused": rejected,
             "monitorIpList": *limits.monitored.addresses(),
-        },
-    })
+        }),
+    }
 }
 
 fn rule_json(status: &RuleStatus) -> Value {
@@ -122,30 +134,33 @@ async fn put_cluster_rule(
     if api.info.plugins.rules.is_none() {
         return Err(CallError::invalid(DISABLED_MESSAGE));
     }
-    let query = NodeQuery::PutRule { point: point.map(|it| it.name().to_owned()), text };
-    let local = super::query_local_node(api, &query).await?;
-    if let Some(reason) = local["refused"].as_str() {
-        return Err(CallError::invalid(reason.to_owned()));
+    let point = point.map(|it| it.name().to_owned());
+    if let Some(reason) = put_local_rule(api, point.as_deref(), &text).await.refused {
+        return Err(CallError::invalid(reason));
     }
-    let replies = query_nodes(api, &query).await?;
-    let rejected = replies.replies.iter().filter(|(_, reply)| !reply["refused"].is_null());
-    let rejected = rejected.map(|(node, reply)| json!({ "node": node, "why": reply["refused"] }));
+
+    let query = NodeQuery::PutRule { point, text };
+    let (replies, missing) = gather_from_peers::<RuleOutcome>(api, &query).await.into_parts();
+    let rejected = replies
+        .into_iter()
+        .filter_map(|(node, it)| Some(json!({ "node": node, "why": it.refused? })));
     let rejected: Vec<_> = rejected.collect();
-    Ok(json!({ "node": local_address(api), "refused": rejected, "silent": replies.unreachable }))
+    Ok(json!({ "node": local_address(api), "refused": rejected, "silent": missing }))
 }
 
-pub async fn put_local_rule(api: &Api, point: Option<&str>, text: &str) -> Value {
+pub async fn put_local_rule(api: &Api, point: Option<&str>, text: &str) -> RuleOutcome {
+    let refused = |reason: &str| RuleOutcome { refused: Some(reason.to_owned()) };
     let target = match point.map(Point::from_name) {
         None => RuleTarget::Connections,
         Some(Some(point)) => RuleTarget::Point(point),
-        Some(None) => return json!({ "refused": "unknown rate limit point" }),
+        Some(None) => return refused("unknown rate limit point"),
     };
     let Some(directory) = api.info.plugins.rules.clone() else {
-        return json!({ "refused": DISABLED_MESSAGE });
+        return refused(DISABLED_MESSAGE);
     };
     let (limits, text) = (Arc::clone(&api.info.limits), text.to_owned());
     match run_blocking(move || apply_rule(&directory, &limits, target, &text)).await {
-        Ok(()) => json!({}),
-        Err(error) => json!({ "refused": error.to_string() }),
+        Ok(()) => RuleOutcome { refused: None },
+        Err(error) => refused(&error.to_string()),
     }
 }

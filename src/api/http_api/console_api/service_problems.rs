@@ -1,16 +1,17 @@
 //! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned at most
 //! once per [`CACHE_TTL_US`], however many consoles request it.
 
-use super::nodes::{self, NodeQuery};
-use super::{Api, CallError, may_read, reply_rows, unexpected_reply};
+use super::{Api, CallError, may_read, unexpected_reply};
 use crate::http_api::input::Input;
 use crate::http_api::memory;
+use crate::http_api::nodes::{self, NodeQuery};
 use crate::http_api::top::TopK;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -122,38 +123,57 @@ struct ServiceProblem {
     revision: u64,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ProblemRow {
+    namespace_id: String,
+    group_name: String,
+    service_name: String,
+    trouble: String,
+    rank: usize,
+    instances: u64,
+    healthy: u64,
+    subscribers: u64,
+    changed_time: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct ProblemReport {
+    rows: Vec<ProblemRow>,
+    #[serde(default)]
+    truncated: bool,
+}
+
 impl ServiceProblem {
-    fn to_json(&self) -> Value {
-        json!({
-            "namespaceId": self.service.namespace(),
-            "groupName": self.service.group(),
-            "serviceName": self.service.service(),
-            "trouble": ProblemKind::ALL[self.kind as usize].1,
-            "rank": self.kind as u8,
-            "instances": self.instances,
-            "healthy": self.healthy,
-            "subscribers": self.subscribers.0,
-            "changedTime": self.revision,
-        })
+    fn to_row(&self) -> ProblemRow {
+        ProblemRow {
+            namespace_id: self.service.namespace().to_owned(),
+            group_name: self.service.group().to_owned(),
+            service_name: self.service.service().to_owned(),
+            trouble: ProblemKind::ALL[self.kind as usize].1.to_owned(),
+            rank: self.kind as usize,
+            instances: self.instances,
+            healthy: self.healthy,
+            subscribers: self.subscribers.0,
+            changed_time: self.revision,
+        }
     }
 
-    fn from_json(row: &Value) -> Option<Self> {
-        let (text, number) = (|key: &str| row[key].as_str(), |key: &str| row[key].as_u64());
-        let (namespace, group) = (text("namespaceId")?, text("groupName")?);
+    fn from_row(row: &ProblemRow) -> Option<Self> {
         Some(Self {
-            kind: ProblemKind::ALL.get(number("rank")? as usize)?.0,
-            subscribers: Reverse(number("subscribers")?),
-            service: ServiceKey::new(namespace, group, text("serviceName")?).ok()?,
-            instances: number("instances")?,
-            healthy: number("healthy")?,
-            revision: number("changedTime")?,
+            kind: ProblemKind::ALL.get(row.rank)?.0,
+            subscribers: Reverse(row.subscribers),
+            service: ServiceKey::new(&row.namespace_id, &row.group_name, &row.service_name).ok()?,
+            instances: row.instances,
+            healthy: row.healthy,
+            revision: row.changed_time,
         })
     }
 }
 
 /// Builds this node's report of service problems for another node. It includes only services with
 /// local subscribers, because the other node already has the instance data.
-pub async fn local_problem_report(api: &Api) -> Result<Value, CallError> {
+pub async fn local_problem_report(api: &Api) -> Result<ProblemReport, CallError> {
     let scan = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
     for_each(&scan.problems, |problem| {
@@ -170,10 +190,8 @@ pub async fn local_problem_report(api: &Api) -> Result<Value, CallError> {
         for_each(worst.into_page(0).await.into_iter().enumerate(), |it| reported.push(it)).await;
     }
     let mut rows = Vec::new();
-    for_each(reported.into_page(0).await, |(_, problem)| rows.push(problem.to_json())).await;
-    let mut report = json!({ "truncated": rows.len() < count });
-    report["rows"] = rows.into();
-    Ok(report)
+    for_each(reported.into_page(0).await, |(_, problem)| rows.push(problem.to_row())).await;
+    Ok(ProblemReport { truncated: rows.len() < count, rows })
 }
 
 async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
@@ -216,11 +234,12 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
 
 /// Combines this node's problem scan with the subscriber counts of the other nodes.
 async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
-    let responses = nodes::query_other_nodes(api, &NodeQuery::Troubles).await;
+    let (reports, unreachable) =
+        nodes::gather_from_peers::<ProblemReport>(api, &NodeQuery::Troubles).await.into_parts();
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, ServiceProblem>::new(), false);
-    for (_, report) in &responses.replies {
-        is_truncated |= report["truncated"] == true;
-        for_each(reply_rows(report).iter().filter_map(ServiceProblem::from_json), |problem| {
+    for (_, report) in &reports {
+        is_truncated |= report.truncated;
+        for_each(report.rows.iter().filter_map(ServiceProblem::from_row), |problem| {
             let subscribers = problem.subscribers.0;
             let entry = remote.entry(problem.service.clone());
             entry.and_modify(|entry| entry.subscribers.0 += subscribers).or_insert(problem);
@@ -235,7 +254,7 @@ async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
     })
     .await;
     problems.extend(remote.into_values());
-    Ok(ProblemScan { problems, unreachable: responses.unreachable, is_truncated })
+    Ok(ProblemScan { problems, unreachable, is_truncated })
 }
 
 /// Lists one namespace's service problems and counts them per namespace. Omits unreadable services.
@@ -253,7 +272,7 @@ pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     })
     .await;
     let count = counts.remove(requested).unwrap_or(0);
-    let rows: Value = worst.into_page(0).await.into_iter().map(ServiceProblem::to_json).collect();
+    let rows: Vec<_> = worst.into_page(0).await.into_iter().map(ServiceProblem::to_row).collect();
     Ok(json!({
         "count": count,
         "rows": rows,

@@ -2,11 +2,11 @@
 
 mod edits;
 
-use crate::http_api::console_api::nodes::{NodeQuery, query_node, query_nodes};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, gather, query_node};
 use crate::http_api::operation::AuthRequirement::UserManagement;
 use crate::http_api::operation::prelude::*;
-use crate::http_api::{Api, CallError};
+use crate::http_api::{Api, CallError, unsupported_error};
 use edits::Decision;
 use futures_lite::future::BoxedLocal;
 use nacre_messages::sites::{self as message, ExportReader, MirrorStatus};
@@ -15,8 +15,8 @@ use nacre_node::telemetry::members::Member;
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::config::sharing::sites::{Mirror, Site};
 use nacre_shards::validate::read::check_ready;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// The permission resource of these routes. Its prefix restricts them to administrators.
@@ -66,15 +66,15 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
 ];
 
 /// One node's reply to [`NodeQuery::Sites`].
-#[derive(Deserialize)]
-struct NodeReport {
+#[derive(Serialize, Deserialize)]
+pub(in crate::http_api) struct NodeReport {
     mirrors: Vec<MirrorStatus>,
     readers: Vec<ExportReader>,
 }
 
-pub(in crate::http_api) fn local_report(api: &Api) -> Value {
-    let Some(sites) = &api.info.sites else { return Value::Null };
-    json!({ "mirrors": *sites.statuses(), "readers": sites.readers() })
+pub(in crate::http_api) fn local_report(api: &Api) -> Result<NodeReport, CallError> {
+    let sites = api.info.sites.as_ref().ok_or(unsupported_error("this build has no sites"))?;
+    Ok(NodeReport { mirrors: sites.statuses().to_vec(), readers: sites.readers() })
 }
 
 pub(in crate::http_api) fn local_page(api: &Api, namespace: &str, after: &[String; 2]) -> Value {
@@ -93,7 +93,7 @@ impl Api {
     ) -> BoxedLocal<Option<Vec<u8>>> {
         let (api, query) = (self.clone(), NodeQuery::MirrorPage { namespace, after });
         Box::pin(
-            async move { hex::decode(query_node(&api, &member, &query).await?.as_str()?).ok() },
+            async move { hex::decode(query_node::<String>(&api, &member, &query).await?).ok() },
         )
     }
 }
@@ -105,21 +105,17 @@ pub(in crate::http_api) fn local_status(api: &Api, namespace: &str) -> Option<Mi
 
 async fn list(api: &Api, _: &Input<'_>) -> Result<Value, CallError> {
     check_ready(&api.tables)?;
-    let responses = query_nodes(api, &NodeQuery::Sites).await?;
+    let (reports, silent) =
+        gather(api, &NodeQuery::Sites, async { local_report(api) }).await?.into_parts();
     let rules = api.tables.sharing().rules();
     let mut all = message::Sites {
         sites: rules.sites.sites.values().map(|site| site_message(site)).collect(),
         mirrors: rules.sites.mirrors.values().map(|it| mirror_message(&rules, it)).collect(),
         readers: Vec::new(),
-        silent: responses.unreachable,
+        silent,
     };
 
-    for (node, reply) in responses.replies {
-        let Ok(NodeReport { mirrors, readers }) = NodeReport::deserialize(reply) else {
-            all.silent.push(node);
-            continue;
-        };
-
+    for (node, NodeReport { mirrors, readers }) in reports {
         all.readers.extend(readers.into_iter().map(|it| ExportReader { node: node.clone(), ..it }));
         for status in mirrors {
             if let Some(it) =

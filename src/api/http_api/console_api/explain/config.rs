@@ -2,10 +2,10 @@
 
 use super::{CLIENTS_MAX, Subject, client_param, watching_client};
 use crate::http_api::config::batch::namespace;
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName};
 use crate::http_api::console_api::problems::catalog;
 use crate::http_api::console_api::watchers;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::{Api, CallError};
 use nacre_messages::explain::{ConfigClient, ConfigExplanation, ConfigVersion, GrayRule};
 use nacre_messages::sharing::Source;
@@ -52,9 +52,10 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let matches = catalog::match_configs(api, wanted).await?.concat();
     let mut context = subject.context(client.as_deref(), matches).await?;
 
-    let query = NodeQuery::ConfigClients { name: owned.into(), address: client.clone() };
-    let mut clients =
-        subject.clients(&query, |it: &mut ConfigClient| &mut it.client, &mut context).await?;
+    let owned = ResourceName::from(owned);
+    let query = NodeQuery::ConfigClients { name: owned.clone(), address: client.clone() };
+    let gathered = gather(api, &query, local_clients(api, &owned, client.as_deref())).await?;
+    let mut clients = subject.clients(gathered, |it| &mut it.client, &mut context);
     let versions = clients.iter_mut().filter_map(|it| it.receives.as_mut()).chain(&mut receives);
     for version in versions {
         let source = version.source.as_ref();
@@ -71,7 +72,7 @@ pub async fn local_clients(
     api: &Api,
     (namespace, group, data_id): &ResourceName,
     address: Option<&str>,
-) -> Result<Value, CallError> {
+) -> Result<Vec<ConfigClient>, CallError> {
     let names = api.tables.served_names(ConfigKey::new(ConfigName { data_id, group, namespace })?);
     let mut rows = Vec::new();
 
@@ -91,7 +92,7 @@ pub async fn local_clients(
             });
         }
     }
-    Ok(to_json(&rows))
+    Ok(rows)
 }
 
 /// Describes the variant of `entry` that is served for the name `requested`.

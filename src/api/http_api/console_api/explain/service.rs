@@ -1,10 +1,10 @@
 //! Explains which instances of a service a client receives.
 
 use super::{CLIENTS_MAX, Subject, client_param, watching_client};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName};
 use crate::http_api::console_api::problems::catalog;
 use crate::http_api::console_api::watchers;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::{Api, CallError, unexpected_result};
 use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
 use nacre_messages::sharing::Source;
@@ -47,9 +47,10 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     }
     let mut context = subject.context(client.as_deref(), matches).await?;
 
-    let query = NodeQuery::ServiceClients { name: owned.into(), address: client.clone() };
-    let clients =
-        subject.clients(&query, |it: &mut ServiceClient| &mut it.client, &mut context).await?;
+    let owned = ResourceName::from(owned);
+    let query = NodeQuery::ServiceClients { name: owned.clone(), address: client.clone() };
+    let gathered = gather(api, &query, local_clients(api, &owned, client.as_deref())).await?;
+    let clients = subject.clients(gathered, |it| &mut it.client, &mut context);
     let own_client = clients.iter().find(|it| it.client.namespace_id == key.namespace());
     let clusters = own_client.filter(|_| client.is_some()).map(|it| it.clusters.clone());
     let clusters = clusters.unwrap_or_default();
@@ -132,7 +133,7 @@ pub async fn local_clients(
     api: &Api,
     (namespace, group, name): &ResourceName,
     address: Option<&str>,
-) -> Result<Value, CallError> {
+) -> Result<Vec<ServiceClient>, CallError> {
     let (own, rules) = ([&**namespace, group, name], api.tables.sharing().rules());
     let names = std::iter::once(own).chain(rules.dependents(Kind::Service, own));
     let mut rows = Vec::new();
@@ -144,5 +145,5 @@ pub async fn local_clients(
             rows.push(ServiceClient { client, clusters: watcher.clusters.into() });
         }
     }
-    Ok(to_json(&rows))
+    Ok(rows)
 }

@@ -1,21 +1,19 @@
 //! Queries to the other nodes of the cluster. Each replies with its local data only; the node that
 //! received the HTTP request has already authorized it.
 
-use super::{WatchKind, query_local_node};
 use crate::http_api::changes::local_survey::SurveyQuery;
 use crate::http_api::client::subscribers::SubscriberQuery;
 use crate::http_api::config::ListenerQuery;
-use crate::http_api::document::Document;
+use crate::http_api::console_api::WatchKind;
 use crate::http_api::{Api, CallError, memory};
-use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// Namespace, group and name.
 pub type ResourceName = (String, String, String);
@@ -23,7 +21,7 @@ pub type ResourceName = (String, String, String);
 /// The IP address, port and cluster of an instance.
 pub type InstanceKey = (String, i32, String);
 
-/// A query to one node. Nodes of other versions may not support all variants.
+/// A query to one node. Its JSON is a released protocol, and earlier releases lack some variants.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum NodeQuery {
     /// The health details of these instances of a service.
@@ -91,20 +89,29 @@ pub enum NodeQuery {
     },
 }
 
-#[derive(Debug, Default)]
-pub struct NodeResponses {
-    pub replies: Vec<(String, Value)>,
-    pub unreachable: Vec<String>,
+/// The replies to a query, which can only be taken together with the nodes that gave none.
+#[derive(Debug)]
+#[must_use]
+pub struct Gathered<T> {
+    replies: Vec<(String, T)>,
+    missing: Vec<String>,
 }
 
-/// Handles a query from another node. Returns an empty reply on failure.
-pub async fn handle_node_query(api: &Api, query: &[u8]) -> Bytes {
-    let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
-    match query_local_node(api, &query).await {
-        Ok(reply) => Document::from(reply).into_bytes().await.unwrap_or_default(),
-        Err(_) => Bytes::new(),
+impl<T> Gathered<T> {
+    /// Returns each reply with its node's address, and the nodes without a readable reply.
+    pub fn into_parts(self) -> (Vec<(String, T)>, Vec<String>) {
+        (self.replies, self.missing)
+    }
+
+    /// Only for Nacos' response formats, which cannot say that they are partial.
+    pub fn ignoring_missing(self) -> impl Iterator<Item = T> {
+        self.replies.into_iter().map(|(_, reply)| reply)
     }
 }
+
+pub trait NodeReply: DeserializeOwned + Send + 'static {}
+
+impl<T: DeserializeOwned + Send + 'static> NodeReply for T {}
 
 /// This node's address in the cluster; empty on a standalone node.
 pub fn local_address(api: &Api) -> String {
@@ -113,34 +120,37 @@ pub fn local_address(api: &Api) -> String {
     local.map(|local| local.address.clone()).unwrap_or_default()
 }
 
-/// Queries all nodes concurrently. The local node's reply is first in the result.
-pub async fn query_nodes(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
-    let (mut responses, local) =
-        future::zip(query_other_nodes(api, query), query_local_node(api, query)).await;
-    responses.replies.insert(0, (local_address(api), local?));
-    Ok(responses)
+/// Queries all nodes concurrently. `local` computes this node's reply, which is the first.
+pub async fn gather<T: NodeReply>(
+    api: &Api,
+    query: &NodeQuery,
+    local: impl Future<Output = Result<T, CallError>>,
+) -> Result<Gathered<T>, CallError> {
+    let (mut gathered, local) = future::zip(gather_from_peers(api, query), local).await;
+    gathered.replies.insert(0, (local_address(api), local?));
+    Ok(gathered)
 }
 
-pub async fn query_other_nodes(api: &Api, query: &NodeQuery) -> NodeResponses {
+pub async fn gather_from_peers<T: NodeReply>(api: &Api, query: &NodeQuery) -> Gathered<T> {
     let members = api.info.members.snapshot();
     let others = members.iter().filter(|member| member.status != MemberStatus::Local);
     // All queries are sent before the first reply is awaited.
     let pending: Vec<_> = others.map(|member| (member, send_query(api, member, query))).collect();
-    let mut responses = NodeResponses::default();
+    let mut gathered = Gathered { replies: Vec::new(), missing: Vec::new() };
     for (member, reply) in pending {
         if let Some(reply) = reply
             && let Some(reply) = decode_reply(reply.await).await
         {
-            responses.replies.push((member.address.clone(), reply));
+            gathered.replies.push((member.address.clone(), reply));
         } else {
-            responses.unreachable.push(member.address.clone());
+            gathered.missing.push(member.address.clone());
         }
     }
-    responses
+    gathered
 }
 
-/// Returns `None` if the node does not reply.
-pub async fn query_node(api: &Api, member: &Member, query: &NodeQuery) -> Option<Value> {
+/// Returns `None` if the node gives no readable reply.
+pub async fn query_node<T: NodeReply>(api: &Api, member: &Member, query: &NodeQuery) -> Option<T> {
     decode_reply(send_query(api, member, query)?.await).await
 }
 
@@ -158,7 +168,7 @@ fn send_query<'a>(
     Some(api.call_shard(Call::Distro { core: Core(0), request }))
 }
 
-async fn decode_reply(result: Result<CallResult, CallError>) -> Option<Value> {
+async fn decode_reply<T: NodeReply>(result: Result<CallResult, CallError>) -> Option<T> {
     let Ok(CallResult::Distro(reply)) = result else { return None };
     let Reply::QueryResponse { response: result } = *reply else { return None };
     memory::parse_json(result.len(), move || serde_json::from_slice(&result).ok()).await.ok()?
