@@ -65,7 +65,7 @@ use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_auth::token::Claims;
 use nacre_node::audit::{Request as AuditRequest, scope};
-use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
@@ -528,7 +528,7 @@ impl Api {
         inspection: Inspection,
     ) -> Result<InspectionReply, CallError> {
         let reply = self.core_query.inspect(core, inspection).await;
-        reply.ok_or_else(|| CallError::busy("A core of this node is not responding."))
+        Ok(reply.ok_or(MissingCoreError(core))?)
     }
 
     /// Sends a write to the shard and waits for it, including any commit to the replicated log.

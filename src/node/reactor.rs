@@ -25,6 +25,7 @@ pub mod read_barrier;
 pub mod replica;
 pub mod report;
 mod responses;
+pub mod scan;
 mod secured;
 pub mod shard_client;
 pub mod task_calls;

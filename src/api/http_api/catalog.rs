@@ -11,13 +11,14 @@ use super::top::TopK;
 use super::{Api, CallError, Outcome};
 use super::{memory, response};
 use bytes::Bytes;
+use nacre_node::reactor::scan;
 use nacre_proto::json;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, CaseSensitivity, ExistenceCheck, Page, RawName};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
 
@@ -132,36 +133,24 @@ async fn list_services_by_health(
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
     let namespace = if name.namespace.trim().is_empty() { PUBLIC } else { &name.namespace };
     let (mut top, mut count) = (TopK::new(skipped.saturating_add(size)), 0);
-    for core in api.core_query.cores() {
-        let mut next = Some(0);
-        while let Some(from) = next {
-            let namespace = Some(namespace.to_owned());
-            let filter = RowFilter {
-                namespace,
-                text: if case == CaseSensitivity::Sensitive {
-                    name.service.clone()
-                } else {
-                    String::new()
-                },
-                limit: usize::MAX,
-                degraded: unhealthy,
-                congested: false,
-            };
-            let query = Inspection::Services { from, filter };
-            let InspectionReply::Services { rows, next: more } = api.inspect(core, query).await?
-            else {
-                return Err(super::unexpected_reply());
-            };
-            next = more;
-            let matches = rows.into_iter().filter(|row| {
-                row.instances > 0
-                    && case.contains(row.service.group(), &name.group)
-                    && case.contains(row.service.service(), &name.service)
-            });
-            for row in matches {
-                count += 1;
-                top.push((unhealthy && row.any_available, NameOrderedService(row.service)));
-            }
+    let namespace = Some(namespace.to_owned());
+    let filter = RowFilter {
+        namespace,
+        text: if case == CaseSensitivity::Sensitive { name.service.clone() } else { String::new() },
+        limit: usize::MAX,
+        degraded: unhealthy,
+        congested: false,
+    };
+    let mut pages = api.core_query.scan(scan::Services { filter });
+    while let Some(rows) = pages.next_page().await? {
+        let matches = rows.into_iter().filter(|row| {
+            row.instances > 0
+                && case.contains(row.service.group(), &name.group)
+                && case.contains(row.service.service(), &name.service)
+        });
+        for row in matches {
+            count += 1;
+            top.push((unhealthy && row.any_available, NameOrderedService(row.service)));
         }
     }
     let page = top.into_page(skipped).await;

@@ -14,12 +14,13 @@ use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
 use super::{Api, CallError, Outcome, memory, response};
-use find::{AddressScan, ClientData};
+use find::ClientData;
 pub(super) use find::{count_persistent_clients, for_each_connection};
+use nacre_node::reactor::scan;
 use nacre_proto::code::Code;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::inspection::clients::{HttpClientRole, PublisherRow, SubscriberRow};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 pub(super) use service::{list_instance_statuses, list_service_names, readable_services};
@@ -90,24 +91,17 @@ fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
 
 async fn list_clients(api: &Api) -> Result<Document, CallError> {
     let mut ids = Vec::new();
-    for core in api.core_query.cores() {
-        let mut from = Some(0);
-        while let Some(slot) = from {
-            let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-            let query = Inspection::Clients { from: slot, filter };
-            let InspectionReply::Clients { rows, next } = api.inspect(core, query).await? else {
-                return Err(super::unexpected_reply());
-            };
-            let naming = rows.into_iter().filter(|row| ["naming", "ai"].contains(&row.module));
-            ids.extend(naming.map(|row| row.id));
-            check_row_limit(api, ids.len())?;
-            from = next;
-        }
+    let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+    let mut pages = api.core_query.scan(scan::Clients { filter });
+    while let Some(rows) = pages.next_page().await? {
+        let naming = rows.into_iter().filter(|row| ["naming", "ai"].contains(&row.module));
+        ids.extend(naming.map(|row| row.id));
+        check_row_limit(api, ids.len())?;
     }
     // A client may publish several services, on several cores, but counts once.
     let mut addresses = BTreeSet::new();
-    let mut scan = AddressScan::all_addresses();
-    while let Some(rows) = scan.next(api).await? {
+    let mut pages = api.core_query.scan(scan::HttpClients { address: None });
+    while let Some(rows) = pages.next_page().await? {
         addresses.extend(rows.into_iter().map(|row| find::address_client_id(&row.address, true)));
         check_row_limit(api, ids.len() + addresses.len())?;
     }

@@ -26,7 +26,7 @@ use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
 use super::nodes::NodeQuery;
-use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
+use super::{Api, CallError, Outcome, instance, plugin, response};
 use bytes::Bytes;
 pub(super) use delivery::{WatchKind, delivery_status};
 use nacre_messages::to_json;

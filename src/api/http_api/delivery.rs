@@ -4,6 +4,7 @@
 use super::console_api::{WatchKind, delivery_status};
 use super::input::Input;
 use super::{Api, CallError, Outcome, unexpected_reply};
+use nacre_node::reactor::scan;
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{
@@ -84,19 +85,10 @@ async fn collect_delivery(
     has_newest: impl Fn(&SubscriberTrace) -> bool,
 ) -> Result<DeliveryReport, CallError> {
     let mut all = DeliveryReport::default();
-    for (core, topic) in
-        api.core_query.cores().flat_map(|core| topics.iter().map(move |it| (core, it)))
-    {
-        let mut next = Some(0);
-        while let Some(from) = next {
-            let query = Inspection::SubscriberTrace { topic: topic.clone(), from };
-            let InspectionReply::SubscriberTrace(trace) = api.inspect(core, query).await? else {
-                return Err(unexpected_reply());
-            };
-            if from == 0 {
-                all.long_polls += trace.polls;
-            }
-            next = trace.next;
+    for topic in topics {
+        let mut pages = api.core_query.scan(scan::Traces { topic: topic.clone() });
+        while let Some(trace) = pages.next_page().await? {
+            all.long_polls += trace.polls;
             for client in &trace.subscribers {
                 all.add(client, has_newest(client));
             }

@@ -5,19 +5,18 @@
 
 use super::input::Input;
 use super::unsent::UnsentResponseGuard;
-use super::{Api, CallError, Outcome, identity, unexpected_result};
+use super::{Api, CallError, Outcome, identity};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
 use futures_util::FutureExt;
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_proto::json;
 use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial};
-use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
-use nacre_shards::message::result::CallResult;
+use nacre_shards::key::ServiceKey;
+use nacre_shards::message::inspection::InstanceFilter;
 use nacre_shards::naming::host::Host;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, gzip, reply};
 use std::collections::BTreeMap;
@@ -53,43 +52,28 @@ pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_
     // Buffer all targets before responding, because a later shard query can still cause an error.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentResponseGuard::default(), false);
-    for core in 0..api.info.cores {
-        let mut from = Some((0, 0));
-        while let Some(cursor) = from {
-            let inspection =
-                Box::new(Inspection::Instances { from: cursor, filter: filter.clone() });
-            let inspected = match api
-                .call_shard(Call::Inspection { core: Core(core), query: inspection })
-                .await?
-            {
-                CallResult::InspectionReply(inspected) => *inspected,
-                other => return Err(unexpected_result(&other)),
-            };
-            let InspectionReply::Instances { rows, next } = inspected else {
-                return Err(unexpected_result(&CallResult::InspectionReply(Box::new(inspected))));
-            };
-            let mut list = Vec::new();
-            let rules = api.tables.sharing().rules();
-            for (service, hosts) in rows {
-                // Each site scrapes its own instances.
-                if scope == TargetScope::All && rules.mirror(service.namespace()).is_some() {
-                    continue;
-                }
-                match may_read_service(api, input, &service) {
-                    true => hosts.iter().for_each(|host| write_target(&mut list, host)),
-                    // Deny only if the whole namespace is unreadable, so that the status does not
-                    // reveal what other groups contain.
-                    false => is_denied |= !may_read_namespace(api, input, service.namespace()),
-                }
+    let mut pages = api.core_query.scan(scan::Instances { filter });
+    while let Some(rows) = pages.next_page().await? {
+        let mut list = Vec::new();
+        let rules = api.tables.sharing().rules();
+        for (service, hosts) in rows {
+            // Each site scrapes its own instances.
+            if scope == TargetScope::All && rules.mirror(service.namespace()).is_some() {
+                continue;
             }
-            bytes += list.len();
-            chunks.extend((!list.is_empty()).then(|| list.into_boxed_slice().into()));
-            unsent.reserve_bytes(bytes)?;
-            if bytes > LIST_BYTES_MAX {
-                let text = "too many instances for one response; filter by namespace or service";
-                return Err(CallError::busy(text));
+            match may_read_service(api, input, &service) {
+                true => hosts.iter().for_each(|host| write_target(&mut list, host)),
+                // Deny only if the whole namespace is unreadable, so that the status does not
+                // reveal what other groups contain.
+                false => is_denied |= !may_read_namespace(api, input, service.namespace()),
             }
-            from = next;
+        }
+        bytes += list.len();
+        chunks.extend((!list.is_empty()).then(|| list.into_boxed_slice().into()));
+        unsent.reserve_bytes(bytes)?;
+        if bytes > LIST_BYTES_MAX {
+            let text = "too many instances for one response; filter by namespace or service";
+            return Err(CallError::busy(text));
         }
     }
     if is_denied && chunks.is_empty() {

@@ -143,9 +143,14 @@ impl AdminHandler {
         self.core_query.inspect(core, inspection).await
     }
 
-    /// Runs `query` on all cores, and sums the counters of those that respond element-wise.
-    pub async fn sum_counters(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
-        self.core_query.sum_counters(len, query).await
+    /// Runs `query` on all cores, and sums their counters element-wise.
+    pub async fn sum_counters(
+        &self,
+        len: usize,
+        query: impl Fn() -> Inspection,
+    ) -> Result<Vec<u64>, CommandError> {
+        let sums = self.core_query.sum_counters(len, query).await;
+        sums.map_err(|error| CommandError::cannot_run(error.to_string()))
     }
 }
 

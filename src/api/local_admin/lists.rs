@@ -90,7 +90,7 @@ pub async fn list_services(
         if !rows.is_empty() {
             let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
             let count_query = || Inspection::SubscriberCounts { services: names.clone() };
-            let subscribers = handler.sum_counters(names.len(), count_query).await;
+            let subscribers = handler.sum_counters(names.len(), count_query).await?;
             let encoded =
                 rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
             out.write_part(encoded.collect()).await?;
@@ -121,7 +121,7 @@ async fn count<K: Clone>(
 
     let mut counts = Vec::new();
     for keys in keys.chunks(INSPECTION_ROWS_MAX) {
-        counts.extend(handler.sum_counters(keys.len(), || query(keys.to_vec())).await);
+        counts.extend(handler.sum_counters(keys.len(), || query(keys.to_vec())).await?);
     }
     Ok(counts.into())
 }
@@ -197,7 +197,7 @@ pub async fn list_configs(
             if !rows.is_empty() {
                 let keys: Vec<ConfigKey> = entries.iter().map(|entry| entry.key.clone()).collect();
                 let query = || Inspection::ListenerCounts { configs: keys.clone() };
-                let listeners = handler.sum_counters(keys.len(), query).await;
+                let listeners = handler.sum_counters(keys.len(), query).await?;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
                     row["listeners"] = listeners.into();
                 }

@@ -6,11 +6,20 @@ use nacre_runtime::executor;
 use nacre_shards::key::{Core, CoreMap};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
-use nacre_shards::message::result::CallResult;
+use nacre_shards::message::result::{CallError, CallResult};
 use std::time::Duration;
 
 /// The timeout of one query. An event-loop iteration of a busy core takes milliseconds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, Copy)]
+pub struct MissingCoreError(pub Core);
+
+impl From<MissingCoreError> for CallError {
+    fn from(_: MissingCoreError) -> Self {
+        Self::busy("A core of this node is not responding.")
+    }
+}
 
 /// Queries all cores on behalf of one task; cheap to clone.
 #[derive(Debug, Clone)]
@@ -46,17 +55,22 @@ impl CoreQuery {
         }
     }
 
-    /// Sums, element by element, the counters that each core returns. Skips cores that time out.
-    pub async fn sum_counters(&self, len: usize, inspection: impl Fn() -> Inspection) -> Vec<u64> {
+    /// Sums, element by element, the counters that each core returns.
+    pub async fn sum_counters(
+        &self,
+        len: usize,
+        inspection: impl Fn() -> Inspection,
+    ) -> Result<Vec<u64>, MissingCoreError> {
         let mut sums = vec![0; len];
         for core in self.cores() {
-            if let Some(InspectionReply::Numbers(numbers)) = self.inspect(core, inspection()).await
-            {
-                for (sum, number) in sums.iter_mut().zip(numbers) {
-                    *sum += u64::from(number);
-                }
+            let Some(InspectionReply::Numbers(numbers)) = self.inspect(core, inspection()).await
+            else {
+                return Err(MissingCoreError(core));
+            };
+            for (sum, number) in sums.iter_mut().zip(numbers) {
+                *sum += u64::from(number);
             }
         }
-        sums
+        Ok(sums)
     }
 }

@@ -4,6 +4,7 @@ use super::json;
 use crate::changes::plan::{counted_names, counted_namespaces};
 use crate::http_api::{Api, CallError, memory, unexpected_reply};
 use nacre_messages::changes::GateStatus;
+use nacre_node::reactor::scan;
 use nacre_runtime::executor::for_each;
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::config::change::{Change, ChangeItem};
@@ -187,17 +188,10 @@ async fn count_listeners(
 
 async fn list_listeners(api: &Api, key: &ConfigKey) -> Result<Vec<Listener>, CallError> {
     let mut all = Vec::new();
-    for core in api.core_query.cores() {
-        let mut cursor = Some(0);
-        while let Some(from) = cursor {
-            let query = RolloutQuery::Listeners { config: key.clone(), from };
-            let RolloutReply::Listeners { rows, next } = inspect(api, core, query).await? else {
-                return Err(unexpected_reply());
-            };
-            all.extend(rows);
-            memory::check_memory_for_rows(all.len())?;
-            cursor = next;
-        }
+    let mut pages = api.core_query.scan(scan::Listeners { config: key.clone() });
+    while let Some(rows) = pages.next_page().await? {
+        all.extend(rows);
+        memory::check_memory_for_rows(all.len())?;
     }
     Ok(all)
 }
@@ -211,21 +205,13 @@ async fn list_instances(
     let mut services = Services::new();
     let mut count = 0;
 
-    for core in api.core_query.cores() {
-        let mut cursor = Some((0, 0));
-        while let Some(from) = cursor {
-            let query = RolloutQuery::Instances { namespace: namespace.clone(), from };
-            let RolloutReply::Instances { mut rows, next } = inspect(api, core, query).await?
-            else {
-                return Err(unexpected_reply());
-            };
-            rows.retain(|(key, _)| namespaces.contains(key.namespace()) && survey.watches(key));
+    let mut pages = api.core_query.scan(scan::Providers { namespace });
+    while let Some(mut rows) = pages.next_page().await? {
+        rows.retain(|(key, _)| namespaces.contains(key.namespace()) && survey.watches(key));
 
-            count += rows.iter().map(|(_, instances)| 1 + instances.len()).sum::<usize>();
-            memory::check_memory_for_rows(count)?;
-            services.extend(rows);
-            cursor = next;
-        }
+        count += rows.iter().map(|(_, instances)| 1 + instances.len()).sum::<usize>();
+        memory::check_memory_for_rows(count)?;
+        services.extend(rows);
     }
     Ok(services)
 }

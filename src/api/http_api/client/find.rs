@@ -3,11 +3,12 @@
 use super::{check_row_limit, unknown_client_error};
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, unexpected_reply};
+use nacre_node::reactor::scan;
 use nacre_runtime::executor::for_each;
 use nacre_shards::key::{ConnKey, Core, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::clients::{
-    Address, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, SubscriberRow,
+    Address, AddressRow, Client, ConnectionRow, PublisherRow, SubscriberRow,
 };
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::PersistentInstance;
@@ -63,8 +64,8 @@ pub async fn find_client(api: &Api, id: &str, version: Version) -> Result<Client
     let data = match parse_client_id(id) {
         Some((address, true)) => {
             let mut rows = Vec::new();
-            let mut scan = AddressScan::for_address(address);
-            while let Some(more) = scan.next(api).await? {
+            let mut pages = api.core_query.scan(scan::HttpClients { address: Some(address) });
+            while let Some(more) = pages.next_page().await? {
                 rows.extend(more);
                 check_row_limit(api, rows.len())?;
             }
@@ -98,52 +99,11 @@ pub async fn for_each_connection(
     id: Option<&str>,
     mut each: impl FnMut(ConnectionRow) -> Result<(), CallError>,
 ) -> Result<(), CallError> {
-    for core in api.core_query.cores() {
-        let mut from = Some(0);
-        while let Some(slot) = from {
-            let query = Inspection::Connections { id: id.map(Into::into), from: slot };
-            let InspectionReply::Connections { rows, next } = api.inspect(core, query).await?
-            else {
-                return Err(unexpected_reply());
-            };
-            rows.into_iter().try_for_each(&mut each)?;
-            from = next;
-        }
+    let mut pages = api.core_query.scan(scan::Connections { id: id.map(Into::into) });
+    while let Some(rows) = pages.next_page().await? {
+        rows.into_iter().try_for_each(&mut each)?;
     }
     Ok(())
-}
-
-/// Iterates over the HTTP clients, which are identified by address, one core query at a time.
-pub struct AddressScan {
-    address: Option<Address>,
-    core: u16,
-    cursor: Cursor,
-}
-
-impl AddressScan {
-    pub fn all_addresses() -> Self {
-        Self { address: None, core: 0, cursor: Cursor::default() }
-    }
-
-    fn for_address(address: Address) -> Self {
-        Self { address: Some(address), ..Self::all_addresses() }
-    }
-
-    pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, CallError> {
-        if self.core >= api.core_query.core_map().cores {
-            return Ok(None);
-        }
-        let query = Inspection::Addresses { address: self.address.clone(), at: self.cursor };
-        let InspectionReply::Addresses { rows, next } = api.inspect(Core(self.core), query).await?
-        else {
-            return Err(unexpected_reply());
-        };
-        match next {
-            Some(at) => self.cursor = at,
-            None => (self.core, self.cursor) = (self.core + 1, Cursor::default()),
-        }
-        Ok(Some(rows))
-    }
 }
 
 /// Calls `each` for every persistent instance, pausing regularly so that other tasks can run.
@@ -207,32 +167,18 @@ async fn persistent_instances_at(
 pub async fn fetch_publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
     // Rows are ordered by service, then by the order in which they were received.
     let mut rows = BTreeMap::new();
-    let mut from = Some(0);
-    while let Some(offset) = from {
-        let query = Inspection::Published { conn, from: offset };
-        let InspectionReply::Published { services, next } = api.inspect(conn.home.0, query).await?
-        else {
-            return Err(unexpected_reply());
-        };
-        from = next;
+    let mut pages = api.core_query.scan_core(conn.home.0, scan::PublishedServices { conn });
+    while let Some(services) = pages.next_page().await? {
         let mut by_owner: HashMap<Core, Vec<ServiceKey>> = HashMap::new();
         for service in services {
             by_owner.entry(api.core_query.core_map().owner(&service).0).or_default().push(service);
         }
         for (core, services) in by_owner {
-            let mut at = Some(Cursor::default());
-            while let Some(cursor) = at {
-                let services = services.clone();
-                let query = Inspection::Publications { conn, services, at: cursor };
-                let InspectionReply::Publishers { rows: more, next } =
-                    api.inspect(core, query).await?
-                else {
-                    return Err(unexpected_reply());
-                };
+            let mut pages = api.core_query.scan_core(core, scan::Publications { conn, services });
+            while let Some(more) = pages.next_page().await? {
                 more.into_iter()
                     .for_each(|row| drop(rows.insert((row.service.clone(), rows.len()), row)));
                 check_row_limit(api, rows.len())?;
-                at = next;
             }
         }
     }
@@ -243,17 +189,10 @@ pub async fn fetch_publications(api: &Api, conn: ConnKey) -> Result<Vec<Publishe
 
 pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow>, CallError> {
     let mut rows = Vec::new();
-    let mut from = Some(None);
-    while let Some(offset) = from {
-        let query = Inspection::Subscribed { conn, from: offset };
-        let InspectionReply::SubscriberRows { rows: more, next } =
-            api.inspect(conn.home.0, query).await?
-        else {
-            return Err(unexpected_reply());
-        };
+    let mut pages = api.core_query.scan_core(conn.home.0, scan::Subscriptions { conn });
+    while let Some(more) = pages.next_page().await? {
         rows.extend(more);
         check_row_limit(api, rows.len())?;
-        from = next.map(|at| Some(at.resume_slot()));
     }
     Ok(rows)
 }

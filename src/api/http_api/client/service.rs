@@ -6,14 +6,13 @@ use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, Outcome, identity, memory, targets, unexpected_reply};
+use nacre_node::reactor::scan;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
-use nacre_shards::key::{Core, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
-use nacre_shards::message::inspection::clients::{
-    Client, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
-};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::inspection::RowFilter;
+use nacre_shards::message::inspection::clients::{Client, PublisherRow, ServiceFilter};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::http1::{StatusCode, reply};
@@ -48,16 +47,10 @@ pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, C
     let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let core = api.core_query.core_map().owner(&key).0;
     let mut rows: Vec<PublisherRow> = Vec::new();
-    let mut at = Some(Cursor::default());
-    while let Some(cursor) = at {
-        let query = Inspection::Publishers { service: key.clone(), at: cursor };
-        let InspectionReply::Publishers { rows: more, next } = api.inspect(core, query).await?
-        else {
-            return Err(unexpected_reply());
-        };
+    let mut pages = api.core_query.scan_core(core, scan::Publishers { service: key });
+    while let Some(more) = pages.next_page().await? {
         rows.extend(more.into_iter().filter(|row| filter.matches(&row.ip, row.port.into())));
         check_row_limit(api, rows.len())?;
-        at = next;
     }
     let mut conns: Vec<_> = rows
         .iter()
@@ -90,17 +83,11 @@ pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, C
 pub async fn list_subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
     let (key, filter) = (service_key(api, input)?, AddressFilter::from_input(input)?);
     let mut all = Vec::new();
-    for core in api.core_query.cores() {
-        let mut at = Some(Cursor::default());
-        while let Some(cursor) = at {
-            let services = ServiceFilter::One(key.clone());
-            let (rows, next) =
-                query_subscribers(api, core, services, cursor, INSPECTION_ROWS_MAX).await?;
-            let matching = rows.into_iter().filter(|row| filter.matches(&row.ip, row.port.into()));
-            all.extend(matching);
-            check_row_limit(api, all.len())?;
-            at = next;
-        }
+    let mut pages = api.core_query.scan(scan::Subscribers { filter: ServiceFilter::One(key) });
+    while let Some(rows) = pages.next_page().await? {
+        let matching = rows.into_iter().filter(|row| filter.matches(&row.ip, row.port.into()));
+        all.extend(matching);
+        check_row_limit(api, all.len())?;
     }
     let version = input.version;
     Ok(Document::default().array(all, move |row| {
@@ -116,19 +103,6 @@ pub async fn list_subscriber_clients(api: &Api, input: &Input<'_>) -> Result<Doc
             }
         })
     }))
-}
-
-pub(super) async fn query_subscribers(
-    api: &Api,
-    core: Core,
-    filter: ServiceFilter,
-    cursor: Cursor,
-    rows: usize,
-) -> Result<(Vec<SubscriberRow>, Option<Cursor>), CallError> {
-    match api.inspect(core, Inspection::SubscriberRows { filter, at: cursor, rows }).await? {
-        InspectionReply::SubscriberRows { rows, next } => Ok((rows, next)),
-        _ => Err(unexpected_reply()),
-    }
 }
 
 /// `service/names`: lists matching `group@@service` names in one namespace or in all.
@@ -187,29 +161,21 @@ pub async fn readable_services(
     let namespace = input.get("namespaceId");
     let mut by_namespace = BTreeMap::<String, BTreeSet<String>>::new();
     let mut count = 0;
-    for core in api.core_query.cores() {
-        let mut from = Some(0);
-        while let Some(slot) = from {
-            let namespace = namespace.map(str::to_owned);
-            let filter =
-                RowFilter { namespace, limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-            let query = Inspection::Services { from: slot, filter };
-            let InspectionReply::Services { rows, next } = api.inspect(core, query).await? else {
-                return Err(unexpected_reply());
-            };
-            for row in rows.iter().filter(|row| row.listed) {
-                let key = &row.service;
-                if matches_expression(expression, key.grouped())
-                    && may_read(api, input, (key.namespace(), key.group(), key.service()))
-                {
-                    let names = by_namespace.entry(row.service.namespace().to_owned()).or_default();
-                    names.insert(name(key).to_owned());
-                    count += 1;
-                }
+    let namespace = namespace.map(str::to_owned);
+    let filter = RowFilter { namespace, limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+    let mut pages = api.core_query.scan(scan::Services { filter });
+    while let Some(rows) = pages.next_page().await? {
+        for row in rows.iter().filter(|row| row.listed) {
+            let key = &row.service;
+            if matches_expression(expression, key.grouped())
+                && may_read(api, input, (key.namespace(), key.group(), key.service()))
+            {
+                let names = by_namespace.entry(row.service.namespace().to_owned()).or_default();
+                names.insert(name(key).to_owned());
+                count += 1;
             }
-            check_row_limit(api, count)?;
-            from = next;
         }
+        check_row_limit(api, count)?;
     }
     Ok(ServiceNames(by_namespace))
 }

@@ -1,16 +1,15 @@
 //! Lists a service's subscribers by page (`service/subscribers`), gathered from their nodes.
 
 use super::find::format_address;
-use super::service::{may_read, query_subscribers, service_key};
+use super::service::{may_read, service_key};
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, Outcome, response, unexpected_reply};
+use crate::http_api::{Api, CallError, Outcome, response};
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_transport::http1::{StatusCode, reply};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -200,12 +199,16 @@ pub async fn local_page(
     for (core, count) in counts {
         let skipped = from.saturating_sub(before);
         before += count;
-        let mut at = (skipped < count).then(|| Cursor::skipping_rows(skipped as u32));
-        while let Some(cursor) = at.filter(|_| rows.len() < size) {
-            let left = size - rows.len();
-            let (more, next) = query_subscribers(api, core, filter.clone(), cursor, left).await?;
-            rows.extend(more.into_iter().map(Subscriber::new));
-            at = next;
+        let query = scan::Subscribers { filter: filter.clone() };
+        let mut pages = api
+            .core_query
+            .scan_core(core, query)
+            .starting_at(Cursor::skipping_rows(skipped as u32));
+        while skipped < count
+            && rows.len() < size
+            && let Some(more) = pages.next_page().await?
+        {
+            rows.extend(more.into_iter().take(size - rows.len()).map(Subscriber::new));
         }
     }
     Ok(SubscriberPage { count: all, rows, missing: Vec::new() })
@@ -216,14 +219,11 @@ async fn count_subscribers(
     core: Core,
     filter: &ServiceFilter,
 ) -> Result<u64, CallError> {
-    let (mut count, mut at) = (0, Some(Cursor::default()));
-    while let Some(cursor) = at {
-        let query = Inspection::CountSubscribers { filter: filter.clone(), at: cursor };
-        let InspectionReply::Count { count: more, next } = api.inspect(core, query).await? else {
-            return Err(unexpected_reply());
-        };
+    let mut count = 0;
+    let mut pages =
+        api.core_query.scan_core(core, scan::SubscriberCount { filter: filter.clone() });
+    while let Some(more) = pages.next_page().await? {
         count += more;
-        at = next;
     }
     Ok(count)
 }
@@ -237,20 +237,15 @@ async fn deduplicated_page(
     size: usize,
 ) -> Result<SubscriberPage, CallError> {
     let (mut seen, mut rows) = (HashSet::new(), Vec::new());
-    for core in api.core_query.cores() {
-        let mut at = Some(Cursor::default());
-        while let Some(cursor) = at {
-            let (batch, next) =
-                query_subscribers(api, core, filter.clone(), cursor, INSPECTION_ROWS_MAX).await?;
-            for row in batch {
-                let number = seen.len() as u64;
-                let (agent, app) = (row.agent.clone(), row.app.clone());
-                let is_new = seen.insert((row.service.clone(), format_address(&row), agent, app));
-                if is_new && number >= from && rows.len() < size {
-                    rows.push(Subscriber::new(row));
-                }
+    let mut pages = api.core_query.scan(scan::Subscribers { filter: filter.clone() });
+    while let Some(batch) = pages.next_page().await? {
+        for row in batch {
+            let number = seen.len() as u64;
+            let (agent, app) = (row.agent.clone(), row.app.clone());
+            let is_new = seen.insert((row.service.clone(), format_address(&row), agent, app));
+            if is_new && number >= from && rows.len() < size {
+                rows.push(Subscriber::new(row));
             }
-            at = next;
         }
     }
     Ok(SubscriberPage { count: seen.len() as u64, rows, missing: Vec::new() })

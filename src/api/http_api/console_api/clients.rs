@@ -6,6 +6,7 @@ use crate::http_api::input::Input;
 use crate::http_api::nodes::{self, NodeQuery, gather, local_address};
 use crate::http_api::route::Version;
 use crate::http_api::{memory, response};
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{for_each, yield_if_slice_ended};
@@ -307,14 +308,10 @@ async fn get_listened_configs(
     api: &Api,
     row: &nacre_shards::message::inspection::clients::ConnectionRow,
 ) -> Result<Vec<Value>, CallError> {
-    let (mut all, mut next) = (Vec::new(), Some(None));
-    while let Some(from) = next {
-        let query = Inspection::Listened { conn: row.conn, from };
-        let InspectionReply::Listened { rows, next: more } =
-            api.inspect(row.conn.home.0, query).await?
-        else {
-            return Err(unexpected_reply());
-        };
+    let mut all = Vec::new();
+    let mut pages =
+        api.core_query.scan_core(row.conn.home.0, scan::ListenedConfigs { conn: row.conn });
+    while let Some(rows) = pages.next_page().await? {
         let to_json = |(key, client_md5): &(ConfigKey, Option<_>)| {
             let entry = api.tables.config_for_default_client(key.name());
             let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
@@ -327,7 +324,6 @@ async fn get_listened_configs(
         };
         all.extend(rows.iter().map(to_json));
         memory::check_memory_for_rows(all.len())?;
-        next = more.map(Some);
     }
     Ok(all)
 }

@@ -8,12 +8,12 @@ use super::{Api, CallError, unexpected_reply};
 use crate::http_api::client::find::fetch_ids_and_activity;
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{self, InstanceKey, NodeQuery, ResourceName};
+use nacre_node::reactor::scan;
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
 use nacre_shards::message::call::{Call, ExistenceCheck, Page};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
@@ -111,17 +111,11 @@ pub async fn local_health(
         cluster: cluster.as_str().into(),
     };
     let addresses: Vec<InstanceAddr> = addresses.iter().map(to_address).collect();
-    let (mut sources, mut next) = (Vec::new(), Some(0));
-    while let Some(from) = next {
-        let query =
-            Inspection::Health { service: service.clone(), addresses: addresses.clone(), from };
-        let InspectionReply::Health { found: more, next: next_cursor } =
-            api.inspect(core, query).await?
-        else {
-            return Err(unexpected_reply());
-        };
+    let mut sources = Vec::new();
+    let mut pages =
+        api.core_query.scan_core(core, scan::Health { service, addresses: addresses.clone() });
+    while let Some(more) = pages.next_page().await? {
         sources.extend(more);
-        next = next_cursor;
     }
     let conn = |(_, liveness): &(usize, HealthSource)| match liveness {
         HealthSource::Connection(conn) => Some(*conn),

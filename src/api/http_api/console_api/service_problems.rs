@@ -1,16 +1,17 @@
 //! Services with health problems: `/v3/console/nacre/troubles`. All services are scanned at most
 //! once per [`CACHE_TTL_US`], however many consoles request it.
 
-use super::{Api, CallError, may_read, unexpected_reply};
+use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::memory;
 use crate::http_api::nodes::{self, NodeQuery};
 use crate::http_api::top::TopK;
 use arc_swap::ArcSwapOption;
+use nacre_node::reactor::scan;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use nacre_shards::message::inspection::{Inspection, RowFilter, ServiceRow};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -196,38 +197,30 @@ pub async fn local_problem_report(api: &Api) -> Result<ProblemReport, CallError>
 
 async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     let mut problems = Vec::new();
-    for core in api.core_query.cores() {
-        let mut next = Some(0);
-        while let Some(from) = next {
-            let filter = RowFilter { limit: usize::MAX, degraded: true, ..RowFilter::default() };
-            let query = Inspection::Services { from, filter };
-            let InspectionReply::Services { rows, next: more } = api.inspect(core, query).await?
-            else {
-                return Err(unexpected_reply());
-            };
-            next = more;
-            if rows.is_empty() {
-                continue;
-            }
-            let services = || rows.iter().map(|row| row.service.clone()).collect();
-            let query = || Inspection::SubscriberCounts { services: services() };
-            let counts = api.core_query.sum_counters(rows.len(), query).await;
-            problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
-                let subscribers = count + u64::from(row.pollers);
-                // A service without instances is no problem if only DNS, xDS or consoles watch it.
-                let kind =
-                    ProblemKind::from_row(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
-                Some(ServiceProblem {
-                    kind,
-                    subscribers: Reverse(subscribers),
-                    service: row.service,
-                    instances: row.instances.into(),
-                    healthy: row.healthy.into(),
-                    revision: row.revision,
-                })
-            }));
-            memory::check_memory_for_rows(problems.len())?;
+    let filter = RowFilter { limit: usize::MAX, degraded: true, ..RowFilter::default() };
+    let mut pages = api.core_query.scan(scan::Services { filter });
+    while let Some(rows) = pages.next_page().await? {
+        if rows.is_empty() {
+            continue;
         }
+        let services = || rows.iter().map(|row| row.service.clone()).collect();
+        let query = || Inspection::SubscriberCounts { services: services() };
+        let counts = api.core_query.sum_counters(rows.len(), query).await?;
+        problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
+            let subscribers = count + u64::from(row.pollers);
+            // A service without instances is no problem if only DNS, xDS or consoles watch it.
+            let kind =
+                ProblemKind::from_row(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
+            Some(ServiceProblem {
+                kind,
+                subscribers: Reverse(subscribers),
+                service: row.service,
+                instances: row.instances.into(),
+                healthy: row.healthy.into(),
+                revision: row.revision,
+            })
+        }));
+        memory::check_memory_for_rows(problems.len())?;
     }
     Ok(ProblemScan { problems, ..ProblemScan::default() })
 }

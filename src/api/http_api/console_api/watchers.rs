@@ -1,6 +1,7 @@
 //! Queries this node's cores for the clients of a config, a service or some connections.
 
 use super::{Api, CallError, unexpected_reply};
+use nacre_node::reactor::scan;
 use nacre_shards::key::{ConnKey, Core};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::inspection::diagnosis::{DiagnosisQuery, DiagnosisReply, Watcher};
@@ -26,17 +27,13 @@ pub async fn list(
     max: usize,
 ) -> Result<Vec<Watcher>, CallError> {
     let mut all = Vec::new();
-    for core in api.core_query.cores() {
-        let mut cursor = Some(0);
-        while let Some(from) = cursor.filter(|_| all.len() < max) {
-            let (topic, address) = (topic.clone(), address.map(Into::into));
-            let query = DiagnosisQuery::Watchers { topic, address, from };
-            let DiagnosisReply::Watchers { rows, next } = diagnose(api, core, query).await? else {
-                return Err(unexpected_reply());
-            };
-            all.extend(rows);
-            cursor = next;
-        }
+    let mut pages = api
+        .core_query
+        .scan(scan::Watchers { topic: topic.clone(), address: address.map(Into::into) });
+    while all.len() < max
+        && let Some(rows) = pages.next_page().await?
+    {
+        all.extend(rows);
     }
     all.truncate(max);
     Ok(all)

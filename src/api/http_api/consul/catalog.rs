@@ -10,13 +10,14 @@ use super::request::Request;
 use crate::http_api::identity::denial_to_error;
 use crate::http_api::{Api, Outcome, unexpected_reply};
 use nacre_auth::ext_authz::Protocol;
+use nacre_node::reactor::scan;
 use nacre_shards::auth::identities::UserPermissions;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, RawName};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
+use nacre_shards::message::inspection::InstanceFilter;
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::naming::host::Host;
 use std::collections::BTreeSet;
@@ -141,22 +142,14 @@ async fn scan_namespace(
         listing.rows.check_size_and_reserve()?;
     }
     let target_filter = InstanceFilter { namespace: Some(namespace.to_owned()), service: None };
-    for core in api.core_query.cores() {
-        let mut next = Some((0, 0));
-        while let Some(from) = next {
-            wait_for_budget(TURN_BUDGET / 2).await;
-            let page = api
-                .inspect(core, Inspection::Instances { from, filter: target_filter.clone() })
-                .await?;
-            let InspectionReply::Instances { rows, next: after } = page else {
-                return Err(unexpected_reply());
-            };
-            for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
-                listing.add_instances(service, &hosts).await?;
-            }
-            listing.rows.check_size_and_reserve()?;
-            next = after;
+    wait_for_budget(TURN_BUDGET / 2).await;
+    let mut pages = api.core_query.scan(scan::Instances { filter: target_filter });
+    while let Some(rows) = pages.next_page().await? {
+        for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
+            listing.add_instances(service, &hosts).await?;
         }
+        listing.rows.check_size_and_reserve()?;
+        wait_for_budget(TURN_BUDGET / 2).await;
     }
     listing.write_service_row();
     listing.rows.into_document().await
