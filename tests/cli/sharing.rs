@@ -1,8 +1,10 @@
 //! Tests of the `nacre sharing` commands.
 
 use super::support::{assert_contains, start};
+use nacre_testkit::grpc;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::wait::until;
+use serde_json::json;
 
 #[test]
 fn linked_configs_reach_clients_but_are_not_pulled() {
@@ -74,4 +76,22 @@ fn consumers_are_named_by_pattern_and_changed_one_at_a_time() {
     cli.ok("sharing remove-consumer e dev-* --force");
     assert_contains(&dev.ok("sharing list"), "from public (not exported)");
     assert_contains(&cli.ok("sharing list"), "to b,c");
+}
+
+#[test]
+fn source_lists_its_linked_subscribers() {
+    let (server, cli) = start();
+    cli.ok("namespace create dev");
+    cli.ok("sharing export e --service * --to dev");
+    cli.ok("sharing link l --service * --from public -n dev");
+    let client = grpc::client(&server);
+    let body = json!({"namespace": "dev", "groupName": "DEFAULT_GROUP", "serviceName": "sms", "subscribe": true});
+    grpc::call_json(&client, "SubscribeServiceRequest", &body, &[]);
+
+    for api in ["console", "admin"] {
+        let target = format!("/nacos/v3/{api}/ns/service/subscribers?serviceName=sms");
+        let page = send_ok(&server, "GET", &target).data();
+        assert_eq!(page["totalCount"], 1);
+        assert_eq!(page["pageItems"][0]["namespaceId"], "dev");
+    }
 }

@@ -8,6 +8,8 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, Outcome, response};
 use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::MemberStatus;
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
 use nacre_transport::http1::{StatusCode, reply};
@@ -32,16 +34,26 @@ pub struct SubscriberQuery {
 }
 
 impl SubscriberQuery {
-    fn filter(&self) -> Result<ServiceFilter, CallError> {
+    /// Selects the service, and the names that link to it.
+    fn filters(&self, rules: &RuleSet) -> Result<Vec<ServiceFilter>, CallError> {
         let (namespace, group, service) = &self.name;
-        Ok(match self.is_like {
+        let own = match self.is_like {
             true => ServiceFilter::Like {
                 namespace: namespace.as_str().into(),
                 group: group.as_str().into(),
                 service: service.as_str().into(),
             },
             false => ServiceFilter::One(ServiceKey::new(namespace, group, service)?),
-        })
+        };
+
+        let mut filters = vec![own];
+        for [linked, group, name] in rules.dependents(Kind::Service, [namespace, group, service]) {
+            // A search by substrings covers its own namespace.
+            if !self.is_like || linked != namespace {
+                filters.push(ServiceFilter::One(ServiceKey::new(linked, group, name)?));
+            }
+        }
+        Ok(filters)
     }
 }
 
@@ -186,17 +198,19 @@ pub async fn local_page(
     from: u64,
     size: usize,
 ) -> Result<SubscriberPage, CallError> {
-    let filter = search.filter()?;
+    let filters = search.filters(&api.tables.sharing().rules())?;
     let mut counts = Vec::new();
-    for core in api.core_query.cores() {
-        counts.push((core, count_subscribers(api, core, &filter).await?));
+    for filter in &filters {
+        for core in api.core_query.cores() {
+            counts.push((core, filter, count_subscribers(api, core, filter).await?));
+        }
     }
-    let all = counts.iter().map(|(_, count)| count).sum();
+    let all = counts.iter().map(|(.., count)| count).sum();
     if search.are_merged && all <= DEDUP_SUBSCRIBERS_MAX {
-        return deduplicated_page(api, &filter, from, size).await;
+        return deduplicated_page(api, &filters, from, size).await;
     }
     let (mut before, mut rows) = (0, Vec::new());
-    for (core, count) in counts {
+    for (core, filter, count) in counts {
         let skipped = from.saturating_sub(before);
         before += count;
         let query = scan::Subscribers { filter: filter.clone() };
@@ -232,19 +246,21 @@ async fn count_subscribers(
 /// application count as one subscriber of a service, since a process often has several.
 async fn deduplicated_page(
     api: &Api,
-    filter: &ServiceFilter,
+    filters: &[ServiceFilter],
     from: u64,
     size: usize,
 ) -> Result<SubscriberPage, CallError> {
     let (mut seen, mut rows) = (HashSet::new(), Vec::new());
-    let mut pages = api.core_query.scan(scan::Subscribers { filter: filter.clone() });
-    while let Some(batch) = pages.next_page().await? {
-        for row in batch {
-            let number = seen.len() as u64;
-            let (agent, app) = (row.agent.clone(), row.app.clone());
-            let is_new = seen.insert((row.service.clone(), format_address(&row), agent, app));
-            if is_new && number >= from && rows.len() < size {
-                rows.push(Subscriber::new(row));
+    for filter in filters {
+        let mut pages = api.core_query.scan(scan::Subscribers { filter: filter.clone() });
+        while let Some(batch) = pages.next_page().await? {
+            for row in batch {
+                let number = seen.len() as u64;
+                let (agent, app) = (row.agent.clone(), row.app.clone());
+                let is_new = seen.insert((row.service.clone(), format_address(&row), agent, app));
+                if is_new && number >= from && rows.len() < size {
+                    rows.push(Subscriber::new(row));
+                }
             }
         }
     }
