@@ -34,6 +34,8 @@ struct HeldPoll {
     first_entry: u32,
     /// When the long poll's hold time ends, in milliseconds. The value wraps around.
     deadline: u32,
+    /// The Unix time at which the poll arrived, in milliseconds.
+    arrived_ms: u64,
     /// Tick of the poll's current entry in the timer wheel.
     timer: Tick,
     /// True if the poll must complete as soon as this node's configs are verified as current.
@@ -119,7 +121,7 @@ impl PollTable {
         self.held.len() < POLLS_PER_CORE_MAX && self.entries.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
-    fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
+    fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64, arrived_ms: u64) -> u32 {
         let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
             client_ip,
@@ -127,6 +129,7 @@ impl PollTable {
             ticket,
             first_entry: END,
             deadline: deadline as u32,
+            arrived_ms,
             timer: NO_TICK,
             is_urgent: false,
         };
@@ -186,7 +189,10 @@ impl PollTable {
             next = link.next;
             let polled = &mut self.configs[link.config];
             let event = match is_completed {
-                true => PollEvent::Completed { was_current: link.was_current },
+                true => PollEvent::Completed {
+                    was_current: link.was_current,
+                    arrived_ms: held.arrived_ms,
+                },
                 false => PollEvent::Disconnected,
             };
             self.receipts.record_poll_event(tables, (&polled.key, link.md5), held.labels(), event);

@@ -17,6 +17,9 @@ use crate::message::inspection::PollReceipt;
 use ahash::RandomState;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
+/// A version that is older than this at its change was uncovered by a deletion, not written.
+const REPLICATION_LAG_MS_MAX: u64 = 10_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PollEvent {
     CompletedImmediately,
@@ -24,6 +27,7 @@ pub(super) enum PollEvent {
     /// The poll got a response. `was_current` is true if it arrived with the latest content's MD5.
     Completed {
         was_current: bool,
+        arrived_ms: u64,
     },
     Disconnected,
 }
@@ -152,9 +156,14 @@ impl PollReceipts {
         let sources = tables.effective_sources(key);
         let numbers = sources.iter().chain([key]).filter_map(|it| self.latest.get(it));
         let Some(number) = numbers.max() else { return };
-        let clients = &mut self.changes[number - self.first_sequence].clients;
+        let RecentConfigChange { clients, unix_ms, .. } =
+            &mut self.changes[number - self.first_sequence];
         let (served, before) = (ServedConfigVersion::new(tables, key, client), clients.len());
         let counts = served.counts_for_client(clients, key, client);
+        // A poll that arrived between a write and its replication to this node may be from a client
+        // that another node has already notified, and counted.
+        let is_new_version = *unix_ms < served.version + REPLICATION_LAG_MS_MAX;
+        let may_be_counted = |arrived_ms| is_new_version && arrived_ms > served.version;
         match (served.md5 == md5, event) {
             (true, PollEvent::Held | PollEvent::CompletedImmediately) => {
                 counts.returned = counts.returned.max(counts.held + 1);
@@ -164,7 +173,11 @@ impl PollReceipts {
                 counts.returned = counts.returned.max(1);
                 counts.held = counts.held.saturating_sub(1);
             }
-            (false, PollEvent::Completed { was_current: true }) => counts.notified += 1,
+            (false, PollEvent::Completed { was_current: true, arrived_ms })
+                if !may_be_counted(arrived_ms) =>
+            {
+                counts.notified += 1
+            }
             (false, PollEvent::Disconnected) => {}
             (false, _) => counts.has_outdated_poll = true,
         }

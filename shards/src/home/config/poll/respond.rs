@@ -70,7 +70,7 @@ impl ConfigListeners {
         budget.admit_namespace_watches(poll.items.iter().map(|item| item.key.name().namespace))?;
         self.record_poll_receipts(cx, &poll, PollEvent::Held, turn.run_time_ms);
         let deadline = turn.run_time_ms + u64::from(hold_ms);
-        let poll = self.polls.insert(ticket, poll, deadline);
+        let poll = self.polls.insert(ticket, poll, deadline, turn.now.unix_ms);
         self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &cx.env.tables);

@@ -294,6 +294,20 @@ fn delivery_receipts_count_repeated_polls_of_one_client_once() {
 }
 
 #[test]
+fn poll_that_arrives_while_a_write_replicates_is_not_counted_as_another_client() {
+    let mut node = fixture();
+    let conn = node.connect_client(1);
+    let json = r#"{"dataId":"a","group":"g","content":"one"}"#;
+    poll(&mut node, 1, poll_request(vec![item("a", "")]));
+    let proposals = node.call(conn, nacre_proto::request::Kind::ConfigPublish, json);
+
+    node.core.now_ms += 5;
+    poll(&mut node, 2, poll_request(vec![item("a", "")]));
+    node.apply_proposals(&proposals);
+    assert_eq!(receipt_counts(&node, 0), [(1, 0)]);
+}
+
+#[test]
 fn delivery_receipts_beyond_the_limit_are_evicted_and_counted() {
     let mut node = fixture();
     node.publish("a", "one");
