@@ -11,6 +11,7 @@ mod banner;
 mod budget;
 pub mod clock_file;
 pub mod cluster;
+mod common_settings;
 pub mod consistency;
 pub mod core;
 pub mod data;

@@ -152,6 +152,8 @@ pub struct Api {
     /// The prefix of every path on this port.
     context_path: Rc<str>,
     core_query: CoreQuery,
+    /// Set only on the Raft core, by [`Api::monitor_health`].
+    checks: Option<Rc<crate::health::NodeChecks>>,
     /// The metrics block that counts responses, and the clock that times them.
     metrics: (metrics::CoreMetricsHandle, Epoch),
 }
@@ -173,6 +175,7 @@ impl Api {
             shard_client,
             authenticator,
             read_barrier: None,
+            checks: None,
             body_budget: BodyBudget::new(limits::BODY_BYTES_CORE_MAX),
             searches: config::Permits::for_searches(metrics.0.clone()),
             exports: config::Permits::for_exports(metrics.0.clone()),

@@ -2,9 +2,11 @@
 //! one that has the form of a single node's.
 
 use nacre_api::local_admin::client::read_response;
+use nacre_api::local_admin::status::read_health;
 use nacre_api::local_admin::wire::{
     CommandError, CommandResult, ListRequest, ROWS_MAX, Request, Sink,
 };
+use nacre_messages::health::{ClusterHealth, HealthFinding};
 use nacre_remote::Error;
 use nacre_remote::client::Client;
 use serde_json::{Map, Value, json};
@@ -26,6 +28,19 @@ pub fn command_error(error: Error) -> CommandError {
 /// A node by its member address, which is empty for a standalone node, and its response.
 pub type NodeResult = (String, CommandResult);
 
+/// The findings in the nodes' statuses, for a server whose release reports no verdict.
+pub fn status_findings(statuses: &[NodeResult]) -> Vec<HealthFinding> {
+    let mut all = Vec::new();
+    for (node, result) in statuses {
+        let findings = match result {
+            Ok(status) => read_health(status).findings,
+            Err(error) => vec![HealthFinding::unreadable(&error.text)],
+        };
+        all.extend(findings.into_iter().map(|finding| finding.on_node(node)));
+    }
+    all
+}
+
 pub struct Cluster<'a>(pub &'a Client);
 
 impl Cluster<'_> {
@@ -35,6 +50,13 @@ impl Cluster<'_> {
             Request::Services(_) | Request::Configs(_) => self.list_with_counts(request, sink),
             Request::Trace(_) => self.trace(request, sink),
             _ => self.send_to("", request, sink),
+        }
+    }
+
+    pub fn health(&self) -> Result<ClusterHealth, CommandError> {
+        match nacre_remote::fetch_health(self.0, true).map_err(command_error)? {
+            Some(health) => Ok(health),
+            None => Ok(ClusterHealth::new(status_findings(&self.send_to_all(&Request::Status)?))),
         }
     }
 

@@ -158,7 +158,7 @@ pub enum Tool {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum NodeCommand {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
-    /// 1: needs attention, 2: no running node
+    /// 1: needs attention, 2: unknown, or no running node
     ///
     /// With --server or a context, shows the whole cluster; administrators also see each node.
     /// NACRE_SERVER has the same effect unless --data or NACRE_DATA is set.
@@ -387,7 +387,7 @@ pub enum KubernetesAction {
 /// Changes of the cluster's members.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ClusterAction {
-    /// Show the members, as `nacre status` does
+    /// Show the members and the alerts, with the exit code of `nacre status`
     Status,
     /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
     /// that contains itself and a member

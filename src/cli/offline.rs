@@ -284,7 +284,7 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
     match tool {
         NodeCommand::Status { json, .. } => {
             let (_, status) = collect_parts(target, &Request::Status)?;
-            let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            let exit = status::read_health(&status).verdict.exit_code();
             Ok((to_output(*json, &status, || status::format_text(&status)), exit))
         }
         NodeCommand::Inspect { action: None, json, .. } => match target {
@@ -319,7 +319,11 @@ fn run_cluster_command(action: &ClusterAction, target: &Target<'_>) -> ToolResul
     let change = match action.clone() {
         ClusterAction::Status => {
             let (_, status) = collect_parts(target, &Request::Status)?;
-            return Ok((status::format_members(&status), EXIT_OK));
+            let health = match target {
+                Target::Node(_) => status::read_health(&status),
+                Target::Cluster(cluster) => cluster.health()?,
+            };
+            return Ok((status::format_members(&status, &health), health.verdict.exit_code()));
         }
         ClusterAction::Add { address } => MemberChange::Add { address, replaces: None },
         ClusterAction::Replace { member, address } => {

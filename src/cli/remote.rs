@@ -1,6 +1,6 @@
 //! Runs the CLI commands that use a server's HTTP API, with credentials and a format checker.
 
-use crate::cli::cluster::{Cluster, NodeResult};
+use crate::cli::cluster::{Cluster, NodeResult, status_findings};
 use crate::cli::command::{Command, NodeCommand};
 use crate::cli::context::{self, Resolved};
 use crate::cli::prompt;
@@ -96,22 +96,21 @@ pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
     let nodes = || {
         let results = Cluster(client).send_to_all(&Request::Status);
         let skipped =
-            |error: &CommandError| note(&format!("the nodes were not checked: {}", error.text));
+            |error: &CommandError| note(&format!("the nodes are not listed: {}", error.text));
         results.inspect_err(skipped).ok().map(summarize_nodes)
     };
     into_exit_code(nacre_remote::status(client, json, nodes))
 }
 
 fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
+    let findings = status_findings(&nodes);
     let entry = |(address, result): NodeResult| match result {
         Ok(status) => json!({ "address": address, "status": status }),
         Err(error) => json!({ "address": address, "error": error.text }),
     };
     let nodes: Vec<_> = nodes.into_iter().map(entry).collect();
 
-    // The members' states already show a node that is down.
-    let are_healthy = nodes.iter().all(|node| node["status"]["fine"] != false);
-    NodeStatuses { are_healthy, text: status::format_nodes(&nodes), json: nodes.into() }
+    NodeStatuses { findings, text: status::format_nodes(&nodes), json: nodes.into() }
 }
 
 pub fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {

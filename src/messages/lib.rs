@@ -8,6 +8,7 @@
 pub mod admin;
 pub mod changes;
 pub mod explain;
+pub mod health;
 pub mod policies;
 pub mod problems;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod schemas;
 pub mod sharing;
 pub mod sites;
 pub mod tokens;
+pub mod verdict;
 
 /// The JSON schemas of all messages by name, which refer to each other as OpenAPI components.
 pub const SCHEMAS: &str = include_str!("schemas.json");

@@ -1,6 +1,6 @@
 //! Generates `schemas.json`. Only tests compile schemars, so a normal build does not pay for it.
 
-use crate::{admin, changes, explain, policies, problems, sharing, sites, tokens};
+use crate::{admin, changes, explain, health, policies, problems, sharing, sites, tokens};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::Value;
 
@@ -22,6 +22,7 @@ fn generate() -> Value {
     responses.subschema_for::<sharing::ConfigSources>();
     responses.subschema_for::<sharing::ServiceSources>();
     responses.subschema_for::<sites::Sites>();
+    responses.subschema_for::<health::ClusterHealth>();
     responses.subschema_for::<problems::ClientProblems>();
     responses.subschema_for::<explain::ConfigExplanation>();
     responses.subschema_for::<explain::ServiceExplanation>();

@@ -22,8 +22,8 @@ use super::source::Source;
 use super::state::StateDirectory;
 use members::Members;
 use nacre_runtime::clock::Epoch;
-pub use report::{Answer, Question, Report};
 use report::{Finding, Status};
+pub use report::{Question, Report};
 use serde_json::Value;
 use std::collections::BTreeSet;
 

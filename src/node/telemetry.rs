@@ -1,5 +1,6 @@
 //! Metrics, health endpoints and logs.
 
+pub mod common_settings;
 pub mod counter;
 pub mod expiry;
 pub mod exposition;

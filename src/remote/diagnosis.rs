@@ -14,6 +14,7 @@ use nacre_messages::explain::{
 };
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_messages::to_json;
+use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
 use nacre_transport::outbound::authority;
 use serde::de::DeserializeOwned;
@@ -52,6 +53,9 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
     output.print(&to_json(&problems), || {
         let mut text = problems.rows.iter().map(format_problem).collect::<Vec<_>>().join("\n");
         match problems.total - problems.rows.len() {
+            _ if problems.total == 0 && !problems.silent.is_empty() => {
+                text += "unknown: the nodes that responded report no problem\n"
+            }
             _ if problems.total == 0 => text += "no client problems\n",
             0 => {}
             more => text += &format!("\nand {more} more; use --namespace or --client\n"),
@@ -59,8 +63,7 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
         text + &silent_lines(&problems.silent)
     })?;
 
-    let is_healthy = problems.total == 0 && problems.silent.is_empty();
-    Ok(if is_healthy { SUCCESS } else { EXIT_NEGATIVE })
+    Ok(Verdict::from_search(problems.total > 0, &problems.silent).exit_code())
 }
 
 fn format_problem(problem: &ClientProblem) -> String {

@@ -37,7 +37,7 @@ use http::Auth;
 use nacre_shards::key::PUBLIC;
 use output::Output;
 use serde_json::json;
-pub use status::NodeStatuses;
+pub use status::{NodeStatuses, fetch_health};
 use std::time::Duration;
 use variable::Environment;
 

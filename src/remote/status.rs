@@ -1,18 +1,60 @@
 //! `nacre status --server`: the readiness of each address, and the members of the cluster.
 
 use crate::client::{Client, JOBS, STATE_PATH};
-use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::error::Error;
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, note, pluralize, table, to_cell};
 use crate::{diagnosis, parallel};
+use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
 
+const VERDICT_PATH: &str = "/v3/console/nacre/verdict";
+
 /// The status of every node, as only administrators can read it.
 pub struct NodeStatuses {
-    pub are_healthy: bool,
+    pub findings: Vec<HealthFinding>,
     pub json: Value,
     pub text: String,
+}
+
+/// Fetches the server's verdict; `None` if its release reports none. Details need a login.
+pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<ClusterHealth>, Error> {
+    let suffix = if with_details { "/details" } else { "" };
+    client.get_if_supported(&format!("{VERDICT_PATH}{suffix}"), &[])
+}
+
+/// Adds to the server's verdict what only the caller can see: whether it reaches each address.
+fn assess(
+    reported: Option<ClusterHealth>,
+    nodes: Option<&NodeStatuses>,
+    servers: &[Value],
+    members: Option<&[Value]>,
+) -> ClusterHealth {
+    let fault = |check, message: &str| HealthFinding::new(Verdict::No, check, message);
+    let mut findings = match (reported, nodes) {
+        (Some(health), _) => health.findings,
+        (None, Some(nodes)) => nodes.findings.clone(),
+        (None, None) => vec![HealthFinding::unreadable(
+            "this release shows its health only to an administrator, or with --data on its host",
+        )],
+    };
+
+    if let Some(members) = members
+        && findings.iter().all(|it| it.verdict != Verdict::No)
+    {
+        if members.iter().any(|member| member["state"] != "UP") {
+            findings.push(fault("members", "a member is down"));
+        }
+        if members.iter().all(|member| member["leader"] != true) {
+            findings.push(fault("quorum", "no member is the leader"));
+        }
+    }
+    for server in servers.iter().filter(|server| server["ready"] != true) {
+        findings.push(fault("server", &format!("{} is not ready", to_cell(&server["url"]))));
+    }
+    ClusterHealth::new(findings)
 }
 
 pub fn run(
@@ -25,7 +67,7 @@ pub fn run(
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
         Ok(members) => Some(members.iter().map(member_status).collect::<Vec<_>>()),
         Err(Error::Denied(reason)) => {
-            note(&format!("the members were not checked: {reason}"));
+            note(&format!("the members and the details are not listed: {reason}"));
             None
         }
         Err(error) => return Err(error),
@@ -35,18 +77,20 @@ pub fn run(
     let problems = members.as_ref().and_then(|_| diagnosis::fetch_problems(client, &[]).ok());
     let problems = problems.map(|problems| problems.total);
 
-    let healthy = servers.iter().all(|server| server["ready"] == true)
-        && nodes.as_ref().is_none_or(|nodes| nodes.are_healthy)
-        && members.as_ref().is_none_or(|members| {
-            members.iter().all(|member| member["state"] == "UP")
-                && members.iter().any(|member| member["leader"] == true)
-        });
+    let reported = fetch_health(client, members.is_some())?;
+    let health = assess(reported, nodes.as_ref(), &servers, members.as_deref());
     let status = json!({
-        "healthy": healthy, "clusterId": cluster_id, "servers": servers, "members": members,
+        "healthy": health.verdict == Verdict::Yes, "verdict": health.verdict,
+        "findings": health.findings,
+        "clusterId": cluster_id, "servers": servers, "members": members,
         "nodes": nodes.as_ref().map(|nodes| &nodes.json), "clientProblems": problems,
     });
     output.print(&status, || {
-        let verdict = if healthy { "healthy" } else { "needs attention" };
+        let verdict = match health.verdict {
+            Verdict::Yes => "healthy",
+            Verdict::Unknown => "unknown",
+            Verdict::No => "needs attention",
+        };
         let mut text = format!("Cluster {}: {verdict}\n\n", escape::one_line(&cluster_id));
         if let Some(members) = &members
             && members.iter().all(|member| member["leader"] != true)
@@ -63,12 +107,15 @@ pub fn run(
             text += &table(["MEMBER", "STATE", "LEADER"], members.iter().map(row));
         }
         text.extend(nodes.map(|nodes| format!("\n{}", nodes.text)));
+        for finding in &health.findings {
+            text += &format!("{}\n", escape::one_line(&finding.to_string()));
+        }
         if let Some(count @ 1..) = problems {
             text += &format!("\n{}; see nacre problems\n", pluralize(count, "client problem"));
         }
         text
     })?;
-    Ok(if healthy { SUCCESS } else { EXIT_NEGATIVE })
+    Ok(health.verdict.exit_code())
 }
 
 fn server_status(http: &HttpClient, cluster_id: &str) -> Value {

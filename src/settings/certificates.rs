@@ -2,6 +2,7 @@
 
 use crate::settings::text;
 use crate::settings::text::read_bounded;
+use nacre_node::telemetry::members::Members;
 use nacre_runtime::executor::{run_blocking, tick};
 use nacre_transport::tls::{self, CertificateExpiry, ClientAuth, Identity, ServerOptions, TlsPort};
 use rustls::ServerConfig;
@@ -132,8 +133,9 @@ impl CertificateSettings {
         }
     }
 
-    pub async fn reload_on_change(self, port: Arc<TlsPort>) {
+    pub async fn reload_on_change(self, port: Arc<TlsPort>, members: Members) {
         let name = port.handshakes.port;
+        let alert = if name == "grpc" { "reload-grpc-tls" } else { "reload-http-tls" };
         let mut used = self.read_files().ok().map(Arc::new);
         let mut last_error: Option<(String, u32)> = None;
         loop {
@@ -146,10 +148,15 @@ impl CertificateSettings {
                 Ok((files, config))
             });
             let reason = match read.await {
-                Ok((_, None)) => continue,
+                Ok((_, None)) => {
+                    last_error = None;
+                    members.set_alert(alert, None);
+                    continue;
+                }
                 Ok((files, Some(Ok(config)))) => {
                     port.set_config(config);
                     used = Some(Arc::new(files));
+                    members.set_alert(alert, None);
                     last_error = None;
                     tracing::info!(
                         target: "nacre::start",
@@ -166,6 +173,12 @@ impl CertificateSettings {
             };
             // Warn only on the second failure: the first may have read partly updated files.
             if failures == 2 {
+                let (IdentitySource::Files { chain: path, .. }
+                | IdentitySource::Store { path, .. }) = &self.local_identity;
+                let file = path.display();
+                let message =
+                    format!("failed to reload {file}, so the next start will fail: {reason}");
+                members.set_alert(alert, Some(message));
                 tracing::warn!(
                     target: "nacre::boot::certificates",
                     port = %name,

@@ -140,7 +140,8 @@ impl Node {
         let distro = Distro::new(shard_client, map, links.clone(), core_links, retention_ms);
         let dispatcher =
             Rc::new(PeerDispatcher { group: OnceCell::new(), distro: distro.clone(), console });
-        let mut secret_file = SecretFile::new(settings.secret_file.clone(), secret.clone());
+        let mut secret_file =
+            SecretFile::new(settings.secret_file.clone(), secret.clone(), shared.members.clone());
         spawn(async move {
             loop {
                 secret_file.reload().await;

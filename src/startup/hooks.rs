@@ -5,6 +5,7 @@ use nacre_node::audit;
 use nacre_node::hooks::webhook::{self, Queue};
 use nacre_node::jobs;
 use nacre_node::rate_limit::{RateLimits, RuleFiles};
+use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::{run_blocking, spawn, tick};
@@ -54,7 +55,7 @@ impl WebhookThread {
 }
 
 /// Loads the rule files, if enabled, and keeps reloading them. Call it on a core before readiness.
-pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>) {
+pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>, members: Members) {
     let Some(directory) = &settings.plugins.rules else { return };
     let mut files = RuleFiles::new(directory, Arc::clone(limits));
     files.reload();
@@ -66,6 +67,7 @@ pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>) {
                 files
             })
             .await;
+            members.set_alert("reload-rules", files.load_error());
         }
     };
     spawn(reload_loop).detach();

@@ -15,7 +15,8 @@ use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::sites::Sites;
 use crate::startup::token_key::{self, TokenKeyFiles};
-use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
+use crate::startup::{ai, backups, banner, clock_file, common_settings, passwords, ports};
+use nacre_api::health::HealthState;
 use nacre_api::http_api::{self, LegacyApiSwitches, NodeInfo, Ports, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::bootstrap_token::BootstrapToken;
@@ -38,7 +39,6 @@ use nacre_runtime::process::memory;
 use nacre_runtime::process::signals::Signals;
 use nacre_runtime::process::stop::{RunningCoreGuard, Stop, StopPhase, StopReason};
 use nacre_shards::config::table::Tables;
-use nacre_storage::at_rest::SmallFileCipher;
 use std::io;
 use std::mem::take;
 use std::net::{SocketAddr, TcpListener};
@@ -78,11 +78,12 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let sites = Sites::new(&tables);
     let config = sites.add_metrics(config.with_source(ProblemMetrics::start(&tables)));
     let readiness = config.readiness.clone();
-    let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
+    let (metrics, core_links, health) = start_metrics(&settings, &tables, config)?;
     let saved_key = token_key::read_saved_key(&settings.data, &key.file_cipher());
     let policy = Arc::new(settings.auth.build_policy(saved_key));
+    let passwords = start_auth_threads(&settings, &policy, &tables, &metrics, (time.epoch, &key))?;
     let shared = NodeContext {
-        info: Arc::new(new_node_info(&settings, Arc::clone(&metrics), &limits, &sites)),
+        info: Arc::new(new_node_info(&settings, Arc::clone(&metrics), &limits, &sites, health)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
         node: Arc::new(new_node_state(&settings, &protocols, &readiness).with_limits(limits)),
@@ -92,8 +93,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         expiries: protocols.expiries,
         epoch: time.epoch,
         redo,
-        passwords: start_auth_threads(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
-            .map_err(|error| startup_error("failed to start the password thread", &error))?,
+        passwords,
         policy,
         core_wakers: ports.iter().map(|port| Arc::clone(port.core_waker())).collect(),
         barrier: Arc::new(StartupBarrier { barrier: Barrier::new(count), failed: false.into() }),
@@ -167,7 +167,11 @@ fn start_metrics(
     settings: &Settings,
     tables: &Tables,
     config: metrics::MetricsConfig,
-) -> Result<(Arc<Metrics>, CoreLinks), FatalError> {
+) -> Result<(Arc<Metrics>, CoreLinks, Arc<HealthState>), FatalError> {
+    common_settings::record(settings, &config.members);
+    let health = Arc::<HealthState>::default();
+    let config = config.with_source(health.clone());
+
     let readiness = config.readiness.clone();
     let config = backups::start(
         settings,
@@ -180,7 +184,7 @@ fn start_metrics(
     } else {
         config
     };
-    Ok((Metrics::with_config(settings.cores.len(), config), core_links))
+    Ok((Metrics::with_config(settings.cores.len(), config), core_links, health))
 }
 
 fn store_error(error: io::Error) -> FatalError {
@@ -259,10 +263,14 @@ fn start_auth_threads(
     settings: &Settings,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
-    (epoch, cipher): (Epoch, SmallFileCipher),
-) -> io::Result<worker::JobSender> {
-    let files = TokenKeyFiles::new(settings, &policy.keys, tables, epoch, cipher);
+    metrics: &Metrics,
+    (epoch, key): (Epoch, &DataKey),
+) -> Result<worker::JobSender, FatalError> {
+    let members = metrics.config().members.clone();
+    let files =
+        TokenKeyFiles::new(settings, &policy.keys, tables, epoch, key.file_cipher(), members);
     passwords::start_threads(files, policy, tables, epoch)
+        .map_err(|error| startup_error("failed to start the password thread", &error))
 }
 
 /// Waits until all cores have started or one fails; returns how many started, and the error. A
@@ -291,6 +299,7 @@ fn new_node_info(
     metrics: Arc<Metrics>,
     limits: &Arc<RateLimits>,
     sites: &Sites,
+    health: Arc<HealthState>,
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
     let api = &settings.http_api;
@@ -322,6 +331,7 @@ fn new_node_info(
         sites: sites.replication(),
         rollouts: Default::default(),
         admin: Default::default(),
+        health,
         database: settings.database.as_ref().map(|database| database.targets[0].platform.name()),
     }
 }

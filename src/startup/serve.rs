@@ -12,6 +12,7 @@ use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
 use crate::startup::{ai, listen, passwords, shortages};
 use futures_lite::future;
+use nacre_api::health::NodeChecks;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::remote;
@@ -19,6 +20,7 @@ use nacre_api::local_admin::socket;
 use nacre_api::typed_api::{self, ListCache, ServiceFeeds, TypedApi};
 use nacre_auth::AuthPolicy;
 use nacre_auth::bootstrap_token::BootstrapToken;
+use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -273,11 +275,20 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(shortages::monitor_shortages(shared.metrics.handle(0), members)).detach();
     executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
         .detach();
-    hooks::watch_rate_limit_rules(&shared.settings, &shared.info.limits);
+    hooks::watch_rate_limit_rules(
+        &shared.settings,
+        &shared.info.limits,
+        shared.info.members.clone(),
+    );
     let tls = &shared.settings.tls;
     for (certificates, port) in [(&tls.grpc, &shared.node.tls), (&tls.http, &shared.http_tls)] {
         if let (Some(certificates), Some(port)) = (certificates, port) {
-            executor::spawn(certificates.clone().reload_on_change(Arc::clone(port))).detach();
+            executor::spawn(
+                certificates
+                    .clone()
+                    .reload_on_change(Arc::clone(port), shared.info.members.clone()),
+            )
+            .detach();
         }
     }
 }
@@ -286,6 +297,20 @@ async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop,
     let stopped = Box::pin(async move { drop(stop.wait_for_request(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {
         tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
+    }
+}
+
+fn node_checks(
+    shared: &NodeContext,
+    replica: &Rc<ReplicaHandle>,
+    shard_client: &ShardClient,
+) -> NodeChecks {
+    NodeChecks {
+        readiness: shared.readiness.clone(),
+        members: shared.info.members.clone(),
+        expiries: shared.expiries.clone(),
+        replica: replica.clone(),
+        cores: CoreQuery::new(shard_client.clone(), shared.info.cores),
     }
 }
 
@@ -313,6 +338,8 @@ fn serve_admin_socket(
     };
     let parts = handler::AdminContext {
         settings: configured,
+        checks: node_checks(shared, &replica, &shard_client),
+        health: shared.info.health.clone(),
         readiness: shared.readiness.clone(),
         members: shared.info.members.clone(),
         metrics: Arc::clone(&shared.metrics),
@@ -352,6 +379,7 @@ async fn open_store(
     let core = shared.settings.cores.len() - 1;
     let saved_instances =
         SavedInstances::new(data, cipher, &shard_client, shared.metrics.handle(core), cores);
+    let api = api.monitor_health(node_checks(shared, replica, &shard_client));
     let it = shared.settings.cluster.as_ref();
     let node = cluster::ClusterContext {
         halt: shared.halt.clone(),
@@ -391,8 +419,8 @@ async fn open_store(
         // The node was stopped before it found the other members.
         return Ok(());
     }
-    let members = shared.info.members.clone();
-    let health = (shared.readiness.clone(), members, shared.metrics.handle(core));
+    let health =
+        (shared.readiness.clone(), shared.info.members.clone(), shared.metrics.handle(core));
     consistency::start(replica, &shared.settings, health)?;
     if let Some(group) = replica.raft_group() {
         shared.info.cluster_id.get_or_init(|| nacre_reconcile::ClusterId(group.identity().cluster));
@@ -405,8 +433,7 @@ async fn open_store(
     }
     let metrics = shared.metrics.handle(core);
     executor::spawn(durable::limit_history_index(replica.clone(), metrics)).detach();
-    let (info, policy) = (Arc::clone(&shared.info), Arc::clone(&shared.policy));
-    let tables = Arc::clone(&shared.tables);
+    let NodeContext { info, policy, tables, .. } = shared.clone();
     let offer = async move { offer_bootstrap_token(&info.bootstrap_token, &policy, &tables).await };
     executor::spawn(offer).detach();
     Ok(())

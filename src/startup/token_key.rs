@@ -5,9 +5,11 @@
 
 use crate::settings::source;
 use crate::settings::{self, Settings};
+use crate::startup::common_settings;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nacre_auth::keys::TokenKeys;
+use nacre_node::telemetry::members::Members;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::file::write_atomic;
 use nacre_shards::auth::identities::SigningKey;
@@ -24,6 +26,8 @@ pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// File name of the replicated key's copy in the data directory.
 pub const FILE: &str = "token.key";
+
+const ALERT: &str = "reload-signing-key";
 
 /// A file's inode, size and modification time, which reveal both replacement and in-place edits.
 type FileStamp = (u64, u64, i64, i64);
@@ -43,6 +47,7 @@ pub fn read_saved_key(data: &Path, cipher: &SmallFileCipher) -> Option<Vec<u8>> 
 pub struct TokenKeyFiles {
     keys: Arc<TokenKeys>,
     tables: Arc<Tables>,
+    members: Members,
     /// The properties file, if the key is configured there, and its stamp at the last read.
     properties: Option<(PathBuf, Option<FileStamp>)>,
     /// The file with this node's copy of the replicated signing key; `written` is its current key.
@@ -60,6 +65,7 @@ impl TokenKeyFiles {
         tables: &Arc<Tables>,
         epoch: Epoch,
         cipher: SmallFileCipher,
+        members: Members,
     ) -> Self {
         let (keys, tables) = (keys.clone(), tables.clone());
         let file = settings.file.clone().filter(|_| settings.auth.key_in_file);
@@ -70,7 +76,7 @@ impl TokenKeyFiles {
         let written = read_saved_key(&settings.data, &cipher).map(|key| SigningKey(key.into()));
         let copy_path = settings.data.join(FILE);
         let clock = Clock::new(epoch);
-        Self { keys, tables, properties, copy_path, cipher, written, clock, next_ms: 0 }
+        Self { keys, tables, members, properties, copy_path, cipher, written, clock, next_ms: 0 }
     }
 
     pub fn sync_if_due(&mut self) {
@@ -91,6 +97,7 @@ impl TokenKeyFiles {
             return;
         }
         *previous = current;
+        self.members.set_alert(ALERT, None);
         match settings::read_signing_key(path, source::environment()) {
             Ok(Some(signer)) => {
                 let token = |signer: &nacre_auth::token::TokenSigner| signer.issue(&"".into(), 0);
@@ -99,6 +106,7 @@ impl TokenKeyFiles {
                     .configured_signer()
                     .is_none_or(|previous| token(&previous) != token(&signer))
                 {
+                    common_settings::record_signing_key(&self.members, Some(&signer));
                     self.keys.set_configured_signer(signer);
                     tracing::info!(target: "nacre::auth", "reloaded the token signing key");
                 }
@@ -116,6 +124,8 @@ impl TokenKeyFiles {
 
     fn report_reload_error(&self, message: &str) {
         self.keys.count_rejected_key();
+        let file = self.properties.as_ref().map(|(path, _)| path.display());
+        self.members.set_alert(ALERT, file.map(|file| format!("{file}: {message}")));
         tracing::warn!(target: "nacre::auth", "{message}");
     }
 

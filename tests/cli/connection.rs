@@ -37,7 +37,7 @@ fn login_works_over_tls_with_a_context_path() {
     assert_eq!(admin.json("config history a")[0]["user"], "nacos");
     anonymous.fails(4, "config get a", "authentication is required");
     anonymous.fails(2, "config get a --user nacos", "NACRE_PASSWORD");
-    anonymous.fails(0, "status", "members were not checked");
+    anonymous.fails(0, "status", "details are not listed");
     admin.env("NACRE_PASSWORD", "wrong").fails(4, "config get a", "login as nacos");
     admin.fails(4, "config get a --user guest", "failed to read DEFAULT_GROUP/a");
     let denied = "services of namespace public: user guest does not have the required permission";

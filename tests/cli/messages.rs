@@ -67,10 +67,12 @@ fn counts_use_correct_plural_forms() {
 fn members_are_shown_with_their_state_and_role() {
     let mut nodes = Nodes::start(3);
     let cli = local_cli(&nodes.nodes[0]);
-    until("a leader is shown", || cli.ok("cluster status").contains("up, leader"));
-    assert_contains(&cli.ok("cluster status"), " (this node)");
+    let members = |node: &Server| node.run_command(&["cluster", "status"]).stdout;
+    until("a leader is shown", || members(&nodes.nodes[0]).contains("up, leader"));
+    assert_contains(&members(&nodes.nodes[0]), " (this node)");
     nodes.nodes[2].kill();
-    until("the member is shown as down", || cli.ok("cluster status").contains("UNREACHABLE, "));
+    until("the member is shown as down", || members(&nodes.nodes[0]).contains("ALERT members"));
+    assert_contains(&cli.exits(1, "cluster status").stdout, "UNREACHABLE, ");
 }
 
 #[test]

@@ -62,6 +62,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "ownership",
             "denial",
             "admin_channel",
+            "health",
             "sites",
             "changes",
             "console",

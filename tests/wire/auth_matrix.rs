@@ -149,6 +149,7 @@ fn is_public(path: &str) -> bool {
     ];
     OPEN.contains(&path)
         || path == "/v3/auth/user/admin"
+        || path == "/v3/console/nacre/verdict"
         || path.ends_with("/login")
         || path.ends_with("/oidc/callback")
         || path.contains("/console/health/")
@@ -187,13 +188,14 @@ fn is_route_without_namespace(path: &str) -> bool {
 
 /// Whether a route is open to every logged-in user, because the console needs it.
 fn needs_only_login(path: &str) -> bool {
-    const CONSOLE_PATHS: [&str; 13] = [
+    const CONSOLE_PATHS: [&str; 14] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
         "nacre/history",
         // These routes filter their results by the caller's read permissions.
         "nacre/alerts",
+        "nacre/verdict/details",
         "nacre/find",
         "nacre/me",
         "nacre/services",

@@ -255,7 +255,8 @@ fn ignores_query(path: &str, method: &str) -> bool {
         || ends(&["/readiness", "/liveness", "/nacre/me", "/nacre/troubles", "/nacre/clients"])
         || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks", "/nacre/alerts"])
         || ends(&["/change/attention", "/nacre/problems", "/core/sites"])
-        || path.starts_with("/actuator")
+        || path.contains("/nacre/verdict")
+|| path.starts_with("/actuator")
         || method == "GET"
             && (ends(&["/switches", "/v1/console/namespaces", "/client/list", "/v1/cs/health"])
                 || ends(&["/self", "/cluster/health", "/self/health", "/nodes", "/node/list"])

@@ -80,7 +80,7 @@ fn certificate_expiry_is_exported_and_follows_a_reload() {
         until("the new expiry", || expiry(port, "server") == 1_577_836_800.0);
     }
     assert!(expiry("grpc", "client_ca") > 1_577_836_800.0);
-    server.run_command(&["status"]).assert_exit(0, "WARNING http certificate expired");
+    server.run_command(&["status"]).assert_exit(1, "WARNING http certificate expired");
 }
 
 #[test]

@@ -18,6 +18,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready."
           runbook: docs/monitoring.md#nacrenodenotready
+      - alert: NacreClusterUnhealthy
+        expr: min by (job) (nacre_cluster_healthy{verdict="yes"}) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} needs attention, or its health is unknown."
+          runbook: docs/monitoring.md#nacreclusterunhealthy
       - alert: NacreNoQuorum
         expr: nacre_raft_has_quorum == 0
         for: 1m

@@ -33,6 +33,20 @@ tests:
             exp_annotations:
               summary: "a is not ready."
               runbook: docs/monitoring.md#nacrenodenotready
+  - name: "NacreClusterUnhealthy: a rolling change is ignored"
+    interval: 1m
+    input_series:
+      - series: 'nacre_cluster_healthy{job="nacre",instance="a",verdict="yes"}'
+        values: 0x9 1 0x20
+    alert_rule_test:
+      - {alertname: NacreClusterUnhealthy, eval_time: 9m, exp_alerts: []}
+      - alertname: NacreClusterUnhealthy
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre}
+            exp_annotations:
+              summary: "nacre needs attention, or its health is unknown."
+              runbook: docs/monitoring.md#nacreclusterunhealthy
   - name: "NacreNoQuorum: an election is ignored"
     interval: 1m
     input_series:

@@ -17,6 +17,7 @@ mod rules;
 mod service_problems;
 #[cfg(test)]
 mod tests;
+mod verdict;
 mod watchers;
 
 use super::changes::local_survey;
@@ -84,6 +85,7 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
         NodeQuery::Admin(request) => admin::run_forwarded(api, request).await?,
         NodeQuery::Sites => to_json(&sites::local_report(api)?),
         NodeQuery::MirrorPage { namespace, after } => sites::local_page(api, namespace, after),
+        NodeQuery::NodeHealth { key } => to_json(&verdict::local_health(api, key).await),
         NodeQuery::Rules => to_json(&rules::local_rules(api)),
         NodeQuery::Plugins => to_json(&plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {

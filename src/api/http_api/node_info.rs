@@ -41,6 +41,7 @@ pub struct NodeInfo {
     pub bootstrap_token: BootstrapToken,
     pub readiness: Readiness,
     pub members: Members,
+    pub health: Arc<crate::health::HealthState>,
     pub transfers: LeaderTransferSlot,
     pub metrics: Arc<Metrics>,
     pub discovery: bool,

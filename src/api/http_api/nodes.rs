@@ -7,6 +7,7 @@ use crate::http_api::config::ListenerQuery;
 use crate::http_api::console_api::WatchKind;
 use crate::http_api::{Api, CallError, memory};
 use futures_lite::future;
+use nacre_node::telemetry::common_settings::FingerprintKey;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::distro::{Reply, Request};
 use nacre_shards::key::Core;
@@ -78,6 +79,10 @@ pub enum NodeQuery {
     MirrorPage {
         namespace: String,
         after: [String; 2],
+    },
+    /// The node's findings about itself, and the fingerprints of its settings.
+    NodeHealth {
+        key: FingerprintKey,
     },
     Rules,
     Plugins,

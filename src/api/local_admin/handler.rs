@@ -3,9 +3,10 @@
 
 use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWriter};
 use super::{audit, backup, events, lists, staleness, status, trace, users};
+use crate::health::{HealthState, NodeChecks};
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
-use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
@@ -41,6 +42,8 @@ pub struct StatusSettings {
 
 pub struct AdminContext {
     pub settings: StatusSettings,
+    pub checks: NodeChecks,
+    pub health: Arc<HealthState>,
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: Arc<Metrics>,
@@ -150,7 +153,9 @@ impl AdminHandler {
         query: impl Fn() -> Inspection,
     ) -> Result<Vec<u64>, CommandError> {
         let sums = self.core_query.sum_counters(len, query).await;
-        sums.map_err(|error| CommandError::cannot_run(error.to_string()))
+        sums.map_err(|MissingCoreError(Core(core))| {
+            CommandError::cannot_run(format!("core {core} does not respond"))
+        })
     }
 }
 

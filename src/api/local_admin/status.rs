@@ -1,9 +1,11 @@
 //! `nacre status`: an overview of a running node.
 
 use super::display::{self, plural};
-use super::handler::AdminHandler;
+use super::handler::{AdminContext, AdminHandler};
 use super::{expiry, labels};
+use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth};
 use nacre_messages::sites::MirrorStatus;
+use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
@@ -21,6 +23,7 @@ use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::fmt::Write;
+use std::time::Duration;
 
 /// A limit is reported as near when this percentage of it is used.
 const NEAR_PERCENT: u64 = 80;
@@ -29,9 +32,35 @@ const NEAR_PERCENT: u64 = 80;
 const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
 
+/// How long the status waits for the members' settings, before it uses the previous comparison.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
+
+async fn check_node(context: &AdminContext) -> ClusterHealth {
+    let mut differences = Vec::new();
+    if context.members.snapshot().len() > 1 {
+        let fresh = context.health.refresh(COMPARISON_TIMEOUT).await;
+        differences = match fresh.or_else(|| context.health.latest()) {
+            Some(assessment) => assessment.local_findings.clone(),
+            None => vec![HealthFinding::unreadable("the members' settings were not compared")],
+        };
+    }
+
+    context.locks.report_blocked_locks(&context.members);
+    ClusterHealth::new([context.checks.run().await, differences].concat())
+}
+
+/// Reads the health from the status of a node of any release.
+pub fn read_health(status: &Value) -> ClusterHealth {
+    ClusterHealth::new(match StatusHealth::deserialize(status) {
+        Ok(health) => health.into_findings(),
+        Err(error) => vec![HealthFinding::unreadable(format!("invalid status: {error}"))],
+    })
+}
+
 /// Collects a running node's status. The JSON field `fine` is false if something needs attention.
 pub async fn collect_status(handler: &AdminHandler) -> Value {
     let context = &handler.context;
+    let health = check_node(context).await;
     let mut cores = Vec::new();
     for core in handler.cores() {
         let counts = match handler.inspect(core, Inspection::Counts).await {
@@ -47,18 +76,15 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let state = state_name(context.readiness.reported_state());
     let store = group.as_ref().map(store_json);
     let limits = limits_json(handler, &cores, &process, group.as_ref());
-    let writes = matches!(group.as_ref().map(|status| &status.state), Some(raft::State::Ok));
     let database = context.replica.database();
-    let writes = writes && database.as_ref().is_none_or(|database| database.accepts_writes());
-    let is_database_ok = database.as_ref().is_none_or(|database| database.problem_count() == 0);
-    let is_up = state == "up" && cores.iter().all(Option::is_some);
     let settings = &context.settings;
-    context.locks.report_blocked_locks(&context.members);
     let alerts = context.members.alerts();
     let identities = context.replica.tables.identities();
     let known_passwords = settings.known_passwords.affected_users(&identities.load());
     json!({
-        "fine": is_up && writes && is_database_ok && alerts.is_empty(),
+        "fine": health.verdict == Verdict::Yes,
+        "verdict": health.verdict,
+        "findings": health.findings,
         "alerts": *alerts,
         "version": env!("CARGO_PKG_VERSION"),
         "cluster_version": context.replica.cluster_version(),
@@ -277,13 +303,16 @@ pub fn format_text(status: &Value) -> String {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
     }
     text.push_str(&display::align_columns(&lines));
+    let health = read_health(status);
+    text.push_str(&finding_lines(&health));
     text.push_str(&warning_lines(status));
     if let Some(count @ 1..) = status["client_problems"].as_u64() {
         let _ =
             writeln!(text, "{} on this node; see nacre problems", plural(count, "client problem"));
     }
     match near_limit_lines(status) {
-        near if near.is_empty() => {
+        // An alert may be about a limit that `limits` does not list, such as the memory budget.
+        near if near.is_empty() && health.verdict == Verdict::Yes => {
             format!("{text}all limits are below {NEAR_PERCENT} % utilization\n")
         }
         near => text + &near,
@@ -339,7 +368,7 @@ fn mirror_lines(status: &Value) -> impl Iterator<Item = [String; 2]> {
 
 fn warning_lines(status: &Value) -> String {
     let expiry = expiry::warnings(&status["expiry"]);
-    alert_lines(status) + voter_warning(status) + &password_warnings(status) + &expiry
+    voter_warning(status).to_owned() + &password_warnings(status) + &expiry
 }
 
 fn near_limit_lines(status: &Value) -> String {
@@ -365,11 +394,8 @@ fn password_warnings(status: &Value) -> String {
     users.map(|user| format!("WARNING user {user} has a well-known password; {advice}\n")).collect()
 }
 
-fn alert_lines(status: &Value) -> String {
-    let alerts = status["alerts"].as_object().into_iter().flatten();
-    alerts
-        .map(|(name, message)| format!("ALERT {name}: {}\n", display::cell_text(message)))
-        .collect()
+fn finding_lines(health: &ClusterHealth) -> String {
+    health.findings.iter().map(|it| display::escape_line(&it.to_string()) + "\n").collect()
 }
 
 /// Formats the socket engine, with the reason if automatic selection did not choose io_uring.
@@ -425,9 +451,9 @@ fn store_line(store: &Value) -> String {
     )
 }
 
-pub fn format_members(status: &Value) -> String {
+pub fn format_members(status: &Value, health: &ClusterHealth) -> String {
     let lines = member_lines(status);
-    let alerts = alert_lines(status);
+    let alerts = finding_lines(health);
     if lines.is_empty() && alerts.is_empty() {
         return "this node is standalone\n".to_owned();
     }

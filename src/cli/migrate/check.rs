@@ -2,7 +2,7 @@
 
 use super::{EnvVars, Error, IMPORT_TIMEOUT, ServerAccess, jobs_parser};
 use clap::{Args, Subcommand, ValueEnum};
-use nacre_migrate::check::{self, Answer, Question};
+use nacre_migrate::check::{self, Question};
 use nacre_migrate::http::ClientLimits;
 use nacre_runtime::clock::Epoch;
 use std::path::Path;
@@ -64,10 +64,5 @@ pub fn run(
     let report = check::run(old, &new, &state, questions, jobs)?;
 
     let text = if command.json { format!("{:#}\n", report.to_json()) } else { report.to_text() };
-    let exit = match report.answer() {
-        Answer::Yes => 0,
-        Answer::No => 1,
-        Answer::Unknown => 2,
-    };
-    Ok((text, exit))
+    Ok((text, report.answer().exit_code()))
 }

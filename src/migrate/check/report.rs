@@ -2,6 +2,7 @@
 
 use crate::diff::indent;
 use crate::side::Server;
+use nacre_messages::verdict::Verdict;
 use serde_json::{Map, Value, json};
 
 /// Items of a finding that the text and the JSON list; the rest are only counted.
@@ -27,24 +28,6 @@ impl Question {
     }
 }
 
-/// Ordered so that the greatest of several answers is their combined answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Answer {
-    Yes,
-    Unknown,
-    No,
-}
-
-impl Answer {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Yes => "yes",
-            Self::Unknown => "unknown",
-            Self::No => "no",
-        }
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
     Ok,
@@ -66,11 +49,11 @@ impl Status {
         }
     }
 
-    fn answer(self) -> Answer {
+    fn answer(self) -> Verdict {
         match self {
-            Self::Ok | Self::Warning | Self::Hidden => Answer::Yes,
-            Self::Missing => Answer::Unknown,
-            Self::Blocker => Answer::No,
+            Self::Ok | Self::Warning | Self::Hidden => Verdict::Yes,
+            Self::Missing => Verdict::Unknown,
+            Self::Blocker => Verdict::No,
         }
     }
 }
@@ -114,7 +97,7 @@ impl Finding {
         json!({
             "topic": self.topic,
             "status": self.status.name(),
-            "decisive": self.status.answer() != Answer::Yes,
+            "decisive": self.status.answer() != Verdict::Yes,
             "text": self.text,
             "items": self.items.iter().take(JSON_ITEMS_MAX).collect::<Vec<_>>(),
             "item_count": self.items.len(),
@@ -131,8 +114,8 @@ pub(super) struct Section {
 }
 
 impl Section {
-    fn answer(&self) -> Answer {
-        self.findings.iter().map(|it| it.status.answer()).max().unwrap_or(Answer::Unknown)
+    fn answer(&self) -> Verdict {
+        self.findings.iter().map(|it| it.status.answer()).max().unwrap_or(Verdict::Unknown)
     }
 }
 
@@ -151,8 +134,8 @@ impl Report {
     }
 
     /// No if any answer is no, otherwise unknown if any is unknown.
-    pub fn answer(&self) -> Answer {
-        self.sections.iter().map(Section::answer).max().unwrap_or(Answer::Unknown)
+    pub fn answer(&self) -> Verdict {
+        self.sections.iter().map(Section::answer).max().unwrap_or(Verdict::Unknown)
     }
 
     /// The report for a terminal. It has text from the servers, so the caller must escape it.
@@ -196,9 +179,9 @@ mod tests {
     #[test]
     fn missing_evidence_prevents_a_yes_but_not_a_no() {
         for (statuses, expected) in [
-            (&[Status::Ok, Status::Warning, Status::Hidden][..], Answer::Yes),
-            (&[Status::Ok, Status::Missing], Answer::Unknown),
-            (&[Status::Blocker, Status::Missing], Answer::No),
+            (&[Status::Ok, Status::Warning, Status::Hidden][..], Verdict::Yes),
+            (&[Status::Ok, Status::Missing], Verdict::Unknown),
+            (&[Status::Blocker, Status::Missing], Verdict::No),
         ] {
             let findings = statuses.iter().map(|status| Finding::new("t", *status, "")).collect();
             let section = Section { question: Question::Stop, findings, details: json!({}) };

@@ -6,10 +6,12 @@ use crate::bridge::conflicts::{ConflictList, resolve_command_hint};
 use crate::bridge::health::BridgeHealth;
 use crate::bridge::is_mirror;
 use crate::bridge::options::{SIDE_NAMES, SyncMode, share_a_database};
-use crate::http::HttpError;
+use crate::http::{HttpError, Method};
 use crate::item::Item;
 use crate::side::string;
 use crate::users::AccountDiff;
+use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::verdict::Verdict;
 use serde_json::json;
 use std::collections::HashSet;
 
@@ -30,8 +32,31 @@ pub fn assess(evidence: &Evidence<'_>) -> Result<Section, HttpError> {
     findings.extend(Finding::listing("conflicts", Status::Blocker, &text, conflicts));
     findings.push(mirrors(evidence)?);
     findings.push(authentication(evidence));
+    findings.extend(health(evidence));
     findings.extend(ports::assess(evidence)?);
     Ok(Section { question: Question::Switch, findings, details: json!({}) })
+}
+
+/// The other checks reach one node of nacre, but clients will reach all of them.
+fn health(evidence: &Evidence<'_>) -> Option<Finding> {
+    let new = Some(evidence.sides[1]).filter(|it| it.is_nacre())?;
+    let finding = |status, text| Finding::new("health", status, text);
+    let health = match new.http.json(Method::Get, "/v3/console/nacre/verdict/details", &[], &[]) {
+        Err(error) if error.status == 404 => {
+            return Some(finding(Status::Hidden, "this release of nacre does not report it"));
+        }
+        Err(error) => Err(error.to_string()),
+        Ok(value) => serde_json::from_value(value).map_err(|error| error.to_string()),
+    };
+    let health =
+        health.unwrap_or_else(|reason| ClusterHealth::new(vec![HealthFinding::unreadable(reason)]));
+
+    let summary = match health.verdict {
+        Verdict::Yes => finding(Status::Ok, "nacre is healthy"),
+        Verdict::Unknown => finding(Status::Missing, "some nodes of nacre could not be checked"),
+        Verdict::No => finding(Status::Blocker, "nacre needs attention; see `nacre status`"),
+    };
+    Some(Finding { items: health.findings.iter().map(ToString::to_string).collect(), ..summary })
 }
 
 fn accounts(evidence: &Evidence<'_>, diff: &AccountDiff) -> Vec<Finding> {

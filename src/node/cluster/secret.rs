@@ -99,6 +99,11 @@ impl Secret {
         Ok(Self::from_keys(&keys)?)
     }
 
+    /// The accepted public keys, this node's own first.
+    pub fn public_keys(&self) -> Vec<u8> {
+        self.keys.concat()
+    }
+
     fn from_keys(keys: &[Arc<CertifiedKey>]) -> Result<Self, Error> {
         let provider = Arc::new(ring::default_provider());
         let accepted: Vec<Vec<u8>> = keys.iter().map(|key| key.cert[0].to_vec()).collect();

@@ -7,7 +7,7 @@ use nacre_runtime::file::write_atomic;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::net::IpAddr;
@@ -23,6 +23,7 @@ pub struct RuleFiles {
     directory: PathBuf,
     limits: Arc<RateLimits>,
     loaded: HashMap<PathBuf, Result<String, String>>,
+    errors: BTreeMap<PathBuf, String>,
     reloaded_at: Instant,
 }
 
@@ -158,7 +159,13 @@ fn parse_rule_json<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
 impl RuleFiles {
     pub fn new(directory: &Path, limits: Arc<RateLimits>) -> Self {
         let directory = directory.to_owned();
-        Self { directory, limits, loaded: HashMap::new(), reloaded_at: now() }
+        Self {
+            directory,
+            limits,
+            loaded: HashMap::new(),
+            errors: BTreeMap::new(),
+            reloaded_at: now(),
+        }
     }
 
     /// Reloads the files and applies those that changed. An invalid rule is reported once, and the
@@ -188,6 +195,12 @@ impl RuleFiles {
         });
     }
 
+    /// Describes a file whose current content is not in use, if there is one.
+    pub fn load_error(&self) -> Option<String> {
+        let (path, cause) = self.errors.first_key_value()?;
+        Some(format!("failed to load {}: {cause}", path.display()))
+    }
+
     fn reload_file<T>(
         &mut self,
         path: PathBuf,
@@ -205,6 +218,7 @@ impl RuleFiles {
         match text.as_deref().map_err(String::clone).and_then(parse) {
             Ok(rule) => {
                 apply(rule);
+                self.errors.remove(&path);
                 tracing::info!(target: "nacre::start", file = %shown, "loaded a rate limit rule");
             }
             Err(cause) => {
@@ -213,7 +227,8 @@ impl RuleFiles {
                     file = %shown,
                     error = %cause,
                     "failed to load the rule; keeping the previous one"
-                )
+                );
+                self.errors.insert(path.clone(), cause);
             }
         }
         self.loaded.insert(path, text);

@@ -1,5 +1,6 @@
 //! This node's view of the cluster members: written by the cluster task, read by every core.
 
+use super::common_settings::CommonSettings;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,6 +55,7 @@ struct MembersInner {
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
     /// The cluster's health; `None` on a standalone node.
     health: ArcSwapOption<ClusterHealth>,
+    common_settings: CommonSettings,
     rejected: AtomicU64,
     sudden_losses: AtomicU64,
     deferred_losses: AtomicU64,
@@ -66,6 +68,10 @@ impl Members {
 
     pub fn set_members(&self, members: Vec<Member>) {
         self.0.members.store(Arc::new(members));
+    }
+
+    pub fn common_settings(&self) -> &CommonSettings {
+        &self.0.common_settings
     }
 
     pub fn health(&self) -> Option<ClusterHealth> {

@@ -3,7 +3,7 @@
 
 use super::{
     admin, alerts, changes, clients, edit_instances, explain, health, locks, me, problems, rules,
-    service_problems,
+    service_problems, verdict,
 };
 use crate::http_api::catalog;
 use crate::http_api::operation::prelude::*;
@@ -19,6 +19,16 @@ pub static OPERATIONS: &[Operation] =
             .authenticated()
             .exceeds_target()
             .route(Get, "/v3/console/nacre/alerts", READ_CONSOLE),
+        handler!(verdict::get_summary).public().returns("ClusterHealth").route(
+            Get,
+            "/v3/console/nacre/verdict",
+            NO_PERMISSION,
+        ),
+        handler!(verdict::get_details)
+            .authenticated()
+            .exceeds_target()
+            .returns("ClusterHealth")
+            .route(Get, "/v3/console/nacre/verdict/details", READ_CONSOLE),
         naming!(health::get_health_page)
             .exceeds_target()
             .takes(&[SERVICE, "clusterName", PAGES, "withInstances:b text healthy:b enabled:b"])

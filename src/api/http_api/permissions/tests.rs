@@ -15,7 +15,8 @@ fn only_listed_routes_are_public() {
         let parts = ["health", "state", "metrics", "login", "admin", "serverlist", "prometheus"];
         let more =
             ["/readiness", "/announcement", "/guide", "/openapi.json", "/{product}", "/callback"];
-        path == "/actuator" || parts.iter().chain(&more).any(|part| path.contains(part))
+        ["/actuator", "/v3/console/nacre/verdict"].contains(&path)
+            || parts.iter().chain(&more).any(|part| path.contains(part))
     };
     assert!(public.iter().all(|path| allowed(path)), "{public:?}");
     assert!(public.len() > 10, "{public:?}");

@@ -246,11 +246,11 @@ module.exports = {
       await tab.checkPhone();
       await click("Overview", "link");
       await see(`Node ${server.nodes[2].host}`);
-      await see("Alert on this node: members");
+      await see("Alert: members");
       assert.equal(await page.getByText("Writes are rejected", { exact: true }).count(), 0);
       await server.nodes[1].kill();
       await see("This node has no quorum.");
-      await see("Alert on this node: quorum");
+      await see("Alert: quorum");
       await tab.checkAccessibility();
 
       await open("#/namespaces");

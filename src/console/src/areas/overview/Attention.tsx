@@ -1,9 +1,7 @@
 import CircleCheck from "~icons/circle-check";
-import { nodeAlerts } from "@/lib/alerts";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
@@ -30,16 +28,14 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 export function Attention({
   data: { troubles, nodes },
   namespace,
-  hasProblems,
+  isHealthy, hasProblems,
 }: {
   data: Overview;
   namespace: string;
-  hasProblems: boolean;
+  isHealthy: boolean; hasProblems: boolean;
 }) {
   const me = useMe();
-  const { writesRejected, alerts } = useStore(nodeAlerts);
-  const hasAlerts = writesRejected.length + Object.keys(alerts).length > 0;
-  const down = nodes?.filter((node) => !node.isUp) ?? [];
+    const down = nodes?.filter((node) => !node.isUp) ?? [];
   const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
   const isListed = (id: string) => me.namespaces.some((each) => each.namespace === id);
@@ -51,7 +47,7 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
-  const allWell = total + silent.length === 0 && !hasAlerts && (
+  const allWell = total + silent.length === 0 && isHealthy && (
     <Empty icon={CircleCheck} tone="success" title={hasProblems ? t.servicesHealthy : t.allHealthy}>
       {t.allHealthyHint}
     </Empty>

@@ -2,11 +2,11 @@ import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Layers from "~icons/layers";
 import Server from "~icons/server";
-import { nodeAlerts } from "@/lib/alerts";
-import { useQuery } from "@/lib/query";
+import { api } from "@/lib/api";
+import type { ClusterHealth } from "@/lib/messages";
+import { type Query, useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import { useStore } from "@/lib/store";
 import { Alert, Async, Page, Stat, Stats, Time } from "@/ui";
 import { WaitingChanges } from "../changes/WaitingChanges";
 import { useProblems } from "../diagnosis/api";
@@ -74,18 +74,14 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
   );
 }
 
-/** Shows any alert that the server reports, also if the rest of the page fails to load. */
-function NodeAlerts() {
-  const { alerts } = useStore(nodeAlerts);
-  return (
-    <>
-      {Object.entries(alerts).map(([name, message]) => (
-        <Alert key={name} tone="warning" title={t.alert(name)}>
-          {message}
-        </Alert>
-      ))}
-    </>
-  );
+/** Shows the server's findings, also if the rest of the page fails to load. */
+function Findings({ query }: { query: Query<ClusterHealth> }) {
+if (query.error) return <Alert tone="warning" title={t.healthUnknown} />;
+const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes");
+return (<>{findings?.map(({ check, verdict, node, message }, index) => (
+<Alert key={index} tone="warning" title={verdict === "no" ? t.alert(check) : t.healthUnknown}>
+{[node, message].filter(Boolean).join(": ") || t.askAdministrator}
+</Alert>))}</>);
 }
 
 export function OverviewPage({ namespace }: PageProps) {
@@ -95,9 +91,10 @@ export function OverviewPage({ namespace }: PageProps) {
   });
   // Of all namespaces: a client that uses the wrong one is not in the selected one.
   const problems = useProblems();
+const health = useQuery((signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }), [], { live: true });
   return (
     <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
-      <NodeAlerts />
+      <Findings query={health} />
       <ProblemsPreview query={problems} href="#/problems" />
       <Async query={query}>
         {(data) => (
@@ -111,7 +108,7 @@ export function OverviewPage({ namespace }: PageProps) {
                 <Attention
                   data={data}
                   namespace={namespace}
-                  hasProblems={Boolean(problems.data?.total)}
+                  isHealthy={!health.error && health.data?.verdict === "yes"} hasProblems={Boolean(problems.data?.total)}
                 />
               )}
               {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}

@@ -1,0 +1,76 @@
+//! What a node checks about itself.
+
+use nacre_messages::health::HealthFinding;
+use nacre_messages::verdict::Verdict;
+use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::replica::ReplicaHandle;
+use nacre_node::telemetry::expiry::Expiries;
+use nacre_node::telemetry::health::{Readiness, ReadinessState};
+use nacre_node::telemetry::members::Members;
+use nacre_shards::message::inspection::Inspection;
+use nacre_storage::raft::State;
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// The sources of a node's findings. Only the Raft core has them.
+pub struct NodeChecks {
+    pub readiness: Readiness,
+    pub members: Members,
+    pub expiries: Arc<Expiries>,
+    pub replica: Rc<ReplicaHandle>,
+    pub cores: CoreQuery,
+}
+
+impl fmt::Debug for NodeChecks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("NodeChecks")
+    }
+}
+
+impl NodeChecks {
+    pub(crate) async fn run(&self) -> Vec<HealthFinding> {
+        let mut findings = Vec::new();
+        let mut fail =
+            |check, message: &str| findings.push(HealthFinding::new(Verdict::No, check, message));
+
+        for core in self.cores.cores() {
+            if self.cores.inspect(core, Inspection::Ids { conns: Vec::new() }).await.is_none() {
+                fail("cores", &format!("core {} does not respond", core.0));
+            }
+        }
+        for (name, message) in self.members.alerts().iter() {
+            fail(name, message);
+        }
+
+        match self.readiness.reported_state() {
+            ReadinessState::Up => {}
+            ReadinessState::Starting => fail("readiness", "the node is starting"),
+            ReadinessState::Stopping => fail("readiness", "the node is stopping"),
+            ReadinessState::Impaired => fail("readiness", "the node is not ready"),
+        }
+        match self.replica.raft_group().map(|group| group.status().state) {
+            Some(State::Ok) => {}
+            Some(State::ReadOnly(reason)) => {
+                fail("disk-full", &format!("writes are rejected: {reason}"))
+            }
+            Some(State::Latched(reason)) => {
+                fail("disk-failed", &format!("writes are rejected: {reason}"))
+            }
+            Some(State::Starting | State::Stopped) | None => fail("store", "the store is not open"),
+        }
+        if let Some(database) = self.replica.database()
+            && (!database.accepts_writes() || database.problem_count() > 0)
+        {
+            fail("database", &database.status().to_string());
+        }
+
+        // An expired client CA is only a warning, because the others in its file stay usable.
+        for it in self.expiries.certificates() {
+            if it.role == "server" && it.expires_s < self.expiries.now_s() {
+                fail("certificate", &format!("the certificate of port {} has expired", it.port));
+            }
+        }
+        findings
+    }
+}

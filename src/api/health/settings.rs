@@ -1,0 +1,95 @@
+//! Compares the members' fingerprints of the settings that must be equal.
+
+use super::NodeHealth;
+use nacre_messages::health::HealthFinding;
+use nacre_messages::verdict::Verdict;
+use nacre_node::telemetry::common_settings::SettingFingerprint;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How long after a node has changed a setting the difference is a rolling change.
+const ROLLING_MS: u64 = 10 * 60_000;
+
+/// Of two values that took effect within this time, neither is the newer one.
+const SIMULTANEOUS_MS: u64 = 1_000;
+
+pub struct Difference {
+    pub finding: HealthFinding,
+    /// Whether the first node has just changed the setting, and others have yet to follow.
+    pub is_new_here: bool,
+}
+
+pub fn compare(reports: &[(String, NodeHealth)]) -> Vec<Difference> {
+    let keys: BTreeSet<_> = reports.iter().flat_map(|(_, it)| it.settings.keys()).collect();
+    keys.into_iter().filter_map(|key| compare_setting(key, reports)).collect()
+}
+
+fn compare_setting(key: &str, reports: &[(String, NodeHealth)]) -> Option<Difference> {
+    let values = || reports.iter().filter_map(|(node, it)| Some((&**node, it.settings.get(key)?)));
+    let mut groups = BTreeMap::<u64, BTreeSet<&str>>::new();
+    for (node, value) in values() {
+        groups.entry(value.fingerprint).or_default().insert(node);
+    }
+    if groups.len() < 2 {
+        return None;
+    }
+
+    let is_new = |it: &SettingFingerprint| {
+        let mut others = values().filter(|(_, other)| other.fingerprint != it.fingerprint);
+        it.age_ms < ROLLING_MS
+            && others.any(|(_, other)| other.age_ms > it.age_ms + SIMULTANEOUS_MS)
+    };
+    let newest = values().map(|(_, it)| it).filter(|it| is_new(it)).min_by_key(|it| it.age_ms);
+    let named = match newest {
+        Some(newest) => &groups[&newest.fingerprint],
+        None => groups.values().min_by_key(|nodes| (nodes.len(), nodes.first()))?,
+    };
+
+    let others: BTreeSet<_> =
+        values().map(|(node, _)| node).filter(|it| !named.contains(it)).collect();
+    let [named, others] = [named, &others].map(|it| Vec::from_iter(it.iter().copied()).join(", "));
+    let (check, message) = match newest {
+        Some(_) => {
+            ("rolling-change", format!("{key} has changed on {named}, but not yet on {others}"))
+        }
+        None => ("settings", format!("{key} differs on {named} from {others}")),
+    };
+    Some(Difference {
+        finding: HealthFinding::new(Verdict::No, check, message),
+        is_new_here: reports[0].1.settings.get(key).is_some_and(is_new),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn difference_is_a_rolling_change_only_while_it_is_recent() {
+        // Each node has a fingerprint and its age in seconds.
+        for (nodes, expected) in [
+            ([(1, 5), (1, 900), (1, 900)], None),
+            ([(2, 5), (1, 900), (1, 900)], Some(("k has changed on a, but not yet on b, c", true))),
+            (
+                [(1, 900), (2, 700), (2, 5)],
+                Some(("k has changed on b, c, but not yet on a", false)),
+            ),
+            ([(2, 700), (2, 700), (1, 900)], Some(("k differs on c from a, b", false))),
+            ([(2, 5), (1, 5), (1, 5)], Some(("k differs on a from b, c", false))),
+        ] {
+            let report = |(node, (fingerprint, age_s)): (&str, (u64, u64))| {
+                let value = SettingFingerprint { fingerprint, age_ms: age_s * 1_000 };
+                (
+                    node.to_owned(),
+                    NodeHealth { settings: [("k".to_owned(), value)].into(), findings: Vec::new() },
+                )
+            };
+            let reports: Vec<_> = ["a", "b", "c"].into_iter().zip(nodes).map(report).collect();
+
+            let differences = compare(&reports);
+            assert_eq!(
+                differences.first().map(|it| (&*it.finding.message, it.is_new_here)),
+                expected
+            );
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Whether the cluster is healthy: `/v3/console/nacre/verdict`.
+
+use crate::verdict::Verdict;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ClusterHealth {
+    pub verdict: Verdict,
+    pub findings: Vec<HealthFinding>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct HealthFinding {
+    /// What was checked, such as `quorum`.
+    pub check: String,
+    /// `yes` for a remark that does not affect the health.
+    pub verdict: Verdict,
+    /// The member that reports it. Empty for a standalone node, or if it concerns several members.
+    pub node: String,
+    /// In English. Only administrators get `node` and `message`.
+    pub message: String,
+}
+
+impl ClusterHealth {
+    pub fn new(findings: Vec<HealthFinding>) -> Self {
+        let verdict = findings.iter().map(|it| it.verdict).max().unwrap_or(Verdict::Yes);
+        Self { verdict, findings }
+    }
+
+    /// Keeps only the names of the checks that did not pass.
+    pub fn without_details(&self) -> Self {
+        let failed = self.findings.iter().filter(|it| it.verdict != Verdict::Yes);
+        let mut findings: Vec<_> =
+            failed.map(|it| HealthFinding::new(it.verdict, &it.check, "")).collect();
+        findings.sort();
+        findings.dedup();
+        Self::new(findings)
+    }
+}
+
+impl HealthFinding {
+    pub fn new(verdict: Verdict, check: &str, message: impl Into<String>) -> Self {
+        Self { check: check.to_owned(), verdict, node: String::new(), message: message.into() }
+    }
+
+    /// Evidence that could not be read.
+    pub fn unreadable(message: impl Into<String>) -> Self {
+        Self::new(Verdict::Unknown, "unreadable", message)
+    }
+
+    pub fn on_node(self, node: &str) -> Self {
+        Self { node: node.to_owned(), ..self }
+    }
+}
+
+impl fmt::Display for HealthFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let label = match self.verdict {
+            Verdict::Yes => "NOTE",
+            Verdict::Unknown => "UNKNOWN",
+            Verdict::No => "ALERT",
+        };
+        let check = format!("{label} {}", self.check);
+        let parts = [&*self.node, &check, &self.message].into_iter().filter(|it| !it.is_empty());
+        f.write_str(&parts.collect::<Vec<_>>().join(": "))
+    }
+}
+
+/// The fields about health in the status of a node of any release.
+#[derive(Debug, Deserialize)]
+pub struct StatusHealth {
+    fine: bool,
+    #[serde(default)]
+    alerts: BTreeMap<String, String>,
+    findings: Option<Vec<HealthFinding>>,
+}
+
+impl StatusHealth {
+    pub fn is_from_earlier_release(&self) -> bool {
+        self.findings.is_none()
+    }
+
+    pub fn into_findings(self) -> Vec<HealthFinding> {
+        let fault = |check: &str, message: &str| HealthFinding::new(Verdict::No, check, message);
+        match self.findings {
+            Some(findings) => findings,
+            None if self.alerts.is_empty() && !self.fine => {
+                vec![fault("node", "the node is not ready, or its store or database has a problem")]
+            }
+            None => self.alerts.iter().map(|(check, message)| fault(check, message)).collect(),
+        }
+    }
+}
