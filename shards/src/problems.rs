@@ -6,12 +6,14 @@
 // Requests only try the locks. A core waits for one only while an operator's query copies a table.
 #![allow(clippy::disallowed_types)]
 
+mod activity;
 pub mod names;
 #[cfg(test)]
 mod tests;
 
 use crate::auth::{Resource, ResourceKind};
 use crate::key::{ConnKey, PUBLIC};
+pub use activity::Activity;
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -75,6 +77,9 @@ kinds! {
     Unacknowledged "unacknowledged" "a client does not acknowledge changes",
     NotFetched "not-fetched" "a client acknowledges a change but does not fetch it",
     TooLarge "too-large" "a list or config is too large for a client",
+    InvalidRequest "invalid-request" "a client sends an invalid name or value",
+    Unavailable "unavailable" "a client is rejected because the cluster cannot serve it",
+    NotConnected "not-connected" "an SDK logs in but does not connect",
     Limit "limit" "a client is rejected by a limit",
     TlsHandshake "tls-handshake" "a client's TLS handshake fails",
 }
@@ -84,10 +89,10 @@ impl Kind {
         Self::ALL.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether a record is only a read of a missing name, which may be intended. It becomes a
+    /// Whether a record is only a suspicion: a read of a missing name, or a login. It becomes a
     /// problem through [`Problems::confirm`], when someone asks.
     pub fn is_miss(self) -> bool {
-        matches!(self, Self::MissingConfig | Self::NoProviders)
+        matches!(self, Self::MissingConfig | Self::NoProviders | Self::NotConnected)
     }
 
     /// The number of occurrences that make a problem. A busy client misses a single timeout.
@@ -269,6 +274,7 @@ type Logger = Box<dyn Fn(&Problem) + Send + Sync>;
 
 #[derive(Default)]
 pub struct Problems {
+    pub activity: Activity,
     tables: [Mutex<KindTable>; Kind::ALL.len()],
     counts: [AtomicU64; Kind::ALL.len()],
     hasher: RandomState,

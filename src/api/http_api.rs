@@ -95,7 +95,7 @@ use operation::{BoxedHandler, Handler, InlineHandler, Operation};
 use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
 use route::{CompatibilityLabel, Route, RouteMatch, Router};
 use std::io;
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -328,7 +328,7 @@ impl Api {
             return limited;
         }
         let version = route.version();
-        let buffered = match self.read_body(head, incoming, route.operation.body_bytes_max).await {
+        let buffered = match self.read_body(route, (conn.peer.ip(), head), incoming).await {
             Ok(buffered) => buffered,
             Err(rejection) => return response::rejection_reply(&rejection, version),
         };
@@ -383,16 +383,22 @@ impl Api {
 
     async fn read_body(
         &self,
-        head: &Parts,
+        route: &Route,
+        (peer, head): (IpAddr, &Parts),
         incoming: Incoming,
-        bytes_max: usize,
     ) -> Result<BufferedBody, CallError> {
+        let bytes_max = route.operation.body_bytes_max;
         let body = body::read_budgeted(incoming, bytes_max, &self.body_budget).await;
         body.map_err(|error| match error {
             BodyError::OverBudget if memory::always_exceeds_budget(head) => {
                 memory::memory_error(RequestMemoryError::TooLarge)
             }
             error => body_rejection(error, bytes_max),
+        })
+        .inspect_err(|rejection| {
+            if rejection.reason != ErrorKind::Invalid && !route.is_for_operators() {
+                client_problems::record_limit(self, (peer, head), &rejection.text);
+            }
         })
     }
 
@@ -402,6 +408,9 @@ impl Api {
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
+        if route.access.is_some() {
+            self.tables.problems().activity.record(input.source, self.authenticator.now().unix_ms);
+        }
         let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,
             Err(rejection) => {

@@ -3,6 +3,7 @@
 use crate::problems::{ClientProblem, NearMatch};
 use crate::sharing::Source;
 use crate::sites::MirrorStatus;
+use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -45,6 +46,8 @@ pub struct ExplanationContext {
     pub group_name: String,
     pub name: String,
     pub namespace_exists: bool,
+    /// Whether the given address has a gRPC connection or watches this name. Null without one.
+    pub connected: Option<Verdict>,
     /// Similar names, if this one gives clients nothing.
     pub matches: Vec<NearMatch>,
     /// The problems of the given client, or else those that concern this name.

@@ -22,7 +22,7 @@ pub struct ClientProblem {
         "wrong-password", "unknown-user", "login-throttled", "expired-token", "revoked-token",
         "invalid-token", "no-credentials", "access-key-only", "permission-denied", "policy-denied",
         "unknown-namespace", "missing-config", "no-providers", "unacknowledged", "not-fetched",
-        "too-large", "limit", "tls-handshake",
+        "too-large", "invalid-request", "unavailable", "not-connected", "limit", "tls-handshake",
     ])))]
     pub kind: String,
     /// The address from which the client connects.
@@ -37,7 +37,7 @@ pub struct ClientProblem {
     pub resource: Option<ProblemResource>,
     /// The permission that a denied request lacks.
     pub permission: Option<Permission>,
-    /// The text of the limit or of the TLS error; else empty.
+    /// The text of the rejection or of the TLS error, or the gRPC port; else empty.
     pub detail: String,
     /// A login from the same address has failed, which explains missing credentials.
     pub after_failed_login: bool,

@@ -1,14 +1,18 @@
 //! Records why requests are denied, and logs and counts all client problems.
 
+use crate::telemetry::health::{Readiness, ReadinessState};
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_auth::{Authenticator, Credentials};
+use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind as RequestKind, Request};
 use nacre_runtime::heap;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::config::table::Tables;
+use nacre_shards::durable::answer::CommitError;
 use nacre_shards::home::requests::config_batch_listen::required_permissions;
 use nacre_shards::key::ConnKey;
+use nacre_shards::message::body::Body;
 use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, Problem, Problems, Report};
 use nacre_shards::shard::Shard;
 use std::sync::Arc;
@@ -70,10 +74,7 @@ pub(crate) fn record_sdk_denial(
         !value.is_empty() && ACCESS_KEY_NAMES.iter().any(|it| it.eq_ignore_ascii_case(name))
     });
 
-    // A large body is not parsed again, because that would need a memory reservation.
-    let body = Some(view.body).filter(|body| body.len() <= heap::UNCHECKED_BYTES);
-    let kind = RequestKind::from_type_name(view.kind);
-    let request = body.and_then(|body| Request::parse(kind, body).ok().flatten());
+    let request = parse_again(&view);
     let mut needed: Vec<_> = request.iter().flat_map(required_permissions).map(Some).collect();
 
     let user = authenticator.denied_user_name(&credentials, denial);
@@ -92,10 +93,107 @@ pub(crate) fn record_sdk_denial(
     }
 }
 
-/// Records that a limit has rejected a client. `text` names the limit.
+/// A large body is not parsed again, because that would need a memory reservation.
+fn parse_again<'a>(view: &PayloadView<'a>) -> Option<Request<'a>> {
+    let body = Some(view.body).filter(|body| body.len() <= heap::UNCHECKED_BYTES)?;
+    Request::parse(RequestKind::from_type_name(view.kind), body).ok().flatten()
+}
+
+/// The kind of problem that one of Nacos' error codes shows; `None` for an ordinary result.
+pub fn rejection_kind(code: i32) -> Option<Kind> {
+    const INVALID: [Code; 6] = [
+        Code::ClientInvalidParam,
+        Code::InvalidParam,
+        Code::ParameterMissing,
+        Code::ParameterValidateError,
+        Code::TenantParamError,
+        Code::WeightError,
+    ];
+    const LIMITS: [Code; 6] = [
+        Code::OverThreshold,
+        Code::ContentTooLarge,
+        Code::ClusterQuotaReached,
+        Code::GroupQuotaReached,
+        Code::TenantQuotaReached,
+        Code::FuzzyWatchPatternOverLimit,
+    ];
+
+    let is_in = |codes: &[Code]| codes.iter().any(|it| it.number() == code);
+    is_in(&INVALID).then_some(Kind::InvalidRequest).or(is_in(&LIMITS).then_some(Kind::Limit))
+}
+
+/// Outages have the same status as limits in Nacos' protocols, so only the text tells them apart.
+fn is_outage(text: &str) -> bool {
+    use CommitError::{
+        ClusterVersion, Database, DatabaseReadOnly, Latched, NoLeader, ReadOnly, Unknown,
+    };
+    let errors = [ClusterVersion, Database, DatabaseReadOnly, Latched, NoLeader, ReadOnly, Unknown];
+    let mut parts = errors.map(CommitError::message).into_iter().chain([
+        "quorum",
+        "another node",
+        "another server",
+        "not responding",
+    ]);
+    parts.any(|part| text.contains(part))
+}
+
+/// Records a request or connection that any API has rejected, except for a denial.
 #[cold]
-pub fn record_limit(problems: &Problems, client: Client<&str>, text: &str, now_ms: u64) {
-    problems.record(&Report { kind: Kind::Limit, client, resource: None, detail: text }, now_ms);
+pub fn record_rejection(
+    problems: &Problems,
+    readiness: &Readiness,
+    mut report: Report<'_>,
+    now_ms: u64,
+) {
+    // Clients move to another node during a restart.
+    if matches!(readiness.state(), ReadinessState::Starting | ReadinessState::Stopping) {
+        return;
+    }
+
+    let text = report.detail.trim_start_matches("caused: ").trim_end_matches(';');
+    let names_parameter = ["Param '", "Required "].iter().any(|it| text.starts_with(it));
+    (report.kind, report.detail) = match report.kind {
+        Kind::Limit if is_outage(text) => (Kind::Unavailable, text),
+        // Other texts may quote a config's content, which must not reach the log.
+        Kind::InvalidRequest if !names_parameter => (Kind::InvalidRequest, ""),
+        kind => (kind, text),
+    };
+    problems.record(&report, now_ms);
+}
+
+/// Records an SDK's error response. `payload` is its request, if that is still available.
+#[cold]
+pub(crate) fn record_sdk_rejection(
+    shard: &Shard,
+    readiness: &Readiness,
+    (conn, payload): (ConnKey, Option<&[u8]>),
+    response: &Body,
+    now_ms: u64,
+) {
+    let (Some(kind), Some(client)) = (rejection_kind(response.error_code), shard.client(conn))
+    else {
+        return;
+    };
+    let json: serde_json::Value =
+        serde_json::from_slice(&response.json.chunks().concat()).unwrap_or_default();
+    let detail = json["message"].as_str().unwrap_or_default();
+
+    let payload = payload.filter(|_| kind == Kind::InvalidRequest);
+    let request = payload.and_then(|it| parse_again(&PayloadView::decode(it).ok()?));
+    let names = request.iter().flat_map(required_permissions).map(|(_, resource)| resource);
+    // Of a batch, name the config that is most likely the invalid one.
+    let resource = names.min_by_key(|resource| match resource {
+        Resource::Item { namespace, group, name, .. } => [namespace, group, name]
+            .iter()
+            .all(|part| part.bytes().all(|it| it.is_ascii_alphanumeric() || b"_-.:".contains(&it))),
+        Resource::Named(_) => true,
+    });
+    record_rejection(
+        shard.problems(),
+        readiness,
+        Report { kind, client, resource, detail },
+        now_ms,
+    );
 }
 
 /// Exports `nacre_client_problems_total`.

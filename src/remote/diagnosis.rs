@@ -3,7 +3,7 @@
 use crate::args::{ConfigName, ExplainCommand, ServiceName};
 use crate::client::{Client, Session};
 use crate::config::api::Key;
-use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::error::Error;
 use crate::http::Pair;
 use crate::links::describe_source;
 use crate::output::{Output, format_time, pluralize, table};
@@ -16,6 +16,7 @@ use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
+use nacre_shards::problems::Kind;
 use nacre_transport::outbound::authority;
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
@@ -91,13 +92,30 @@ fn format_problem(problem: &ClientProblem) -> String {
     ])
 }
 
-/// Exits with 1 if a client receives nothing.
+/// Exits with 1 if a client receives nothing, and with 2 if a node is missing.
 pub fn explain(session: &Session, command: &ExplainCommand) -> Result<u8, Error> {
     let receives = match command {
         ExplainCommand::Config { name, client } => explain_config(session, name, *client)?,
         ExplainCommand::Service { name, client } => explain_service(session, name, *client)?,
     };
-    Ok(if receives { SUCCESS } else { EXIT_NEGATIVE })
+    Ok(receives.exit_code())
+}
+
+fn explanation_verdict(context: &ExplanationContext, receives: bool) -> Verdict {
+    let is_blocked = context.problems.iter().any(|it| it.kind == Kind::NotConnected.name());
+    Verdict::from_search(!receives || is_blocked, &context.silent)
+}
+
+fn describe_connection(connected: Verdict) -> &'static str {
+    match connected {
+        Verdict::Yes => "This address is connected.",
+        Verdict::No => {
+            "This address is NOT CONNECTED over gRPC. The rest applies once it connects."
+        }
+        Verdict::Unknown => {
+            "It is unknown whether this address is connected: not every node has reported."
+        }
+    }
 }
 
 fn describe_client(client: Option<IpAddr>) -> String {
@@ -107,8 +125,8 @@ fn describe_client(client: Option<IpAddr>) -> String {
 /// The heading, the verdict, and what exists instead.
 fn opening(noun: &str, context: &ExplanationContext, verdict: String) -> Vec<String> {
     let ExplanationContext { namespace_id, group_name, name, .. } = context;
-    let mut lines =
-        vec![format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict];
+    let mut lines = Vec::from_iter(context.connected.map(|it| describe_connection(it).to_owned()));
+    lines.extend([format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict]);
 
     if !context.namespace_exists {
         lines.push(format!("  namespace {namespace_id} was never created"));
@@ -179,7 +197,7 @@ fn explain_config(
     session: &Session,
     name: &ConfigName,
     client: Option<IpAddr>,
-) -> Result<bool, Error> {
+) -> Result<Verdict, Error> {
     let (key, address) = (Key::from(name), client.map(|it| it.to_string()).unwrap_or_default());
     let pairs = [&key.query_params(session)[..], &[("client", &address)]].concat();
     let found: ConfigExplanation = fetch(&session.client, "explain/config", &pairs)?;
@@ -211,7 +229,7 @@ fn explain_config(
         let columns = ["RECEIVES", "STATE"];
         join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
     })?;
-    Ok(receives.is_some())
+    Ok(explanation_verdict(&found.context, receives.is_some()))
 }
 
 fn instance_row(instance: &ExplainedInstance, group: &str) -> [String; 5] {
@@ -238,7 +256,7 @@ fn explain_service(
     session: &Session,
     name: &ServiceName,
     client: Option<IpAddr>,
-) -> Result<bool, Error> {
+) -> Result<Verdict, Error> {
     let found = fetch_service(session, name, client)?;
     let is_usable = |it: &&ExplainedInstance| matches!(&*it.status, "available" | "protected");
     // The server omits only usable instances, unless it lists none.
@@ -278,5 +296,5 @@ fn explain_service(
         });
         text + &closing(&found.context, ("subscribes", client), ["CLUSTERS", "STATE"], clients)
     })?;
-    Ok(usable > 0)
+    Ok(explanation_verdict(&found.context, usable > 0))
 }

@@ -12,7 +12,7 @@ use serde_json::json;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-fn start_cluster() -> (Nodes, Cli, String) {
+pub fn start_cluster() -> (Nodes, Cli, String) {
     let settings = ["nacos.core.auth.enabled=true", "nacre.log=nacre::audit=info"];
     let nodes = Nodes::start_with(3, &settings);
     run_tool_with(&data_dir(&nodes.nodes[0]), &["user", "admin"], "first-secret\n").expect_ok();

@@ -7,8 +7,10 @@ use nacre_testkit::grpc::{self, call_json};
 use nacre_testkit::http::{metric, request, send, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
+use nacre_testkit::tool::run_ok;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
+use std::process::Command;
 
 fn problems(cli: &Cli) -> Vec<Value> {
     let mut command = cli.spawn("problems --json", "");
@@ -308,4 +310,60 @@ fn log_says_that_a_lost_quorum_is_back() {
         let log = nodes.nodes[0].log();
         log.lines().any(|it| it.contains("WARN") && it.contains("alert resolved alert=\"quorum\""))
     });
+}
+
+#[test]
+fn invalid_names_are_listed_for_grpc_and_http() {
+    let (server, cli) = start();
+    cli.ok("namespace create shop --name 商店");
+    listen(&grpc::config_client(&server), "商店", &["app.yaml"], "");
+    assert_eq!(send(&server, "GET", "/nacos/v1/cs/configs?dataId=a%20b&group=g").status, 400);
+    let query = json!({"dataId": "app.yaml ", "group": "g"});
+    call_json(&grpc::config_client(&server), "ConfigQueryRequest", &query, &[]);
+
+    let text = cli.exits(1, "problems").stdout;
+    for part in ["use its ID, shop", "invalid request for \"a b\"", "for \"app.yaml \""] {
+        assert_contains(&text, part);
+    }
+    assert_eq!(problems(&cli).len(), 3, "{text}");
+}
+
+#[test]
+fn write_without_a_leader_is_an_outage_and_no_limit() {
+    let mut cluster = Nodes::start(3);
+    cluster.nodes[1..].iter_mut().for_each(Server::kill);
+    assert!(!cluster.publish(0, "a", "1"));
+
+    let [problem] = &problems(&Cli::new(&cluster.nodes[0].address()))[..] else {
+        panic!("one problem")
+    };
+    assert_eq!(problem["kind"], "unavailable", "{problem}");
+}
+
+#[test]
+fn sdk_that_logs_in_is_listed_until_it_reaches_any_node() {
+    let (cluster, cli, token) = super::administration::start_cluster();
+    cli.put_config("a", "1");
+    let curl = |source: &str, node: usize, path: &str, arguments: &[&str]| {
+        let url = format!("http://{}/nacos/v1/{path}", cluster.nodes[node].address());
+        let options = ["-fsS", "--noproxy", "*", "-A", "Java/17", "--interface", source, &url];
+        run_ok(Command::new("curl").args(options).args(arguments));
+    };
+    for source in ["127.0.0.21", "127.0.0.22"] {
+        curl(source, 0, "auth/users/login", &["-d", "username=nacos&password=first-secret"]);
+    }
+    curl("127.0.0.21", 1, &format!("ns/instance/list?serviceName=s&accessToken={token}"), &[]);
+
+    assert!(!wait_for_problem(&cli, "127.0.0.22").contains("127.0.0.21"));
+    let explain = "explain config a --client 127.0.0.22";
+    let text = cli.exits(1, explain).stdout;
+    assert!(
+        text.starts_with("This address is NOT CONNECTED") && text.contains("gRPC port"),
+        "{text}"
+    );
+
+    let profile = Profile { client_ip: "127.0.0.22".to_owned(), ..Profile::for_module("config") };
+    let _client = Client::connect(cluster.nodes[2].grpc_address(), profile).expect("connect");
+    until("the problem is gone", || problems(&cli).is_empty());
+    assert!(cli.ok(explain).starts_with("This address is connected."));
 }

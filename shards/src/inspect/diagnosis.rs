@@ -45,6 +45,15 @@ pub(crate) fn respond(
             };
             DiagnosisReply::Watchers { rows, next }
         }
+        DiagnosisQuery::Connected { among, from } => {
+            let end = home.cx.conns.table().slot_count();
+            let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
+            let clients = (*from..last).filter_map(|slot| home.cx.conns.client_at(slot));
+            let addresses = clients
+                .flat_map(|it| [Some(it.address.to_canonical()), it.reported_address.parse().ok()]);
+            let rows = addresses.flatten().filter(|address| among.contains(address)).collect();
+            DiagnosisReply::Connected { rows, next: (last < end).then_some(last) }
+        }
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();

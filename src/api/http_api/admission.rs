@@ -1,13 +1,11 @@
 //! Rejects requests before their handler runs: for a disabled module, a rate limit, or incomplete
 //! instance lists.
 
-use super::request::client_ip;
+use super::client_problems;
 use super::route::Route;
 use super::{Api, CallError, REJECT_DELAY, Reply, response, unsupported_error};
 use http::request::Parts;
-use nacre_node::problems::record_limit;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
-use nacre_shards::problems::Client;
 use nacre_transport::http1::{StatusCode, header, pause, reply};
 use std::net::IpAddr;
 
@@ -44,8 +42,7 @@ pub fn reject_if_lists_incomplete(
 pub async fn rate_limit(api: &Api, route: &Route, (peer, head): (IpAddr, &Parts)) -> Option<Reply> {
     let now_ms = || api.authenticator.now().unix_ms;
     let over = api.info.limits.check(route.operation.point?, now_ms).err()?;
-    let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));
-    record_limit(api.tables.problems(), client, &over.to_string(), now_ms());
+    client_problems::record_limit(api, (peer, head), &over.to_string());
 
     pause(REJECT_DELAY).await;
     let reply = reply::text(StatusCode::SERVICE_UNAVAILABLE, format!("{over}\n"));

@@ -1,14 +1,15 @@
 //! Records the problems of HTTP clients.
 
 use super::input::Input;
+use super::request::client_ip;
 use super::route::Route;
 use super::{Api, CallError, permissions};
+use http::request::Parts;
 use nacre_node::problems::{self, ACCESS_KEY_NAMES, DeniedRequest};
-use nacre_node::telemetry::health::ReadinessState;
-use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, api_token};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::problems::{Client, Kind, Report};
+use std::net::IpAddr;
 
 fn client<'a>(input: &'a Input<'_>) -> Client<&'a str> {
     let app = input.header("client-appname").ok().flatten().or_else(|| input.get("app"));
@@ -45,13 +46,43 @@ pub fn record_route_denial(api: &Api, route: &Route, input: &Input<'_>, denial: 
     }
 }
 
-/// Records an application's rejected request, if a limit is the cause.
+/// Records an application's rejected request.
 #[cold]
 pub fn record_rejection(api: &Api, route: &Route, input: &Input<'_>, rejection: &CallError) {
-    let is_limit = rejection.code == Code::OverThreshold || rejection.reason == ErrorKind::TooLarge;
-    if is_limit && !route.is_for_operators() && api.info.readiness.state() == ReadinessState::Up {
-        let now_ms = api.authenticator.now().unix_ms;
-        problems::record_limit(api.tables.problems(), client(input), &rejection.text, now_ms);
+    let kind = match rejection.reason {
+        ErrorKind::TooLarge => Some(Kind::Limit),
+        _ => problems::rejection_kind(rejection.code.number()),
+    };
+    let Some(kind) = kind.filter(|_| !route.is_for_operators()) else { return };
+
+    let permission = permissions::required_permission(route, input);
+    let resource = permission.filter(|_| kind == Kind::InvalidRequest).map(|(_, it)| it);
+    record(api, Report { kind, client: client(input), resource, detail: &rejection.text });
+}
+
+/// Records a limit that has rejected a request before its parameters were read.
+#[cold]
+pub fn record_limit(api: &Api, (peer, head): (IpAddr, &Parts), detail: &str) {
+    let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));
+    record(api, Report { kind: Kind::Limit, client, resource: None, detail });
+}
+
+fn record(api: &Api, report: Report<'_>) {
+    let now_ms = api.authenticator.now().unix_ms;
+    problems::record_rejection(api.tables.problems(), &api.info.readiness, report, now_ms);
+}
+
+/// Records an SDK's login, which is a problem if nothing follows it. Behind an HTTP proxy, its
+/// connection would come from another address.
+pub fn record_login(api: &Api, input: &Input<'_>, user: &str) {
+    // SDKs log in with the user agent of their HTTP library.
+    const SDK_AGENTS: [&str; 5] =
+        ["Java", "Nacos-", "Go-http-client/", "Python/", "Apache-HttpClient/"];
+
+    if !input.forwarded && SDK_AGENTS.iter().any(|agent| input.agent.starts_with(agent)) {
+        let client = Client { user, ..client(input) };
+        let port = api.info.ports.grpc.to_string();
+        record(api, Report { kind: Kind::NotConnected, client, resource: None, detail: &port });
     }
 }
 

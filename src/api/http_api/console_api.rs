@@ -27,7 +27,7 @@ use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
 use super::nodes::NodeQuery;
-use super::{Api, CallError, Outcome, instance, plugin, response};
+use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
 use bytes::Bytes;
 pub(super) use delivery::{WatchKind, delivery_status};
 use nacre_messages::to_json;
@@ -37,6 +37,7 @@ use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::message::call::Call;
 use nacre_shards::naming::host::Edit;
+use problems::presence;
 pub(super) use routes::OPERATIONS;
 use serde::Serialize;
 use serde_json::Value;
@@ -76,6 +77,8 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
             to_large_json(local_survey::survey_this_node(api, query, false).await?).await
         }
         NodeQuery::Problems => to_large_json(problems::node_problems(api).await?).await,
+        NodeQuery::Logins => to_large_json(presence::local_logins(api)).await,
+        NodeQuery::Presence(query) => to_json(&presence::local_presence(api, query).await?),
         NodeQuery::ConfigClients { name, address } => {
             to_json(&explain::config::local_clients(api, name, address.as_deref()).await?)
         }

@@ -44,6 +44,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
             reject_name_differing_in_case(api, &login.user)?;
         }
     }
+    client_problems::record_login(api, input, &login.user);
     Ok(login_reply(&login))
 }
 

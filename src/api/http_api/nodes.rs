@@ -15,6 +15,8 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// Namespace, group and name.
 pub type ResourceName = (String, String, String);
@@ -62,6 +64,10 @@ pub enum NodeQuery {
     RolloutSurvey(SurveyQuery),
     /// The problems of the node's clients.
     Problems,
+    /// The recent logins of SDKs.
+    Logins,
+    /// Those of the addresses that are connected, or were active since the given Unix time.
+    Presence(BTreeMap<IpAddr, Option<u64>>),
     /// The listeners of a config, optionally only those at one address, with what they receive.
     ConfigClients {
         name: ResourceName,

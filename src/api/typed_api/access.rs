@@ -5,11 +5,13 @@ use nacre_auth::Scope;
 use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
+use nacre_node::problems::{self, DeniedRequest};
 use nacre_node::reactor::task_calls::CallMetadata;
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::message::call::RawName;
+use nacre_shards::problems::Client;
 use nacre_shards::validate::call::validated_key;
 use std::cell::OnceCell;
 use std::net::IpAddr;
@@ -82,7 +84,22 @@ impl Caller<'_> {
         // Boxed, so that the futures of long-lived streams stay small.
         let user = Box::pin(self.check_access(action, resource)).await;
         self.audit_authorization(action, resource, user.as_deref().map_err(|denial| *denial));
-        Ok(user?)
+        Ok(user.inspect_err(|denial| self.record_denial((action, *resource), *denial))?)
+    }
+
+    fn record_denial(&self, permission: (Action, Resource<'_>), denial: Denial) {
+        let request = DeniedRequest {
+            client: Client::at(self.peer),
+            credentials: self.credentials(),
+            has_access_key: false,
+            permission: Some(permission),
+        };
+        problems::record_denial(
+            self.api.tables.problems(),
+            &self.api.authenticator,
+            &request,
+            denial,
+        );
     }
 
     /// Checks the credentials alone, so that a large message is not decoded for an unknown caller.
@@ -98,9 +115,13 @@ impl Caller<'_> {
         if !authenticator.is_enabled_for(Scope::Clients) {
             return Ok(None);
         }
+        authenticator.verify_credentials(&self.credentials(), self.peer).await.map(Some)
+    }
+
+    fn credentials(&self) -> Credentials<'_> {
         let mut credentials = Credentials::default();
         self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
-        authenticator.verify_credentials(&credentials, self.peer).await.map(Some)
+        credentials
     }
 
     async fn check_access(

@@ -504,6 +504,9 @@ impl Handler for CoreState {
             CloseCause::Requested => {}
         }
         let conn = conn_key(self.home, socket);
+        if let Some(address) = self.shard.peer_ip(conn) {
+            self.shard.problems().activity.record(address, self.now.unix_ms);
+        }
         let is_peer_close =
             !link.closing && matches!(reason, CloseCause::PeerClosed | CloseCause::Reset);
         if link.closed_by_client {

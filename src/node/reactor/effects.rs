@@ -12,7 +12,6 @@ use super::secured;
 use crate::problems;
 use crate::rate_limit::watched::MessageDirection;
 use crate::telemetry::counter::Counter;
-use crate::telemetry::health::ReadinessState;
 use crate::telemetry::histogram::Series;
 use nacre_proto::code::Code;
 use nacre_proto::payload::encode_head;
@@ -23,10 +22,9 @@ use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
-use nacre_shards::problems::Client;
+use nacre_shards::problems::{Client, Kind as ProblemKind, Report};
 use nacre_shards::response::naming::failure_in_place_of;
 use nacre_transport::grpc::{self, Outcome};
-use serde_json::Value;
 use std::net::SocketAddr;
 
 impl CoreState {
@@ -112,9 +110,6 @@ impl CoreState {
         if self.node.limits.monitored.is_monitored(|| self.shard.peer_ip(conn)) {
             self.log_sent_message(conn, body);
         }
-        if body.error_code == Code::OverThreshold.number() {
-            self.record_rejected_call(conn, body);
-        }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if link.closing {
             return;
@@ -126,26 +121,45 @@ impl CoreState {
             if let Some(counter) = rejection_counter(arrival.kind, body.error_code) {
                 self.metrics.inc(counter);
             }
+            if body.error_code != 0 && !arrival.is_recorded {
+                problems::record_sdk_rejection(
+                    &self.shard,
+                    &self.node.readiness,
+                    (conn, None),
+                    body,
+                    self.now.unix_ms,
+                );
+            }
         }
         self.send_body(sends, Destination { conn, stream, ends_call: true }, body);
     }
 
-    /// Records a response with status 503 as a limit, unless the whole node is unavailable.
+    /// Records the failure of a call of the typed API or of xDS.
     #[cold]
-    fn record_rejected_call(&self, conn: ConnKey, body: &Body) {
-        let is_available =
-            self.node.readiness.state() == ReadinessState::Up && !self.shard.is_in_minority();
-        let Some(client) = self.shard.client(conn).filter(|_| is_available) else { return };
-
-        let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap_or_default();
-        let text = json["message"].as_str().unwrap_or_default();
-        problems::record_limit(self.shard.problems(), client, text, self.now.unix_ms);
+    pub(super) fn record_failed_call(&self, conn: ConnKey, status: grpc::Status, text: &str) {
+        let kind = match status {
+            grpc::Status::InvalidArgument => ProblemKind::InvalidRequest,
+            grpc::Status::ResourceExhausted | grpc::Status::Unavailable => ProblemKind::Limit,
+            _ => return,
+        };
+        if let Some(client) = self.shard.client(conn) {
+            self.record_rejection(kind, client, text);
+        }
     }
 
     #[cold]
     pub(super) fn record_rejected_connection(&self, peer: SocketAddr, limit: &str) {
-        let client = Client::at(peer.ip());
-        problems::record_limit(self.shard.problems(), client, limit, self.now.unix_ms);
+        self.record_rejection(ProblemKind::Limit, Client::at(peer.ip()), limit);
+    }
+
+    fn record_rejection(&self, kind: ProblemKind, client: Client<&str>, detail: &str) {
+        let report = Report { kind, client, resource: None, detail };
+        problems::record_rejection(
+            self.shard.problems(),
+            &self.node.readiness,
+            report,
+            self.now.unix_ms,
+        );
     }
 
     /// Closes the connection if a send exceeded its backlog limit, else updates its congested flag.

@@ -39,6 +39,8 @@ pub struct PendingUnaryCall {
     pub kind: Kind,
     /// When the message was received, in nanoseconds of the core's clock.
     pub at_ns: u64,
+    /// Whether its rejection has been recorded as a client problem.
+    pub is_recorded: bool,
 }
 
 /// Work that is postponed until the gRPC state machine has returned, to avoid re-entering it.
@@ -109,7 +111,10 @@ impl Service for IncomingHandler<'_> {
             self.log_received(message);
         }
         match method {
-            route::UNARY => self.on_unary(stream, message),
+            route::UNARY => {
+                self.on_unary(stream, message);
+                self.record_immediate_rejection(stream, message);
+            }
             route::STREAM => self.on_stream_message(stream, message),
             _ if method.id >= FIRST_TASK_METHOD => {
                 self.dispatch(Message::SetupNotRequired { conn: self.conn });
@@ -156,7 +161,8 @@ impl IncomingHandler<'_> {
         let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
         let gate = AuthGate::Authenticator(self.authenticator, self.now);
         let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
-        self.new_calls.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
+        let call = PendingUnaryCall { stream, kind, at_ns: self.now_ns, is_recorded: false };
+        self.new_calls.push(call);
         if let unary::UnaryOutcome::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
             if let Some(request) = audit::audit_info(self.authenticator, bytes, message, peer) {
@@ -218,6 +224,25 @@ impl IncomingHandler<'_> {
                 let failure = standard::StandardResponse::Fail(Status::Internal, text);
                 self.postponed.responses.push((stream, failure));
             }
+        }
+    }
+
+    /// Records a rejection while the request is still available, so that the problem has its names.
+    fn record_immediate_rejection(&mut self, request_stream: u32, payload: &[u8]) {
+        if let Some(Effect::Reply { conn, stream, body, .. }) = self.effects.list.last()
+            && body.error_code != 0
+            && (*conn, *stream) == (self.conn, request_stream)
+            && let Some(call) = self.new_calls.last_mut()
+        {
+            call.is_recorded = true;
+            let request = (self.conn, Some(payload));
+            problems::record_sdk_rejection(
+                self.shard,
+                self.readiness,
+                request,
+                body,
+                self.now.unix_ms,
+            );
         }
     }
 

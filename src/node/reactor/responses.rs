@@ -90,6 +90,9 @@ impl CoreState {
                 let (status, details) = (grpc::Status::ResourceExhausted, Vec::new());
                 output = CallOutput::Fail { status, text, details };
             }
+            if let CallOutput::Fail { status, text, .. } = &output {
+                self.record_failed_call(conn, *status, text);
+            }
             if self.conns.get(conn.slot, conn.generation).is_none_or(|link| link.closing) {
                 continue;
             }

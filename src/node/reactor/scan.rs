@@ -16,7 +16,10 @@ use nacre_shards::message::inspection::{
     ServiceRow, Topic, TopicTrace,
 };
 use nacre_shards::naming::host::Host;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::Arc;
 
 pub trait PagedQuery {
     type Page;
@@ -165,6 +168,10 @@ queries! {
     Watchers { topic: Topic, address: Option<Box<str>> } -> Vec<Watcher>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::Watchers { topic, address, from }),
     Reply::Diagnosis(DiagnosisReply::Watchers { rows, next }) => (rows, next);
+
+    ConnectedAddresses { among: Arc<BTreeSet<IpAddr>> } -> Vec<IpAddr>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::Connected { among, from }),
+    Reply::Diagnosis(DiagnosisReply::Connected { rows, next }) => (rows, next);
 
     Listeners { config: ConfigKey } -> Vec<Listener>,
     |from: u32| Query::Rollout(RolloutQuery::Listeners { config, from }),

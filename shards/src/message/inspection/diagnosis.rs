@@ -7,6 +7,7 @@ use crate::key::{ConfigKey, ConnKey};
 use crate::problems::Client;
 use crate::problems::names::Relation;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -18,6 +19,8 @@ pub enum DiagnosisQuery {
     Watchers { topic: Topic, address: Option<Box<str>>, from: u32 },
     /// The clients of these connections of this core.
     Clients { conns: Vec<ConnKey> },
+    /// A page of those addresses that a connection comes from or reports as its own.
+    Connected { among: Arc<BTreeSet<IpAddr>>, from: u32 },
 }
 
 /// The response to the [`DiagnosisQuery`] with the same name.
@@ -33,6 +36,10 @@ pub enum DiagnosisReply {
     },
     /// `None` for a closed connection.
     Clients(Vec<Option<Client>>),
+    Connected {
+        rows: Vec<IpAddr>,
+        next: Option<u32>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]

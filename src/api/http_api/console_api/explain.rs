@@ -4,7 +4,7 @@ pub mod config;
 pub mod service;
 
 use super::problems::catalog::Namespaces;
-use super::problems::{self, concerns_client};
+use super::problems::{self, concerns_client, presence};
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::namespace::sites::local_status;
@@ -12,6 +12,7 @@ use crate::http_api::nodes::Gathered;
 use nacre_messages::explain::{ExplanationContext, WatchingClient};
 use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_messages::sites::MirrorStatus;
+use nacre_messages::verdict::Verdict;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
 use nacre_shards::config::sharing::rules::Parts;
@@ -86,6 +87,7 @@ impl Subject<'_> {
         }
 
         if !all.is_empty() {
+            context.connected = context.connected.and(Some(Verdict::Yes));
             // These clients are admitted, so a failed login at their address is someone else's.
             context.problems.retain(|problem| problem.resource.is_some());
         }
@@ -141,13 +143,23 @@ impl Subject<'_> {
         let is_wanted = |problem: &ClientProblem| match client {
             Some(client) => {
                 concerns_client(problem, client)
-                    && (problem.resource.is_none() || concerns_name(problem))
+                    && (problem.resource.is_none()
+                        || problem.kind == Kind::InvalidRequest.name()
+                        || concerns_name(problem))
             }
             None => concerns_name(problem),
         };
         let problems = problems::collect(self.api, self.input, is_wanted).await?;
 
+        let connected = match client.and_then(|text| text.parse().ok()) {
+            Some(address) => {
+                Some(presence::find(self.api, [(address, None)].into()).await?(address))
+            }
+            None => None,
+        };
+
         Ok(ExplanationContext {
+            connected,
             namespace_id: namespace.to_owned(),
             group_name: group.to_owned(),
             name: name.to_owned(),

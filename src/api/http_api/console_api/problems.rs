@@ -3,6 +3,7 @@
 pub(super) mod catalog;
 mod convert;
 mod near;
+pub(super) mod presence;
 mod scan;
 mod spelling;
 mod text;
@@ -47,8 +48,12 @@ pub(super) async fn collect(
     input: &Input<'_>,
     is_wanted: impl Fn(&ClientProblem) -> bool,
 ) -> Result<ClientProblems, CallError> {
-    let (replies, silent) =
+    let (mut replies, silent) =
         gather(api, &NodeQuery::Problems, node_problems(api)).await?.into_parts();
+    if silent.is_empty() {
+        replies.extend(presence::unconnected_logins(api).await?);
+    }
+
     let mut merged = BTreeMap::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
 

@@ -95,6 +95,10 @@ export type TraceTarget =
         namespace: string;
       };
     };
+/**
+ * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+ */
+export type Verdict = "yes" | "unknown" | "no";
 export type ItemAction = "publish" | "delete" | "keep" | "claim";
 
 export interface ListRequest {
@@ -304,7 +308,7 @@ export interface ClientProblem {
   clientIds: string[];
   count: number;
   /**
-   * The text of the limit or of the TLS error; else empty.
+   * The text of the rejection or of the TLS error, or the gRPC port; else empty.
    */
   detail: string;
   firstTime: number;
@@ -325,6 +329,9 @@ export interface ClientProblem {
     | "unacknowledged"
     | "not-fetched"
     | "too-large"
+    | "invalid-request"
+    | "unavailable"
+    | "not-connected"
     | "limit"
     | "tls-handshake";
   lastTime: number;
@@ -396,6 +403,28 @@ export interface ClientProblems {
    */
   total: number;
 }
+export interface ClusterHealth {
+  findings: HealthFinding[];
+  verdict: Verdict;
+}
+export interface HealthFinding {
+  /**
+   * What was checked, such as `quorum`.
+   */
+  check: string;
+  /**
+   * In English. Only administrators get `node` and `message`.
+   */
+  message: string;
+  /**
+   * The member that reports it. Empty for a standalone node, or if it concerns several members.
+   */
+  node: string;
+  /**
+   * `yes` for a remark that does not affect the health.
+   */
+  verdict: "yes" | "unknown" | "no";
+}
 /**
  * A client that listens or subscribes, directly or through a link from its own namespace.
  */
@@ -459,6 +488,10 @@ export interface Source {
  */
 export interface ConfigExplanation {
   clients: ConfigClient[];
+  /**
+   * Whether the given address has a gRPC connection or watches this name. Null without one.
+   */
+  connected: Verdict | null;
   /**
    * All gray releases and the rollout that can apply, in the order in which they are tried.
    */
@@ -930,6 +963,10 @@ export interface ServiceExplanation {
    * The clusters that the given client selects, separated by commas; empty for all.
    */
   clusters: string;
+  /**
+   * Whether the given address has a gRPC connection or watches this name. Null without one.
+   */
+  connected: Verdict | null;
   groupName: string;
   /**
    * Whether there are more clients than `clients` lists.

@@ -23,6 +23,15 @@ fn subject(problem: &ClientProblem) -> String {
     format!("{noun} {group}/{name} in namespace {namespace}")
 }
 
+/// Quotes the names, so that a space shows.
+fn describe_invalid_request(problem: &ClientProblem) -> String {
+    let names = problem.resource.as_ref().map(|it| {
+        format!(" for {:?} in group {:?}, namespace {:?}", it.name, it.group_name, it.namespace_id)
+    });
+    let separator = if problem.detail.is_empty() { "" } else { ": " };
+    format!("invalid request{}{separator}{}", names.unwrap_or_default(), problem.detail)
+}
+
 fn message(kind: Kind, problem: &ClientProblem) -> String {
     let user = match &*problem.user {
         "" => "its user".to_owned(),
@@ -57,6 +66,11 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::Unacknowledged => format!("changes of {subject} are not acknowledged"),
         Kind::NotFetched => format!("a change of {subject} was acknowledged but not fetched"),
         Kind::TooLarge => format!("{subject} is too large for the client: {detail}"),
+        Kind::InvalidRequest => describe_invalid_request(problem),
+        Kind::Unavailable => format!("the cluster could not serve a request: {detail}"),
+        Kind::NotConnected => {
+            format!("an SDK has logged in, but has not connected to the gRPC port, {detail}")
+        }
         Kind::Limit => format!("rejected by a limit: {detail}"),
         Kind::TlsHandshake => format!("the TLS handshake fails on port {detail}"),
     }
@@ -91,6 +105,9 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::Unacknowledged => "check the application for long pauses, and its network",
         Kind::NotFetched => "check the application's log, and restart it if it is stuck",
         Kind::TooLarge => "make it smaller; Java and Go clients can raise their limit to 16 MiB",
+        Kind::InvalidRequest => "correct the name or value in the application",
+        Kind::Unavailable => "repair the cluster, not the application; see nacre status",
+        Kind::NotConnected => "open the gRPC port in each firewall and load balancer on the way",
         Kind::Limit => "reduce the load, or raise the limit",
         Kind::TlsHandshake => "check the client's TLS settings and the CA that it trusts",
     }

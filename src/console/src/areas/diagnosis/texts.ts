@@ -137,6 +137,27 @@ const KINDS_EN: Kinds = {
       "Make it smaller. Java and Go clients can raise their limit to 16 MiB.",
     ],
   },
+  "invalid-request": {
+    title: "Invalid request",
+    describe: ({ subject, detail }) => [
+      [subject, detail || "A name or value is invalid."].filter(Boolean).join(": "),
+      "Correct the name or value in the application. Check it for spaces.",
+    ],
+  },
+  unavailable: {
+    title: "Cluster unavailable",
+    describe: ({ detail }) => [
+      `The cluster could not serve a request: ${detail}`,
+      "Repair the cluster, not the application.",
+    ],
+  },
+  "not-connected": {
+    title: "Not connected",
+    describe: ({ detail }) => [
+      `An SDK has logged in, but has not connected to the gRPC port, ${detail}.`,
+      "Open that port in each firewall and load balancer on the way.",
+    ],
+  },
   limit: {
     title: "Limit reached",
     describe: ({ detail }) => [
@@ -247,6 +268,24 @@ const KINDS_ZH: Kinds = {
     describe: ({ subject, detail }) => [
       `客户端无法接收：${subject}（${detail}）。`,
       "请缩小内容。Java 和 Go 客户端可将上限提高到 16 MiB。",
+    ],
+  },
+  "invalid-request": {
+    title: "请求无效",
+    describe: ({ subject, detail }) => [
+      [subject, detail || "名称或取值无效。"].filter(Boolean).join("："),
+      "请修正应用中的名称或取值，并检查是否含有空格。",
+    ],
+  },
+  unavailable: {
+    title: "集群不可用",
+    describe: ({ detail }) => [`集群无法处理请求：${detail}`, "请修复集群，无需修改应用。"],
+  },
+  "not-connected": {
+    title: "未建立连接",
+    describe: ({ detail }) => [
+      `SDK 已登录，但未连接 gRPC 端口 ${detail}。`,
+      "请在沿途的防火墙和负载均衡器上开放该端口。",
     ],
   },
   limit: {

@@ -28,14 +28,16 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 export function Attention({
   data: { troubles, nodes },
   namespace,
-  isHealthy, hasProblems,
+  isHealthy,
+  hasProblems,
 }: {
   data: Overview;
   namespace: string;
-  isHealthy: boolean; hasProblems: boolean;
+  isHealthy: boolean;
+  hasProblems: boolean;
 }) {
   const me = useMe();
-    const down = nodes?.filter((node) => !node.isUp) ?? [];
+  const down = nodes?.filter((node) => !node.isUp) ?? [];
   const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
   const isListed = (id: string) => me.namespaces.some((each) => each.namespace === id);

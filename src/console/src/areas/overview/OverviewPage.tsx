@@ -76,12 +76,21 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
 
 /** Shows the server's findings, also if the rest of the page fails to load. */
 function Findings({ query }: { query: Query<ClusterHealth> }) {
-if (query.error) return <Alert tone="warning" title={t.healthUnknown} />;
-const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes");
-return (<>{findings?.map(({ check, verdict, node, message }, index) => (
-<Alert key={index} tone="warning" title={verdict === "no" ? t.alert(check) : t.healthUnknown}>
-{[node, message].filter(Boolean).join(": ") || t.askAdministrator}
-</Alert>))}</>);
+  if (query.error) return <Alert tone="warning" title={t.healthUnknown} />;
+  const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes");
+  return (
+    <>
+      {findings?.map(({ check, verdict, node, message }, index) => (
+        <Alert
+          key={index}
+          tone="warning"
+          title={verdict === "no" ? t.alert(check) : t.healthUnknown}
+        >
+          {[node, message].filter(Boolean).join(": ") || t.askAdministrator}
+        </Alert>
+      ))}
+    </>
+  );
 }
 
 export function OverviewPage({ namespace }: PageProps) {
@@ -91,7 +100,11 @@ export function OverviewPage({ namespace }: PageProps) {
   });
   // Of all namespaces: a client that uses the wrong one is not in the selected one.
   const problems = useProblems();
-const health = useQuery((signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }), [], { live: true });
+  const health = useQuery(
+    (signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }),
+    [],
+    { live: true },
+  );
   return (
     <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
       <Findings query={health} />
@@ -108,7 +121,8 @@ const health = useQuery((signal) => api.get<ClusterHealth>("console/nacre/verdic
                 <Attention
                   data={data}
                   namespace={namespace}
-                  isHealthy={!health.error && health.data?.verdict === "yes"} hasProblems={Boolean(problems.data?.total)}
+                  isHealthy={!health.error && health.data?.verdict === "yes"}
+                  hasProblems={Boolean(problems.data?.total)}
                 />
               )}
               {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
