@@ -178,9 +178,15 @@ pub static OPERATIONS: &[Operation] =
         reader!(transfer::import)
             .target(AuthTarget::ImportedConfigs)
             .content()
-            .takes(&["%file namespaceId policy src_user"])
+            .takes(&["%file namespaceId policy src_user casMd5s"])
             .route(Post, "/v3/admin/cs/config/import", WRITE_ADMIN)
             .route(Post, "/v3/console/cs/config/import", WRITE_CONSOLE),
+        reader!(transfer::preview_import)
+            .target(AuthTarget::ImportedConfigs)
+            .content()
+            .effect(AuditEffect::Read)
+            .takes(&["%file namespaceId"])
+            .route(Post, "/v3/console/nacre/preview/import", WRITE_CONSOLE),
         reader!(transfer::clone_configs)
             .target(AuthTarget::ClonedConfigs)
             .takes(&["{} namespaceId sourceNamespaceId targetNamespaceId policy src_user"])

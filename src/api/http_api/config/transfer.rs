@@ -12,6 +12,7 @@ use super::{
     HandlerError, HandlerResult, NameParams, bulk_write_source, check_committed, render,
     required_param,
 };
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, Reply, identity, response};
@@ -39,6 +40,10 @@ use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+
+/// The most contents in the preview of an import, and the size of each. Others are only named.
+const PREVIEW_ITEMS_MAX: usize = 50;
+const PREVIEW_BYTES_MAX: usize = 128 << 10;
 
 /// Timeout of an import or clone. It is long because configs are committed one at a time.
 const TRANSFER_TIMEOUT_SECONDS: u16 = 600;
@@ -193,21 +198,26 @@ fn to_archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     }
 }
 
-pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let policy = ConflictPolicy::from_input(input)?;
+/// Unpacks an upload. Returns the target namespace, the importable configs, and the permit to hold
+/// while they are in memory.
+async fn read_archive(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<(String, UnpackedArchive, Permit), HandlerError> {
+    let fail = |reply| Err(HandlerError::Response(Box::new(reply)));
     let target =
         input.get("namespace").map_or_else(|| namespace_param(input), str::trim).to_owned();
     if !namespace_exists(api, &target).await? {
-        return Ok(failure_reply(input, TransferError::NoNamespace, &target));
+        return fail(failure_reply(input, TransferError::NoNamespace, &target));
     }
     let Some(file) = input.file("file") else {
         let reason = "expected a multipart/form-data body with a part named 'file'";
-        return Ok(failure_reply(input, TransferError::Empty, reason));
+        return fail(failure_reply(input, TransferError::Empty, reason));
     };
     if file.content.is_empty() {
-        return Ok(failure_reply(input, TransferError::Empty, "the part 'file' is empty"));
+        return fail(failure_reply(input, TransferError::Empty, "the part 'file' is empty"));
     }
-    let _unpacking = api.imports.acquire()?;
+    let permit = api.imports.acquire()?;
     let (bytes, allow_old) = (file.content.clone(), input.version == Version::V1);
     let unpacked = jobs::run("import", move || archive::unpack(&bytes, allow_old)).await?;
     let UnpackedArchive { mut items, mut unrecognized } = match unpacked {
@@ -216,10 +226,10 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
             return Err(CallError::busy("not enough memory to unpack the archive").into());
         }
         Err(ArchiveError::Metadata(reason)) => {
-            return Ok(failure_reply(input, TransferError::Metadata, &reason));
+            return fail(failure_reply(input, TransferError::Metadata, &reason));
         }
         Err(ArchiveError::Zip(reason)) => {
-            return Ok(failure_reply(input, TransferError::InvalidArchive, &reason));
+            return fail(failure_reply(input, TransferError::InvalidArchive, &reason));
         }
     };
     items.retain(|item| {
@@ -236,10 +246,62 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
         let reason = format!("the archive contains no config{}", first.unwrap_or_default());
         let mut report = json!({ "succCount": 0 });
         add_unrecognized(input, &mut report, unrecognized);
-        return Ok(failure_reply_with_data(input, TransferError::Empty, &reason, report));
+        return fail(failure_reply_with_data(input, TransferError::Empty, &reason, report));
     }
+    Ok((target, UnpackedArchive { items, unrecognized }, permit))
+}
+
+/// Lists an archive's configs, with the new version of those that exist. Writes nothing.
+pub async fn preview_import(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let (target, archive, _permit) = read_archive(api, input).await?;
+    let mut rows = Vec::new();
+    let mut shown = 0;
+
+    for Item { data_id, group, content, config_type, app_name, description, tags } in archive.items
+    {
+        nacre_runtime::executor::yield_if_slice_ended().await;
+        let name = ConfigName { data_id: &data_id, group: &group, namespace: &target };
+        authorize(api, input, Action::Write, name)?;
+        let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
+        let current = entry.as_ref().and_then(|entry| entry.formal.as_ref());
+
+        let mut row = json!({ "dataId": data_id, "group": group, "exists": current.is_some() });
+        if let Some(current) = current
+            && authorize(api, input, Action::Read, name).is_ok()
+        {
+            row["md5"] = current.md5.to_hex().into();
+            if shown < PREVIEW_ITEMS_MAX && content.len() <= PREVIEW_BYTES_MAX {
+                shown += 1;
+                row["after"] = json!({
+                    "content": content, "type": config_type, "appName": app_name,
+                    "desc": description, "configTags": tags,
+                });
+            }
+        }
+        rows.push(row);
+    }
+    let document =
+        Document::default().with_held_bytes(shown * PREVIEW_BYTES_MAX).append_value(rows.into());
+    Ok(document.in_success_envelope().into_reply(input.deadline)?)
+}
+
+pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let policy = ConflictPolicy::from_input(input)?;
+    let (target, UnpackedArchive { items, unrecognized }, _permit) =
+        read_archive(api, input).await?;
+
+    // A nacre extension: the MD5 that each target had in the preview, or `-` for any.
+    let md5s = input.get("casMd5s").map(str::split_whitespace);
+    if md5s.clone().is_some_and(|md5s| md5s.count() != items.len()) {
+        return Err(CallError::invalid("invalid casMd5s: expected one for each config").into());
+    }
+    let mut md5s = md5s.into_iter().flatten();
+
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
-    let items = items.into_iter().map(|item| Ok((item, PublishOptions::default())));
+    let items = items.into_iter().map(|item| {
+        let cas_md5 = md5s.next().filter(|md5| *md5 != "-").map(str::to_owned);
+        Ok((item, PublishOptions { data_key: None, cas_md5 }))
+    });
     let mut report = publish_configs(api, input, &target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
     Ok(transfer_report_reply(input, &report))

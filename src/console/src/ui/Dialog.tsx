@@ -123,6 +123,8 @@ function pageNamespaces(): string[] {
   return namespace ? [namespace] : [];
 }
 
+const reveal = (element: Element | null) => element?.scrollIntoView({ block: "nearest" });
+
 /** A form that stays open, with its input and the error, if submitting fails. */
 export function FormDialog({ onSubmit, onClose, children, footer, ...props }: FormDialogProps) {
   const [busy, setBusy] = useState(false);
@@ -165,7 +167,11 @@ export function FormDialog({ onSubmit, onClose, children, footer, ...props }: Fo
       footer={buttons}
     >
       {children}
-      {error && <ErrorAlert error={error} />}
+      {error && (
+        <div ref={reveal}>
+          <ErrorAlert error={error} />
+        </div>
+      )}
     </Dialog>
   );
 }

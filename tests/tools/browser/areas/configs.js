@@ -841,6 +841,21 @@ async function importAndCompare({
   await click("Dismiss");
   await page.getByText("Import report").waitFor({ state: "detached" });
 
+  // An import overwrites only the versions that its preview has shown.
+  await publish("mail.yaml", "smtp: reviewed", { tenant: PRODUCTION });
+  for (const isEditedMeanwhile of [true, false]) {
+    await click("Import");
+    await page.getByLabel("ZIP file").setInputFiles(await download.path());
+    await select("If a configuration exists", "Overwrite");
+    await click("Import");
+    await checkPage("This overwrites 3 configurations in production.");
+    await see(isEditedMeanwhile ? "smtp: reviewed" : "smtp: later");
+    if (isEditedMeanwhile) await publish("mail.yaml", "smtp: later", { tenant: PRODUCTION });
+    await submit("Overwrite");
+    await see(isEditedMeanwhile ? "2 imported, 0 skipped, 1 failed" : "3 imported, 0 skipped");
+    await click("Dismiss");
+  }
+
   await open("#/ns/public/compare");
   await select("Other namespace", "production");
   await see("0 differences, 3 identical");
@@ -890,6 +905,8 @@ async function cloneAndDelete({
   await click("Clone");
   await checkPage("DEFAULT_GROUP/cache.yaml is a source.");
   await select("Target namespace", "production");
+  await click("Clone");
+  await page.getByRole("dialog").getByText("DEFAULT_GROUP/cache.yaml: ").waitFor();
   await fill("New data ID of cache.yaml", "cache-eu.yaml");
   await fill("New group of cache.yaml", "EU");
   await submit("Clone");

@@ -258,8 +258,7 @@ export const t = defineTexts(
     policy: "If a configuration exists",
     policies: { ABORT: "Abort", SKIP: "Skip", OVERWRITE: "Overwrite" },
     abortHint: "Stops at the first one that exists. Those before it are published.",
-    overwriteReach:
-      "Existing configurations are replaced without a review, and their listeners are notified immediately.",
+    notCompared: "It is overwritten too, but its differences are not shown.",
     clone: "Clone",
     cloneSelected: "Clone selected",
     cloneTitle: (n: number) => `Clone ${plural(n, "configuration")}`,
@@ -548,7 +547,7 @@ export const t = defineTexts(
     policy: "相同配置",
     policies: { ABORT: "终止导入", SKIP: "跳过", OVERWRITE: "覆盖" },
     abortHint: "遇到第一个已存在的配置时终止，在它之前的配置仍会发布。",
-    overwriteReach: "已存在的配置将不经预览直接覆盖，并立即通知其监听者。",
+    notCompared: "该配置也会被覆盖，但不显示其差异。",
     clone: "克隆",
     cloneSelected: "克隆选中的配置",
     cloneTitle: (n) => `克隆 ${n} 个配置`,

@@ -36,6 +36,8 @@ interface Report {
   items: { name: string; isFailure: boolean; reason: string }[];
 }
 
+const REPORT_ID = "transfer-report";
+
 const revision = new Store(0);
 
 const storageKey = () => `nacre.report ${parseHash(location.hash).path}`;
@@ -73,6 +75,10 @@ export async function transfer(
       reason: isAborted ? t.notProcessed : t.alreadyExists,
     })),
   ];
+  // The dialog stays open, so that the names or the policy can be corrected.
+  const failure = items.find(({ isFailure }) => isFailure);
+  if (kind === "clone" && succCount === 0 && failure)
+    throw new Error(`${failure.name}: ${failure.reason}`);
   const counts = {
     done: succCount,
     failed: items.length - skipData.length,
@@ -81,6 +87,10 @@ export async function transfer(
   const report: Report = { kind, target, isAborted, ...counts, items: items.slice(0, ITEMS_MAX) };
   sessionStorage.setItem(key, JSON.stringify(report));
   revision.set(revision.get() + 1);
+  // After the dialog has closed, which scrolls back to the button that opened it.
+  requestAnimationFrame(() =>
+    document.getElementById(REPORT_ID)?.scrollIntoView({ block: "center" }),
+  );
 }
 
 export function TransferReport() {
@@ -108,12 +118,14 @@ export function TransferReport() {
   );
   return (
     <Card title={t.reportTitle[kind]} actions={actions}>
-      <Alert
-        tone={failed > 0 ? "danger" : skipped > 0 ? "warning" : "success"}
-        title={t.reportCounts(kind, done, skipped, failed)}
-      >
-        {isAborted && t.aborted}
-      </Alert>
+      <div id={REPORT_ID}>
+        <Alert
+          tone={failed > 0 ? "danger" : skipped > 0 ? "warning" : "success"}
+          title={t.reportCounts(kind, done, skipped, failed)}
+        >
+          {isAborted && t.aborted}
+        </Alert>
+      </div>
       {items.length > 0 && (
         <ul class="config-list" tabIndex={0} aria-label={t.reportTitle[kind]}>
           {items.map(({ name, isFailure, reason }, index) => (

@@ -9,7 +9,14 @@ import { t as changeTexts } from "../../changes/texts";
 import { type ConfigRow, getConfig, keyOfRow } from "../api";
 import { t } from "../texts";
 import { type Policy, type TransferResult, transfer } from "./Report";
-import { type Copy, type Overwrite, Overwrites, loadOverwrites } from "./overwrites";
+import {
+  type ArchiveItem,
+  type Copy,
+  type Overwrite,
+  Overwrites,
+  loadImportOverwrites,
+  loadOverwrites,
+} from "./overwrites";
 
 /** The server's limit for an import or a clone. */
 const TIMEOUT_MS = 600_000;
@@ -30,25 +37,75 @@ function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Po
   );
 }
 
+function ReviewDialog(props: {
+  target: string;
+  overwrites: Overwrite[];
+  onSubmit: () => unknown;
+  onBack: () => void;
+  close: () => void;
+}) {
+  const me = useMe();
+  return (
+    <FormDialog
+      wide
+      danger
+      title={t.cloneReviewTitle}
+      namespaces={[props.target]}
+      submitLabel={t.policies.OVERWRITE}
+      footer={<Button onClick={props.onBack}>{t.back}</Button>}
+      onSubmit={props.onSubmit}
+      onClose={props.close}
+    >
+      <Overwrites overwrites={props.overwrites} namespace={me.namespaceName(props.target)} />
+    </FormDialog>
+  );
+}
+
 function ImportDialog({ namespace, close }: { namespace: string; close: () => void }) {
   const me = useMe();
   const [file, setFile] = useState<File>();
   const [policy, setPolicy] = useState<Policy>("ABORT");
-  function submit() {
-    if (!file) return false;
+  const [overwrites, setOverwrites] = useState<Overwrite[]>();
+
+  function upload<T>(path: string, fields: Record<string, string> = {}) {
     const form = new FormData();
+    for (const [name, value] of Object.entries(fields)) form.set(name, value);
     form.set("namespaceId", namespace);
-    form.set("policy", policy);
-    form.set("file", file);
+    if (file) form.set("file", file);
+    return api.post<T>(path, form, { timeoutMs: TIMEOUT_MS });
+  }
+
+  function run(reviewed: Overwrite[] = []) {
+    const casMd5s = reviewed.map(({ request }) => request.casMd5).join(" ");
     return transfer("import", namespace, policy, () =>
-      api.post<TransferResult>("console/cs/config/import", form, { timeoutMs: TIMEOUT_MS }),
+      upload<TransferResult>("console/cs/config/import", { policy, casMd5s }),
     );
   }
+
+  async function submit() {
+    if (policy !== "OVERWRITE") return run();
+    const items = await upload<ArchiveItem[]>("console/nacre/preview/import");
+    const found = await loadImportOverwrites(namespace, items);
+    if (!found.some(({ exists }) => exists)) return run(found);
+    setOverwrites(found);
+    return false;
+  }
+
+  if (overwrites)
+    return (
+      <ReviewDialog
+        target={namespace}
+        overwrites={overwrites}
+        onSubmit={() => run(overwrites)}
+        onBack={() => setOverwrites(undefined)}
+        close={close}
+      />
+    );
+
   return (
     <FormDialog
       title={t.importTitle(me.namespaceName(namespace))}
       submitLabel={t.import}
-      danger={policy === "OVERWRITE"}
       onSubmit={submit}
       onClose={close}
     >
@@ -66,7 +123,7 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
         )}
       </Field>
       <PolicyField value={policy} onChange={setPolicy} />
-      {policy === "OVERWRITE" && <Alert tone="warning">{t.overwriteReach}</Alert>}
+      {policy === "OVERWRITE" && <p class="muted">{t.cloneReviewHint}</p>}
     </FormDialog>
   );
 }
@@ -153,19 +210,13 @@ function CloneDialog({
 
   if (overwrites)
     return (
-      <FormDialog
-        key="review"
-        wide
-        danger
-        title={t.cloneReviewTitle}
-        namespaces={[target]}
-        submitLabel={t.policies.OVERWRITE}
-        footer={<Button onClick={() => setOverwrites(undefined)}>{t.back}</Button>}
+      <ReviewDialog
+        target={target}
+        overwrites={overwrites}
         onSubmit={() => clone(overwrites.map(({ request }) => request))}
-        onClose={close}
-      >
-        <Overwrites overwrites={overwrites} namespace={me.namespaceName(target)} />
-      </FormDialog>
+        onBack={() => setOverwrites(undefined)}
+        close={close}
+      />
     );
 
   const options = [

@@ -1,9 +1,17 @@
-// What a clone would replace. The clone is conditional on the versions that are shown here.
+// What a clone or an import would replace. It is conditional on the versions that are shown here.
 
 import { Alert, Name } from "@/ui";
 import { EndsRollout } from "../../changes/status";
 import { Diff, FieldChanges, changedDetails } from "../Diff";
-import { type ConfigRow, EMPTY_MD5, getConfig, keyOfRow, review } from "../api";
+import {
+  type Config,
+  type ConfigRow,
+  type Details,
+  EMPTY_MD5,
+  getConfig,
+  keyOfRow,
+  review,
+} from "../api";
 import { t } from "../texts";
 
 export interface Copy {
@@ -12,7 +20,45 @@ export interface Copy {
   group: string;
 }
 
-export type Overwrite = Awaited<ReturnType<typeof loadOverwrites>>[number];
+/** A configuration of an archive. `after` is missing if the preview omits its content. */
+export interface ArchiveItem {
+  dataId: string;
+  group: string;
+  exists: boolean;
+  md5?: string;
+  after?: Content;
+}
+
+type Content = Partial<Details> & { content: string };
+
+export interface Overwrite {
+  request: { dataId: string; group: string; casMd5: string };
+  exists: boolean;
+  replaced?: Awaited<ReturnType<typeof compare>> | null;
+}
+
+async function compare(key: Parameters<typeof review>[0], before: Config, after: Content) {
+  const request = { content: after.content, type: "text", before: before.content };
+  return {
+    config: before,
+    fields: changedDetails(before, after),
+    changes: (await review(key, request)).changes,
+  };
+}
+
+export async function loadImportOverwrites(namespace: string, items: ArchiveItem[]) {
+  const result: Overwrite[] = [];
+  for (const { dataId, group, exists, md5, after } of items) {
+    const key = { namespace, group, name: dataId };
+    const before = after && (await getConfig(key));
+    result.push({
+      request: { dataId, group, casMd5: before?.md5 ?? md5 ?? (exists ? "-" : EMPTY_MD5) },
+      exists,
+      replaced: before && (await compare(key, before, after)),
+    });
+  }
+  return result;
+}
 
 /** Compares one copy at a time, because the server limits concurrent reviews. */
 export async function loadOverwrites(namespace: string, target: string, copies: Copy[]) {
@@ -24,7 +70,6 @@ export async function loadOverwrites(namespace: string, target: string, copies: 
       getConfig(key),
     ]);
     if (!after) throw new Error(`${copy.source.dataId}: ${t.notFound}`);
-    const request = { content: after.content, type: "text", before: before?.content };
     result.push({
       request: {
         cfgId: after.id,
@@ -33,11 +78,8 @@ export async function loadOverwrites(namespace: string, target: string, copies: 
         sourceMd5: after.md5,
         casMd5: before?.md5 ?? EMPTY_MD5,
       },
-      replaced: before && {
-        config: before,
-        fields: changedDetails(before, after),
-        changes: (await review(key, request)).changes,
-      },
+      exists: Boolean(before),
+      replaced: before && (await compare(key, before, after)),
     });
   }
   return result;
@@ -50,20 +92,26 @@ export function Overwrites({
   overwrites: Overwrite[];
   namespace: string;
 }) {
-  const count = overwrites.filter(({ replaced }) => replaced).length;
+  const count = overwrites.filter(({ exists }) => exists).length;
   return (
     <>
       <Alert tone="warning">{t.cloneOverwrites(count, overwrites.length - count, namespace)}</Alert>
       {overwrites.map(
-        ({ request: { group, dataId }, replaced }) =>
-          replaced && (
+        ({ request: { group, dataId }, exists, replaced }) =>
+          exists && (
             <section key={`${group}/${dataId}`} class="config-overwrite">
               <h3>
                 <Name>{`${group}/${dataId}`}</Name>
               </h3>
-              <EndsRollout config={replaced.config} />
-              <FieldChanges changes={replaced.fields} />
-              <Diff changes={replaced.changes} />
+              {replaced ? (
+                <>
+                  <EndsRollout config={replaced.config} />
+                  <FieldChanges changes={replaced.fields} />
+                  <Diff changes={replaced.changes} />
+                </>
+              ) : (
+                <p class="muted">{t.notCompared}</p>
+              )}
             </section>
           ),
       )}
