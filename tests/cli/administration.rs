@@ -22,7 +22,7 @@ pub fn start_cluster() -> (Nodes, Cli, String) {
     (nodes, cli, token)
 }
 
-fn subscribe(node: &Server, token: &str) -> Client {
+pub fn subscribe(node: &Server, token: &str) -> Client {
     let client = grpc::client(node);
     let body = json!({
         "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "orders",

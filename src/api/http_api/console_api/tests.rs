@@ -1,1 +1,44 @@
+//! Pins the JSON between nodes. Each line of the fixture is a query and a reply; only add lines.
 
+use super::*;
+use nacre_messages::explain::{ConfigClient, ServiceClient};
+use nacre_messages::problems::ClientProblem;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+
+fn round_trip<T: Serialize + DeserializeOwned>(json: &Value) -> Value {
+    to_json(&serde_json::from_str::<T>(&json.to_string()).unwrap())
+}
+
+#[test]
+fn node_queries_and_replies_keep_their_json() {
+    for line in include_str!("node_queries.jsonl").lines() {
+        let (query, reply): (Value, Value) = serde_json::from_str(line).unwrap();
+        assert_eq!(round_trip::<NodeQuery>(&query), query);
+
+        let round_trip = match serde_json::from_value(query).unwrap() {
+            NodeQuery::Health { .. } => round_trip::<health::HealthDetails>,
+            NodeQuery::Clients { .. } => round_trip::<clients::ClientPage>,
+            NodeQuery::Client { .. } => round_trip::<Value>,
+            NodeQuery::Delivery { .. } => round_trip::<crate::http_api::delivery::DeliveryReport>,
+            NodeQuery::PollReceipts { .. } => round_trip::<Vec<polls::WireReceipt>>,
+            NodeQuery::Troubles => round_trip::<service_problems::ProblemReport>,
+            NodeQuery::Subscribers { .. } => round_trip::<subscribers::SubscriberPage>,
+            NodeQuery::Listeners { .. } => round_trip::<BTreeMap<String, String>>,
+            NodeQuery::RolloutSurvey { .. } => round_trip::<local_survey::LocalSurvey>,
+            NodeQuery::Problems => round_trip::<Vec<ClientProblem>>,
+            NodeQuery::Logins => round_trip::<Vec<ClientProblem>>,
+            NodeQuery::Presence { .. } => round_trip::<BTreeSet<std::net::IpAddr>>,
+            NodeQuery::ConfigClients { .. } => round_trip::<Vec<ConfigClient>>,
+            NodeQuery::ServiceClients { .. } => round_trip::<Vec<ServiceClient>>,
+            NodeQuery::Admin { .. } => round_trip::<String>,
+            NodeQuery::MirrorPage { .. } => round_trip::<String>,
+            NodeQuery::Sites => round_trip::<sites::NodeReport>,
+            NodeQuery::NodeHealth { .. } => round_trip::<crate::health::NodeHealth>,
+            NodeQuery::Rules => round_trip::<rules::NodeRules>,
+            NodeQuery::Plugins => round_trip::<BTreeMap<String, bool>>,
+            NodeQuery::PutRule { .. } => round_trip::<rules::RuleOutcome>,
+        };
+        assert_eq!(round_trip(&reply), reply);
+    }
+}
