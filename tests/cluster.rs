@@ -40,3 +40,4 @@ mod stopping;
 mod strangers;
 mod swaps;
 mod upgrade;
+mod verdicts;
