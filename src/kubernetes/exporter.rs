@@ -16,6 +16,7 @@ use super::problems::{Problem, SyncJob};
 use super::publication;
 use super::shard_calls::{ShardCaller, Stopped};
 use super::watch_event::{WatchEvent, receive_events};
+use nacre_node::reactor::scan::{self, PagedQuery};
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::ReregistrationPeriod;
@@ -25,7 +26,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use nacre_shards::message::inspection::{RowFilter, ServiceRow};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::view::Filter;
 use serde::Deserialize;
@@ -232,13 +233,8 @@ impl Exporter {
                 let namespace = Some(namespace.clone());
                 let filter =
                     RowFilter { namespace, limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-                let query = Box::new(Inspection::Services { from, filter });
-                let CallResult::InspectionReply(reply) =
-                    self.shards.call(Call::Inspection { core, query })?
-                else {
-                    return Ok(None);
-                };
-                let InspectionReply::Services { rows, next: next_from } = *reply else {
+                let result = self.shards.call(scan::Services { filter }.request(core, from))?;
+                let Some((rows, next_from)) = scan::Services::decode(result) else {
                     return Ok(None);
                 };
                 let listed = rows.into_iter().filter(|row| row.listed);

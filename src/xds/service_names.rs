@@ -10,15 +10,15 @@ use super::names::ResourceNames;
 use super::service_entry::{self, EntryIdentity};
 use super::signal::ChangeSignal;
 use nacre_api::typed_api::StreamAccess;
+use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::{Task, now, sleep, spawn};
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::table::Tables;
-use nacre_shards::key::{Core, ServiceKey};
+use nacre_shards::key::ServiceKey;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
-use nacre_shards::message::result::CallResult;
+use nacre_shards::message::inspection::RowFilter;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::rc::{Rc, Weak};
@@ -208,20 +208,11 @@ impl ServiceCatalog {
     /// Collects the names from all cores. `None` if a core was overloaded.
     async fn scan(&self) -> Option<BTreeSet<ServiceKey>> {
         let mut names = BTreeSet::new();
-        for core in (0..self.cores).map(Core) {
-            let mut next = Some(0);
-            while let Some(from) = next {
-                let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
-                let query = Box::new(Inspection::Services { from, filter });
-                let response = self.shard_client.call(Call::Inspection { core, query }).await;
-                let CallResult::InspectionReply(reply) = response else { return None };
-                let InspectionReply::Services { rows, next: next_page } = *reply else {
-                    return None;
-                };
-                let listed = rows.into_iter().filter(|row| row.listed);
-                names.extend(listed.map(|row| row.service));
-                next = next_page;
-            }
+        let cores = CoreQuery::new(self.shard_client.clone(), self.cores);
+        let filter = RowFilter { limit: INSPECTION_ROWS_MAX, ..RowFilter::default() };
+        let mut pages = cores.scan(scan::Services { filter });
+        while let Some(rows) = pages.next_page().await.ok()? {
+            names.extend(rows.into_iter().filter(|row| row.listed).map(|row| row.service));
         }
 
         // Include the readers that are added meanwhile, or the result would remove their names.

@@ -4,10 +4,10 @@ use nacre_messages::health::HealthFinding;
 use nacre_messages::verdict::Verdict;
 use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::replica::ReplicaHandle;
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::expiry::Expiries;
 use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::members::Members;
-use nacre_shards::message::inspection::Inspection;
 use nacre_storage::raft::State;
 use std::fmt;
 use std::rc::Rc;
@@ -35,7 +35,7 @@ impl NodeChecks {
             |check, message: &str| findings.push(HealthFinding::new(Verdict::No, check, message));
 
         for core in self.cores.cores() {
-            if self.cores.inspect(core, Inspection::Ids { conns: Vec::new() }).await.is_none() {
+            if self.cores.read(core, scan::Ids { conns: Vec::new() }).await.is_err() {
                 fail("cores", &format!("core {} does not respond", core.0));
             }
         }

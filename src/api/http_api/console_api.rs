@@ -61,7 +61,7 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
         NodeQuery::Clients { text, stuck, from, rows } => {
             to_json(&clients::list_local_clients(api, text, *stuck, *from, *rows).await?)
         }
-        NodeQuery::Client { id } => clients::get_local_client(api, id).await?,
+        NodeQuery::Client { id } => to_large_json(clients::get_local_client(api, id).await?).await,
         NodeQuery::PollReceipts(name) => to_json(&polls::collect_local_receipts(api, name).await?),
         NodeQuery::Delivery { of, name } => {
             to_json(&delivery::query_local_delivery(api, *of, name).await?)

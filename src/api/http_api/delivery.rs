@@ -3,13 +3,11 @@
 
 use super::console_api::{WatchKind, delivery_status};
 use super::input::Input;
-use super::{Api, CallError, Outcome, unexpected_reply};
+use super::{Api, CallError, Outcome};
 use nacre_node::reactor::scan;
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::inspection::{
-    Inspection, InspectionReply, PushOutcome as Pushed, PushStage, SubscriberTrace, Topic,
-};
+use nacre_shards::message::inspection::{PushOutcome as Pushed, PushStage, SubscriberTrace, Topic};
 use nacre_shards::validate::call::validated_key;
 use serde::{Deserialize, Serialize};
 
@@ -71,11 +69,8 @@ pub(super) async fn local_service_delivery(
     key: ServiceKey,
 ) -> Result<DeliveryReport, CallError> {
     let owner = api.core_query.core_map().owner(&key).0;
-    let query = Inspection::Service { service: key.clone() };
-    let InspectionReply::Services { rows, .. } = api.inspect(owner, query).await? else {
-        return Err(unexpected_reply());
-    };
-    let revision = rows.first().map_or(0, |row| row.revision);
+    let row = api.core_query.read(owner, scan::Service { service: key.clone() }).await?;
+    let revision = row.map_or(0, |row| row.revision);
     collect_delivery(api, &[Topic::Service(key)], |client| client.revision >= revision).await
 }
 

@@ -16,7 +16,6 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::{self, Metrics};
 use nacre_shards::key::Core;
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_storage::raft::Group;
 use nacre_storage::raft::group::AdminError;
 use nacre_storage::raft::limits::ADDRESS_BYTES_MAX;
@@ -65,7 +64,7 @@ pub type ConfirmDeletionsFn = Box<dyn Fn() -> usize>;
 #[derive(Clone)]
 pub struct AdminHandler {
     pub context: Rc<AdminContext>,
-    core_query: CoreQuery,
+    pub core_query: CoreQuery,
     /// Counts event watchers: each holds a clone, so the reference count is their number plus one.
     watchers: Rc<()>,
 }
@@ -140,22 +139,11 @@ impl AdminHandler {
     pub fn cores(&self) -> impl Iterator<Item = Core> + use<> {
         self.core_query.cores()
     }
+}
 
-    /// Sends an inspection query to one core. Returns `None` on a timeout.
-    pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
-        self.core_query.inspect(core, inspection).await
-    }
-
-    /// Runs `query` on all cores, and sums their counters element-wise.
-    pub async fn sum_counters(
-        &self,
-        len: usize,
-        query: impl Fn() -> Inspection,
-    ) -> Result<Vec<u64>, CommandError> {
-        let sums = self.core_query.sum_counters(len, query).await;
-        sums.map_err(|MissingCoreError(Core(core))| {
-            CommandError::cannot_run(format!("core {core} does not respond"))
-        })
+impl From<MissingCoreError> for CommandError {
+    fn from(MissingCoreError(Core(core)): MissingCoreError) -> Self {
+        Self::cannot_run(format!("core {core} does not respond"))
     }
 }
 

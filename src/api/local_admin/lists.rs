@@ -4,15 +4,14 @@
 use super::display;
 use super::handler::AdminHandler;
 use super::wire::{CommandError, CommandResult, ListRequest, ROWS_MAX, ResponseWriter};
+use nacre_node::reactor::scan::{self, PagedQuery};
 use nacre_runtime::executor;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
-use nacre_shards::key::{ConfigKey, Core, NameError, SLOTS, ServiceKey};
+use nacre_shards::key::{ConfigKey, NameError, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
-use nacre_shards::message::inspection::{
-    ClientRow, Inspection, InspectionReply, RowFilter, ServiceRow,
-};
+use nacre_shards::message::inspection::{ClientRow, Inspection, RowFilter, ServiceRow};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use std::sync::Arc;
@@ -45,38 +44,33 @@ fn page_trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
     json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": unresponsive })
 }
 
-/// Queries the cores in turn, from the listing's cursor, until enough rows are found. `send`
-/// forwards one reply, and returns its row count and the cursor for that core's next query.
-async fn scan_cores(
+/// Scans the cores from the listing's cursor, until enough rows are found. `send` gets each page
+/// that has rows, with its core.
+async fn scan_cores<T, Q: PagedQuery<Page = Vec<T>, Cursor = u32>>(
     handler: &AdminHandler,
     listing: &ListRequest,
-    query: impl Fn(u32, RowFilter) -> Inspection,
-    mut send: impl AsyncFnMut(InspectionReply, u32) -> Result<SentRows, CommandError>,
+    query: fn(RowFilter) -> Q,
+    mut send: impl AsyncFnMut(Vec<T>, u32) -> Result<(), CommandError>,
 ) -> CommandResult {
-    let (mut core, mut slot) = parse_cursor(listing)?;
+    let (core, slot) = parse_cursor(listing)?;
+    let start = (core.try_into().unwrap_or(u16::MAX), slot);
     let mut left = row_limit(listing);
-    let mut unresponsive = Vec::new();
-    while core < u32::from(handler.context.node.cores) {
-        if left == 0 {
-            return Ok(page_trailer(Some((core, slot)), &unresponsive));
-        }
-        let query = query(slot, row_filter(listing, left));
-        let sent = match handler.inspect(Core(core as u16), query).await {
-            Some(reply) => send(reply, core).await?,
-            None => None,
-        };
-        if sent.is_none() {
-            unresponsive.push(core as u16);
-        }
-        let (rows, next) = sent.unwrap_or_default();
-        left -= rows.min(left);
-        (core, slot) = next.map_or((core + 1, 0), |next| (core, next));
-    }
-    Ok(page_trailer(None, &unresponsive))
-}
+    let mut pages = handler.core_query.scan(query(row_filter(listing, left))).starting_at(start);
 
-/// The number of rows sent and the cursor after them; `None` after an unexpected reply.
-type SentRows = Option<(usize, Option<u32>)>;
+    let mut unresponsive = Vec::new();
+    while let Some((core, _)) = pages.position().filter(|_| left > 0) {
+        match pages.next_page().await {
+            Ok(Some(rows)) if !rows.is_empty() => {
+                left = left.saturating_sub(rows.len());
+                pages.query = query(row_filter(listing, left));
+                send(rows, core.into()).await?;
+            }
+            Ok(_) => {}
+            Err(_) => unresponsive.push(core),
+        }
+    }
+    Ok(page_trailer(pages.position().map(|(core, slot)| (core.into(), slot)), &unresponsive))
+}
 
 /// Lists the services of all cores, each with its number of subscribers.
 pub async fn list_services(
@@ -84,18 +78,13 @@ pub async fn list_services(
     listing: &ListRequest,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
-    let query = |from, filter| Inspection::Services { from, filter };
-    scan_cores(handler, listing, query, async |reply, core| {
-        let InspectionReply::Services { rows, next } = reply else { return Ok(None) };
-        if !rows.is_empty() {
-            let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
-            let count_query = || Inspection::SubscriberCounts { services: names.clone() };
-            let subscribers = handler.sum_counters(names.len(), count_query).await?;
-            let encoded =
-                rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
-            out.write_part(encoded.collect()).await?;
-        }
-        Ok(Some((rows.len(), next)))
+    let query = |filter| scan::Services { filter };
+    scan_cores(handler, listing, query, async |rows: Vec<ServiceRow>, core| {
+        let names: Vec<_> = rows.iter().map(|row| row.service.clone()).collect();
+        let count_query = || Inspection::SubscriberCounts { services: names.clone() };
+        let subscribers = handler.core_query.sum_counters(names.len(), count_query).await?;
+        let encoded = rows.iter().zip(subscribers).map(|(row, all)| service_json(row, core, all));
+        Ok(out.write_part(encoded.collect()).await?)
     })
     .await
 }
@@ -121,7 +110,7 @@ async fn count<K: Clone>(
 
     let mut counts = Vec::new();
     for keys in keys.chunks(INSPECTION_ROWS_MAX) {
-        counts.extend(handler.sum_counters(keys.len(), || query(keys.to_vec())).await?);
+        counts.extend(handler.core_query.sum_counters(keys.len(), || query(keys.to_vec())).await?);
     }
     Ok(counts.into())
 }
@@ -146,13 +135,9 @@ pub async fn list_clients(
     listing: &ListRequest,
     out: &mut impl ResponseWriter,
 ) -> CommandResult {
-    let query = |from, filter| Inspection::Clients { from, filter };
-    scan_cores(handler, listing, query, async |reply, core| {
-        let InspectionReply::Clients { rows, next } = reply else { return Ok(None) };
-        if !rows.is_empty() {
-            out.write_part(rows.iter().map(|row| client_json(row, core)).collect()).await?;
-        }
-        Ok(Some((rows.len(), next)))
+    let query = |filter| scan::Clients { filter };
+    scan_cores(handler, listing, query, async |rows: Vec<ClientRow>, core| {
+        Ok(out.write_part(rows.iter().map(|row| client_json(row, core)).collect()).await?)
     })
     .await
 }
@@ -197,7 +182,7 @@ pub async fn list_configs(
             if !rows.is_empty() {
                 let keys: Vec<ConfigKey> = entries.iter().map(|entry| entry.key.clone()).collect();
                 let query = || Inspection::ListenerCounts { configs: keys.clone() };
-                let listeners = handler.sum_counters(keys.len(), query).await?;
+                let listeners = handler.core_query.sum_counters(keys.len(), query).await?;
                 for (row, listeners) in rows.iter_mut().zip(listeners) {
                     row["listeners"] = listeners.into();
                 }

@@ -6,6 +6,7 @@ use super::{expiry, labels};
 use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth};
 use nacre_messages::sites::MirrorStatus;
 use nacre_messages::verdict::Verdict;
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
@@ -16,7 +17,6 @@ use nacre_shards::limits::{
     HEARTBEATS_PER_CORE_MAX, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX, POLLS_PER_CORE_MAX,
     QUEUE_REQUESTS_PER_CORE, SUBSCRIPTIONS_PER_CORE_MAX,
 };
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::problems::Kind;
 use nacre_storage::raft;
 use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
@@ -63,11 +63,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let health = check_node(context).await;
     let mut cores = Vec::new();
     for core in handler.cores() {
-        let counts = match handler.inspect(core, Inspection::Counts).await {
-            Some(InspectionReply::Counts(counts)) => Some(*counts),
-            _ => None,
-        };
-        cores.push(counts);
+        cores.push(handler.core_query.read(core, scan::Counts {}).await.ok().map(|counts| *counts));
     }
     let responsive = || cores.iter().flatten();
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();

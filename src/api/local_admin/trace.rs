@@ -4,11 +4,11 @@
 use super::display;
 use super::handler::AdminHandler;
 use super::wire::{CommandError, CommandResult, ResponseWriter, TraceTarget};
+use nacre_node::reactor::scan;
 use nacre_shards::key::NameError;
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use nacre_shards::message::inspection::{
-    Inspection, InspectionReply, PushOutcome, PushStage, PushTrace, SubscriberTrace, Topic,
-    TopicTrace,
+    PushOutcome, PushStage, PushTrace, SubscriberTrace, Topic, TopicTrace,
 };
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -48,18 +48,15 @@ pub async fn trace_subscribers(
                 Topic::Config(key) if index > 0 => Some(key.name()),
                 _ => None,
             };
-            let mut from = Some(0);
-            while let Some(offset) = from {
-                let query = Inspection::SubscriberTrace { topic: topic.clone(), from: offset };
-                let Some(InspectionReply::SubscriberTrace(traced)) =
-                    handler.inspect(core, query).await
-                else {
+            let mut pages =
+                handler.core_query.scan_core(core, scan::Traces { topic: topic.clone() });
+            while let Some((_, offset)) = pages.position() {
+                let Ok(Some(traced)) = pages.next_page().await else {
                     unresponsive.push(core.0);
                     continue 'cores;
                 };
                 count += traced.subscribers.len();
                 polls += traced.polls;
-                from = traced.next;
                 if linked.is_some()
                     && traced.subscribers.is_empty()
                     && traced.disconnected.is_empty()
@@ -87,17 +84,9 @@ fn check_name_parts(parts: [&String; 3]) -> Result<(), CommandError> {
 }
 
 async fn describe_service(handler: &AdminHandler, key: ServiceKey) -> CommandResult {
-    let map = nacre_shards::key::CoreMap { cores: handler.context.node.cores };
-    let query = Inspection::Service { service: key.clone() };
-    let rows = match handler.inspect(map.owner(&key).0, query).await {
-        Some(InspectionReply::Services { rows, .. }) => rows,
-        _ => {
-            return Err(CommandError::cannot_run(
-                "no response from the core that owns the service",
-            ));
-        }
-    };
-    let row = rows.first();
+    let owner = handler.core_query.core_map().owner(&key).0;
+    let row = handler.core_query.read(owner, scan::Service { service: key.clone() }).await?;
+    let row = row.as_ref();
     Ok(json!({
         "kind": "service",
         "namespace": key.namespace(),

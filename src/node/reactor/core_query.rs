@@ -43,16 +43,19 @@ impl CoreQuery {
 
     /// Queries one core; `None` on timeout.
     pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
-        let call = Call::Inspection { core, query: Box::new(inspection) };
+        match self.call(Call::Inspection { core, query: Box::new(inspection) }).await? {
+            CallResult::InspectionReply(reply) => Some(*reply),
+            _ => None,
+        }
+    }
+
+    pub(super) async fn call(&self, call: Call) -> Option<CallResult> {
         let response = async { Some(self.shard_client.call(call).await) };
         let timeout = async {
             executor::sleep(QUERY_TIMEOUT).await;
             None
         };
-        match future::or(response, timeout).await {
-            Some(CallResult::InspectionReply(reply)) => Some(*reply),
-            _ => None,
-        }
+        future::or(response, timeout).await
     }
 
     /// Sums, element by element, the counters that each core returns.

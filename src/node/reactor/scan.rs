@@ -2,20 +2,26 @@
 
 use super::core_query::{CoreQuery, MissingCoreError};
 use nacre_shards::config::md5::Md5;
+use nacre_shards::counts::ShardMetrics;
 use nacre_shards::key::{ConfigKey, ConnKey, Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
+use nacre_shards::message::call::Call;
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
-use nacre_shards::message::inspection::diagnosis::{DiagnosisQuery, DiagnosisReply, Watcher};
+use nacre_shards::message::inspection::diagnosis::{
+    DiagnosisQuery, DiagnosisReply, SuspectConfig, Watcher,
+};
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{
-    ClientRow, Inspection as Query, InspectionReply as Reply, InstanceFilter, RowFilter,
-    ServiceRow, Topic, TopicTrace,
+    ClientRow, Inspection as Query, InspectionReply as Reply, InstanceFilter, PollReceipt,
+    RowFilter, ServiceRow, Topic, TopicTrace,
 };
+use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::host::Host;
+use nacre_shards::problems::Client;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::Range;
@@ -24,17 +30,18 @@ use std::sync::Arc;
 pub trait PagedQuery {
     type Page;
     /// A position in one core's rows. The default is their start.
-    type Cursor: Default;
+    type Cursor: Default + Copy;
 
-    fn request(&self, from: Self::Cursor) -> Query;
+    fn request(&self, core: Core, from: Self::Cursor) -> Call;
 
-    /// Returns the page and the cursor of the next one; `None` for a reply to another query.
-    fn decode(reply: Reply) -> Option<(Self::Page, Option<Self::Cursor>)>;
+    /// Returns the page and the cursor of the next one; `None` if the call was rejected.
+    fn decode(result: CallResult) -> Option<(Self::Page, Option<Self::Cursor>)>;
 }
 
 pub struct Scan<'a, Q: PagedQuery> {
     core_query: &'a CoreQuery,
-    query: Q,
+    /// May be changed between pages, for example to lower its row limit.
+    pub query: Q,
     cores: Range<u16>,
     cursor: Q::Cursor,
 }
@@ -53,32 +60,62 @@ impl CoreQuery {
     pub fn scan_core<Q: PagedQuery>(&self, Core(core): Core, query: Q) -> Scan<'_, Q> {
         Scan { cores: core..core + 1, ..self.scan(query) }
     }
+
+    /// Reads only the first page of a core.
+    pub async fn read<Q: PagedQuery>(
+        &self,
+        core: Core,
+        query: Q,
+    ) -> Result<Q::Page, MissingCoreError> {
+        self.scan_core(core, query).next_page().await?.ok_or(MissingCoreError(core))
+    }
+
+    /// Looks up each connection on its own core.
+    pub async fn look_up<T, Q: PagedQuery<Page = Vec<T>>>(
+        &self,
+        conns: &[ConnKey],
+        query: fn(Vec<ConnKey>) -> Q,
+    ) -> Result<Vec<(ConnKey, T)>, MissingCoreError> {
+        let mut all = Vec::new();
+        for core in self.cores() {
+            let own: Vec<_> = conns.iter().copied().filter(|conn| conn.home.0 == core).collect();
+            for conns in own.chunks(INSPECTION_ROWS_MAX) {
+                let rows = self.read(core, query(conns.to_vec())).await?;
+                all.extend(conns.iter().copied().zip(rows));
+            }
+        }
+        Ok(all)
+    }
 }
 
 impl<Q: PagedQuery> Scan<'_, Q> {
-    pub fn starting_at(self, cursor: Q::Cursor) -> Self {
-        Self { cursor, ..self }
+    pub fn starting_at(self, (core, cursor): (u16, Q::Cursor)) -> Self {
+        Self { cores: core..self.cores.end, cursor, ..self }
+    }
+
+    /// The core and the cursor of the next page; `None` at the end.
+    pub fn position(&self) -> Option<(u16, Q::Cursor)> {
+        (!self.cores.is_empty()).then_some((self.cores.start, self.cursor))
     }
 
     /// Reads one page, which may be empty. Returns `None` after the last page of the last core.
     ///
     /// # Errors
-    /// A core did not respond in time.
+    /// A core did not respond in time. A further call continues with the next core.
     pub async fn next_page(&mut self) -> Result<Option<Q::Page>, MissingCoreError> {
         if self.cores.is_empty() {
             return Ok(None);
         }
 
         let core = Core(self.cores.start);
-        let request = self.query.request(std::mem::take(&mut self.cursor));
-        let reply = self.core_query.inspect(core, request).await;
-        let (page, next) = reply.and_then(Q::decode).ok_or(MissingCoreError(core))?;
+        let request = self.query.request(core, std::mem::take(&mut self.cursor));
+        let (page, next) = self.core_query.call(request).await.and_then(Q::decode).unzip();
 
-        match next {
+        match next.flatten() {
             Some(cursor) => self.cursor = cursor,
             None => self.cores.start += 1,
         }
-        Ok(Some(page))
+        page.map(Some).ok_or(MissingCoreError(core))
     }
 }
 
@@ -86,7 +123,7 @@ impl<Q: PagedQuery> Scan<'_, Q> {
 macro_rules! queries {
     ($(
         $name:ident { $($field:ident: $type:ty),* } -> $page:ty,
-        |$from:ident: $cursor:ty| $request:expr,
+        |$from:tt: $cursor:ty| $request:expr,
         $reply:pat => $parts:expr;
     )*) => {$(
         #[derive(Debug, Clone)]
@@ -96,19 +133,44 @@ macro_rules! queries {
             type Page = $page;
             type Cursor = $cursor;
 
-            fn request(&self, $from: $cursor) -> Query {
+            fn request(&self, core: Core, $from: $cursor) -> Call {
                 let Self { $($field),* } = self.clone();
-                $request
+                Call::Inspection { core, query: Box::new($request) }
             }
 
-            fn decode(reply: Reply) -> Option<($page, Option<$cursor>)> {
-                if let $reply = reply { Some($parts) } else { None }
+            fn decode(result: CallResult) -> Option<($page, Option<$cursor>)> {
+                let CallResult::InspectionReply(reply) = result else { return None };
+                if let $reply = *reply { Some($parts) } else { None }
             }
         }
     )*};
 }
 
 queries! {
+    Counts {} -> Box<ShardMetrics>,
+    |_: ()| Query::Counts,
+    Reply::Counts(counts) => (counts, None);
+
+    Service { service: ServiceKey } -> Option<ServiceRow>,
+    |_: ()| Query::Service { service },
+    Reply::Services { rows, .. } => (rows.into_iter().next(), None);
+
+    Ids { conns: Vec<ConnKey> } -> Vec<(String, u64)>,
+    |_: ()| Query::Ids { conns },
+    Reply::Ids(rows) => (rows, None);
+
+    Identities { conns: Vec<ConnKey> } -> Vec<Option<Client>>,
+    |_: ()| Query::Diagnosis(DiagnosisQuery::Clients { conns }),
+    Reply::Diagnosis(DiagnosisReply::Clients(rows)) => (rows, None);
+
+    PollReceipts { config: ConfigKey } -> Vec<PollReceipt>,
+    |_: ()| Query::PollReceipts { config },
+    Reply::PollReceipts(rows) => (rows, None);
+
+    SuspectConfigs { polls: bool, namespaces: Arc<BTreeSet<Box<str>>> } -> Vec<SuspectConfig>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::SuspectConfigs { polls, from, namespaces }),
+    Reply::Diagnosis(DiagnosisReply::SuspectConfigs { rows, next }) => (rows, next);
+
     Services { filter: RowFilter } -> Vec<ServiceRow>,
     |from: u32| Query::Services { from, filter },
     Reply::Services { rows, next } => (rows, next);

@@ -2,15 +2,14 @@
 
 use super::{check_row_limit, unknown_client_error};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, unexpected_reply};
+use crate::http_api::{Api, CallError};
 use nacre_node::reactor::scan;
 use nacre_runtime::executor::for_each;
 use nacre_shards::key::{ConnKey, Core, SLOTS, ServiceKey};
-use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
+use nacre_shards::limits::INSPECTION_VISITS_MAX;
 use nacre_shards::message::inspection::clients::{
     Address, AddressRow, Client, ConnectionRow, PublisherRow, SubscriberRow,
 };
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::PersistentInstance;
 use nacre_transport::http1::pause;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -202,21 +201,7 @@ pub async fn fetch_ids_and_activity(
     api: &Api,
     conns: &[ConnKey],
 ) -> Result<HashMap<ConnKey, (String, u64)>, CallError> {
-    let mut all = HashMap::with_capacity(conns.len());
-    let mut by_home: HashMap<Core, Vec<ConnKey>> = HashMap::new();
-    for conn in conns {
-        by_home.entry(conn.home.0).or_default().push(*conn);
-    }
-    for (core, conns) in by_home {
-        for conns in conns.chunks(INSPECTION_ROWS_MAX) {
-            let query = Inspection::Ids { conns: conns.to_vec() };
-            let InspectionReply::Ids(ids) = api.inspect(core, query).await? else {
-                return Err(unexpected_reply());
-            };
-            all.extend(conns.iter().copied().zip(ids));
-        }
-    }
-    Ok(all)
+    Ok(api.core_query.look_up(conns, |conns| scan::Ids { conns }).await?.into_iter().collect())
 }
 
 #[cfg(test)]

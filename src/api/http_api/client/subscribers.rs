@@ -217,7 +217,7 @@ pub async fn local_page(
         let mut pages = api
             .core_query
             .scan_core(core, query)
-            .starting_at(Cursor::skipping_rows(skipped as u32));
+            .starting_at((core.0, Cursor::skipping_rows(skipped as u32)));
         while skipped < count
             && rows.len() < size
             && let Some(more) = pages.next_page().await?

@@ -1,6 +1,8 @@
 //! Connected clients of all nodes, and the details of one: `/v3/console/nacre/clients`.
 
-use super::{Api, CallError, may_read, unexpected_reply};
+pub mod rows;
+
+use super::{Api, CallError, may_read};
 use crate::http_api::client::find::{self, ClientData};
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{self, NodeQuery, gather, local_address};
@@ -12,13 +14,14 @@ use nacre_proto::code::Code;
 use nacre_runtime::executor::{for_each, yield_if_slice_ended};
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::naming::EditMode;
-use nacre_shards::key::{ConfigKey, Core};
+use nacre_shards::key::{ConfigKey, ConnKey};
 use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::checked_call::InstanceAddr;
-use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole, PublisherRow};
-use nacre_shards::message::inspection::{ClientRow, Inspection, InspectionReply, RowFilter};
+use nacre_shards::message::inspection::RowFilter;
+use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Edit;
+use rows::{ClientDetails, ClientSummary, ConnectionDetails, Usage, UsedItem};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -31,7 +34,7 @@ const QUERIES_MAX: usize = 64;
 
 #[derive(Serialize, Deserialize)]
 pub struct ClientPage {
-    rows: Vec<Value>,
+    rows: Vec<ClientSummary>,
     /// The core and the slot at which the next page starts.
     next: Option<(u16, u32)>,
 }
@@ -82,12 +85,9 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
             unreachable.push(address.to_owned());
             continue;
         };
-        clients.extend(reply.rows.into_iter().filter(|row| may_see_client(api, input, row)).map(
-            |mut row| {
-                row["node"] = address.into();
-                row
-            },
-        ));
+        let visible =
+            reply.rows.into_iter().filter(|row| may_see_client(api, input, &row.namespace_id));
+        clients.extend(visible.map(|row| ClientSummary { node: Some(address.to_owned()), ..row }));
         if let Some((core, slot)) = reply.next {
             next = Some(format!("{core}.{slot}.{address}"));
             break;
@@ -98,8 +98,7 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
 
 /// Whether the caller may see a client's row. A non-administrator must be able to read all configs
 /// of the client's namespace. Naming clients have no namespace and are listed with their services.
-fn may_see_client(api: &Api, input: &Input<'_>, row: &Value) -> bool {
-    let tenant = row["namespaceId"].as_str().unwrap_or_default();
+fn may_see_client(api: &Api, input: &Input<'_>, tenant: &str) -> bool {
     if !tenant.is_empty() && !input.namespace_access.may_read_in(tenant) {
         return false;
     }
@@ -115,54 +114,39 @@ pub async fn list_local_clients(
     api: &Api,
     text: &str,
     stuck: bool,
-    (mut core, mut slot): (u16, u32),
+    from: (u16, u32),
     size: usize,
 ) -> Result<ClientPage, CallError> {
-    let mut clients: Vec<Value> = Vec::new();
+    let filter = RowFilter {
+        text: text.trim().to_owned(),
+        congested: stuck,
+        limit: size,
+        ..RowFilter::default()
+    };
+    let mut pages = api.core_query.scan(scan::Clients { filter }).starting_at(from);
+
+    let mut rows = Vec::new();
     for _ in 0..QUERIES_MAX {
-        if core >= api.core_query.core_map().cores {
-            return Ok(ClientPage { rows: clients, next: None });
-        }
-        if clients.len() >= size {
+        let Some(page) = pages.next_page().await? else { break };
+        rows.extend(page.into_iter().map(ClientSummary::from));
+        if rows.len() >= size {
             break;
         }
-        let text = text.trim().to_owned();
-        let rows = size - clients.len();
-        let filter = RowFilter { text, congested: stuck, limit: rows, ..RowFilter::default() };
-        let query = Inspection::Clients { from: slot, filter };
-        let InspectionReply::Clients { rows, next } = api.inspect(Core(core), query).await? else {
-            return Err(unexpected_reply());
-        };
-        clients.extend(rows.iter().map(client_row_json));
-        (core, slot) = next.map_or((core + 1, 0), |slot| (core, slot));
+        pages.query.filter.limit = size - rows.len();
     }
-    Ok(ClientPage { rows: clients, next: Some((core, slot)) })
+    Ok(ClientPage { rows, next: pages.position() })
 }
 
-fn client_row_json(row: &ClientRow) -> Value {
-    json!({
-        "clientId": row.id,
-        "ip": row.ip,
-        "appName": row.app,
-        "version": row.version,
-        "namespaceId": row.tenant,
-        "namespace": row.namespace,
-        "user": row.user,
-        "module": row.module,
-        "publishes": row.publishes,
-        "subscribes": row.subscribes,
-        "listens": row.listens,
-        "silentMs": row.idle_ms,
-        "doesNotRead": row.congested,
-    })
+pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    Ok(super::to_large_json(find_readable_details(api, input).await?).await)
 }
 
 /// Returns a client's publications, subscriptions and listeners, filtered by read permission.
-pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn find_readable_details(api: &Api, input: &Input<'_>) -> Result<ClientDetails, CallError> {
     let id = input.required("clientId")?;
     let query = NodeQuery::Client { id: id.to_owned() };
     let (replies, missing) = gather(api, &query, get_local_client(api, id)).await?.into_parts();
-    let matching = replies.into_iter().find(|(_, reply)| reply.is_object());
+    let matching = replies.into_iter().find_map(|(node, reply)| Some((node, reply?)));
     let Some((address, mut client)) = matching else {
         if !missing.is_empty() {
             let text = format!(
@@ -175,17 +159,9 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
     let mut seen = 0;
-    for (list, kind, name) in [
-        ("publishes", ResourceKind::Naming, "serviceName"),
-        ("subscribes", ResourceKind::Naming, "serviceName"),
-        ("listens", ResourceKind::Config, "dataId"),
-    ] {
-        let Some(rows) = client[list].as_array_mut() else { continue };
+    for rows in [&mut client.publishes, &mut client.subscribes, &mut client.listens] {
         for_each(std::mem::take(rows), |row| {
-            let text = |key: &str| row[key].as_str().unwrap_or_default();
-            let (namespace, group) = (text("namespaceId"), text("groupName"));
-            let resource = Resource::Item { namespace, group, kind, name: text(name) };
-            if may_read(api, input, &resource) {
+            if may_read(api, input, &row.resource()) {
                 rows.push(row);
             }
         })
@@ -198,105 +174,73 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
         let text = "no permission to read any of this client's services or configs";
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     }
-    client["node"] = address.into();
-    client["silent"] = missing.into();
-    Ok(client)
+    Ok(ClientDetails { node: Some(address), silent: Some(missing), ..client })
 }
 
-/// Returns the details of a client of this node, or JSON null if there is no such client.
-pub async fn get_local_client(api: &Api, id: &str) -> Result<Value, CallError> {
+/// Returns the details of a client of this node.
+pub async fn get_local_client(api: &Api, id: &str) -> Result<Option<ClientDetails>, CallError> {
     if find::parse_client_id(id).is_some() {
         // Take a search permit, because this scans all clients that have no connection.
         let _walking = api.searches.acquire()?;
         return match find::find_client(api, id, Version::V3).await {
-            Ok(data) => connectionless_client_json(id, &data).await,
-            Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(Value::Null),
+            Ok(data) => connectionless_client(id, &data).await.map(Some),
+            Err(rejection) if rejection.reason == ErrorKind::NotFound => Ok(None),
             Err(rejection) => Err(rejection),
         };
     }
-    let Some(row) = find::find_connection(api, id).await? else { return Ok(Value::Null) };
+    let Some(row) = find::find_connection(api, id).await? else { return Ok(None) };
     let published = find::fetch_publications(api, row.conn).await?;
     let subscribed = find::subscriptions(api, row.conn).await?;
-    let subscribes = encode_array(subscribed, |row| {
-        let key = &row.service;
-        json!({
-            "namespaceId": key.namespace(), "groupName": key.group(), "serviceName": key.service(),
-        })
-    });
-    let user = super::watchers::clients(api, vec![row.conn]).await?.pop().map(|it| it.user);
-    let mut client = json!({
-        "clientId": id,
-        "user": user,
-        "ip": row.client_ip,
-        "appName": row.app,
-        "version": row.version,
-        "connectedTime": row.created_ms,
-        "lastSign": row.active_ms,
-        "doesNotRead": row.congested,
-    });
-    client["publishes"] = encode_array(published, |row| instance_json(&row)).await?;
-    client["subscribes"] = subscribes.await?;
-    client["listens"] = get_listened_configs(api, &row).await?.into();
-    Ok(client)
+    let user = super::watchers::clients(api, vec![row.conn]).await?.pop().map(|it| it.user.into());
+
+    Ok(Some(ClientDetails {
+        client_id: id.to_owned(),
+        ip: row.client_ip.to_string(),
+        last_sign: Some(row.active_ms),
+        does_not_read: row.congested,
+        connection: Some(ConnectionDetails {
+            user,
+            app_name: row.app.to_string(),
+            version: row.version.to_string(),
+            connected_time: row.created_ms,
+        }),
+        publishes: collect_usages(&published, Usage::from).await?,
+        subscribes: collect_usages(subscribed, |it| Usage::for_service(&it.service, None)).await?,
+        listens: get_listened_configs(api, row.conn).await?,
+        ..ClientDetails::default()
+    }))
 }
 
-/// Builds a JSON array, yielding to other tasks periodically.
-async fn encode_array<T>(
+/// Converts rows, yielding to other tasks periodically.
+async fn collect_usages<T>(
     rows: impl IntoIterator<Item = T>,
-    encode: impl Fn(T) -> Value,
-) -> Result<Value, CallError> {
+    encode: impl Fn(T) -> Usage,
+) -> Result<Vec<Usage>, CallError> {
     let mut all = Vec::new();
     for row in rows {
         yield_if_slice_ended().await;
         all.push(encode(row));
         memory::check_memory_for_rows(all.len())?;
     }
-    Ok(all.into())
+    Ok(all)
 }
 
-fn instance_json(row: &PublisherRow) -> Value {
-    let key = &row.service;
-    json!({
-        "namespaceId": key.namespace(), "groupName": key.group(), "serviceName": key.service(),
-        "ip": row.ip, "port": row.port, "clusterName": row.cluster,
-    })
-}
-
-async fn connectionless_client_json(id: &str, data: &ClientData) -> Result<Value, CallError> {
-    let to_json = |row: &AddressRow, instance: Option<&str>| {
-        let service = &row.service;
-        json!({
-            "namespaceId": service.namespace(),
-            "groupName": service.group(),
-            "serviceName": service.service(),
-            "ip": row.address.ip,
-            "port": row.address.port,
-            "clusterName": instance,
-        })
+async fn connectionless_client(id: &str, data: &ClientData) -> Result<ClientDetails, CallError> {
+    let mut client = ClientDetails {
+        client_id: id.to_owned(),
+        ip: id.rsplit_once(':').map_or(id, |(ip, _)| ip).to_owned(),
+        last_sign: Some(data.active_ms()).filter(|at_ms| *at_ms > 0),
+        ..ClientDetails::default()
     };
-    let active_ms = Some(data.active_ms()).filter(|at_ms| *at_ms > 0);
-    let mut client = json!({
-        "clientId": id,
-        "ip": id.rsplit_once(':').map_or(id, |(ip, _)| ip),
-        "lastSign": active_ms,
-        "doesNotRead": false,
-        "publishes": [],
-        "subscribes": [],
-        "listens": [],
-    });
     match data {
         ClientData::Persistent(rows) => {
-            client["publishes"] = encode_array(rows, instance_json).await?
+            client.publishes = collect_usages(rows, Usage::from).await?
         }
         ClientData::Addresses(rows) => {
-            let encode = |row: &AddressRow| match &row.role {
-                HttpClientRole::Publishes { cluster } => to_json(row, Some(cluster)),
-                HttpClientRole::Polls { .. } => to_json(row, None),
-            };
             let polls = |row: &&AddressRow| matches!(row.role, HttpClientRole::Polls { .. });
-            client["publishes"] =
-                encode_array(rows.iter().filter(|row| !polls(row)), encode).await?;
-            client["subscribes"] = encode_array(rows.iter().filter(polls), encode).await?;
+            client.publishes =
+                collect_usages(rows.iter().filter(|row| !polls(row)), Usage::from).await?;
+            client.subscribes = collect_usages(rows.iter().filter(polls), Usage::from).await?;
         }
         ClientData::Connection(_) => {}
     }
@@ -304,25 +248,26 @@ async fn connectionless_client_json(id: &str, data: &ClientData) -> Result<Value
 }
 
 /// The configs that a connection listens to, and whether it has the latest content of each.
-async fn get_listened_configs(
-    api: &Api,
-    row: &nacre_shards::message::inspection::clients::ConnectionRow,
-) -> Result<Vec<Value>, CallError> {
+async fn get_listened_configs(api: &Api, conn: ConnKey) -> Result<Vec<Usage>, CallError> {
     let mut all = Vec::new();
-    let mut pages =
-        api.core_query.scan_core(row.conn.home.0, scan::ListenedConfigs { conn: row.conn });
+    let mut pages = api.core_query.scan_core(conn.home.0, scan::ListenedConfigs { conn });
     while let Some(rows) = pages.next_page().await? {
-        let to_json = |(key, client_md5): &(ConfigKey, Option<_>)| {
+        let to_usage = |(key, client_md5): &(ConfigKey, Option<_>)| {
             let entry = api.tables.config_for_default_client(key.name());
             let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
             let name = key.name();
-            json!({
-                "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id,
-                "hasNewest": formal.map(|formal| formal.md5) == *client_md5,
-                "exists": api.tables.resolve(name, |_| true).is_some(),
-            })
+            let item = UsedItem::Config {
+                data_id: name.data_id.to_owned(),
+                has_newest: formal.map(|formal| formal.md5) == *client_md5,
+                exists: Some(api.tables.resolve(name, |_| true).is_some()),
+            };
+            Usage {
+                namespace_id: name.namespace.to_owned(),
+                group_name: name.group.to_owned(),
+                item,
+            }
         };
-        all.extend(rows.iter().map(to_json));
+        all.extend(rows.iter().map(to_usage));
         memory::check_memory_for_rows(all.len())?;
     }
     Ok(all)
@@ -332,18 +277,13 @@ async fn get_listened_configs(
 pub async fn set_instances_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();
-    let client = get_client(api, input).await?;
+    let client = find_readable_details(api, input).await?;
     let mut services: BTreeMap<[String; 3], Vec<InstanceAddr>> = BTreeMap::new();
-    for row in client["publishes"].as_array().into_iter().flatten() {
-        let text = |key: &str| row[key].as_str().unwrap_or_default().to_owned();
-        let port = row["port"].as_i64().and_then(|port| i32::try_from(port).ok());
-        let address = InstanceAddr {
-            ip: text("ip").into(),
-            port: port.unwrap_or_default(),
-            cluster: text("clusterName").into(),
-        };
-        let service = ["namespaceId", "groupName", "serviceName"].map(text);
-        services.entry(service).or_default().push(address);
+    for Usage { namespace_id, group_name, item } in client.publishes {
+        let UsedItem::Service { service_name, address: Some(it) } = item else { continue };
+        let cluster = it.cluster_name.unwrap_or_default().into();
+        let address = InstanceAddr { ip: it.ip.into(), port: it.port, cluster };
+        services.entry([namespace_id, group_name, service_name]).or_default().push(address);
     }
     let (mut changed, mut denied) = (Vec::new(), Vec::new());
     for ([namespace, group, service], addresses) in services {

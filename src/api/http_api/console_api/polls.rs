@@ -1,9 +1,10 @@
 //! Reports long-polling clients that were notified of a config change but have not confirmed it.
 
-use super::{Api, CallError, unexpected_reply};
+use super::{Api, CallError};
 use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
+use nacre_node::reactor::scan;
 use nacre_shards::key::{ConfigKey, ConfigName};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, PollReceipt};
+use nacre_shards::message::inspection::PollReceipt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
@@ -34,15 +35,11 @@ pub async fn collect_local_receipts(
 ) -> Result<Vec<WireReceipt>, CallError> {
     let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
     let mut all = Vec::new();
-    let names = api.tables.served_names(config);
-    for (core, config) in
-        api.core_query.cores().flat_map(|core| names.iter().map(move |it| (core, it)))
-    {
-        let query = Inspection::PollReceipts { config: config.clone() };
-        let InspectionReply::PollReceipts(receipts) = api.inspect(core, query).await? else {
-            return Err(unexpected_reply());
-        };
-        all.extend(receipts);
+    for config in api.tables.served_names(config) {
+        let mut pages = api.core_query.scan(scan::PollReceipts { config });
+        while let Some(receipts) = pages.next_page().await? {
+            all.extend(receipts);
+        }
     }
     all.sort_by_key(|receipt| Reverse(receipt.changed_ms));
     let receipts = all.into_iter().take(RECEIPTS_MAX).map(|receipt| {

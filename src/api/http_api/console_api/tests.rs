@@ -19,7 +19,7 @@ fn node_queries_and_replies_keep_their_json() {
         let round_trip = match serde_json::from_value(query).unwrap() {
             NodeQuery::Health { .. } => round_trip::<health::HealthDetails>,
             NodeQuery::Clients { .. } => round_trip::<clients::ClientPage>,
-            NodeQuery::Client { .. } => round_trip::<Value>,
+            NodeQuery::Client { .. } => round_trip::<Option<clients::rows::ClientDetails>>,
             NodeQuery::Delivery { .. } => round_trip::<crate::http_api::delivery::DeliveryReport>,
             NodeQuery::PollReceipts { .. } => round_trip::<Vec<polls::WireReceipt>>,
             NodeQuery::Troubles => round_trip::<service_problems::ProblemReport>,

@@ -4,13 +4,13 @@
 use super::instance;
 use super::store::wait_for_acked_writes;
 use crate::http_api::Api;
+use nacre_node::reactor::scan;
 use nacre_runtime::executor;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::naming::replicated::{Entry, PersistentInstance};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -101,11 +101,9 @@ async fn last_probe_outcome(
     let host = &instance.host;
     let address =
         InstanceAddr { ip: host.ip().into(), port: host.port(), cluster: host.cluster().into() };
-    let query = Inspection::Health { service: service.clone(), addresses: vec![address], from: 0 };
+    let query = scan::Health { service: service.clone(), addresses: vec![address] };
     let owner = api.core_query.core_map().owner(service).0;
-    let InspectionReply::Health { found, .. } = api.core_query.inspect(owner, query).await? else {
-        return None;
-    };
+    let found = api.core_query.read(owner, query).await.ok()?;
     match found[..] {
         [(_, HealthSource::Checked { unchecked: None, last: Some((outcome, _)), .. })] => {
             Some(outcome)

@@ -1,12 +1,13 @@
 //! The namespaces, configs and services that exist, and the near matches among them.
 
 use super::near::{Matcher, Name};
-use crate::http_api::{Api, CallError, memory, namespace, unexpected_reply};
+use crate::http_api::{Api, CallError, memory, namespace};
 use nacre_messages::problems::NearMatch;
 use nacre_node::jobs;
+use nacre_node::reactor::scan;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter, ServiceRow};
+use nacre_shards::message::inspection::{RowFilter, ServiceRow};
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,20 +59,12 @@ pub async fn for_each_service(
     mut visit: impl FnMut(ServiceRow),
 ) -> Result<(), CallError> {
     let mut count = 0;
-    for core in api.core_query.cores() {
-        let mut cursor = Some(0);
-        while let Some(from) = cursor {
-            let filter = RowFilter { limit: usize::MAX, ..RowFilter::default() };
-            let reply = api.inspect(core, Inspection::Services { from, filter }).await?;
-            let InspectionReply::Services { rows, next } = reply else {
-                return Err(unexpected_reply());
-            };
-
-            count += rows.len();
-            memory::check_memory_for_rows(count)?;
-            rows.into_iter().for_each(&mut visit);
-            cursor = next;
-        }
+    let filter = RowFilter { limit: usize::MAX, ..RowFilter::default() };
+    let mut pages = api.core_query.scan(scan::Services { filter });
+    while let Some(rows) = pages.next_page().await? {
+        count += rows.len();
+        memory::check_memory_for_rows(count)?;
+        rows.into_iter().for_each(&mut visit);
     }
     Ok(())
 }

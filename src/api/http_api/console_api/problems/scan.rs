@@ -5,18 +5,18 @@ use super::catalog::{self, Namespaces};
 use super::convert::to_message;
 use super::near::{CASE, EXTENSION, GROUP};
 use crate::http_api::console_api::watchers;
-use crate::http_api::{Api, CallError, memory, unexpected_reply};
+use crate::http_api::{Api, CallError, memory};
 use arc_swap::ArcSwapOption;
 use nacre_messages::problems::{ClientProblem, NearMatch};
+use nacre_node::reactor::scan;
 use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::inspection::diagnosis::{DiagnosisQuery, DiagnosisReply};
-use nacre_shards::message::inspection::rollout::{Publisher, RolloutQuery, RolloutReply};
-use nacre_shards::message::inspection::{Inspection, InspectionReply, Topic};
+use nacre_shards::message::inspection::Topic;
+use nacre_shards::message::inspection::rollout::Publisher;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::problems::names::{Relation, dubbo_interface, stem};
 use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, PER_KIND_MAX, Problem, Target};
@@ -229,18 +229,13 @@ impl<'a> Scan<'a> {
         &mut self,
     ) -> Result<BTreeMap<[String; 3], Vec<Suspect>>, CallError> {
         let (mut suspects, mut count) = (BTreeMap::<_, Vec<_>>::new(), 0);
-        let cores = self.api.core_query.cores();
 
-        for (core, polls) in cores.flat_map(|core| [(core, false), (core, true)]) {
-            let mut cursor = Some(0);
-            while let Some(from) = cursor.filter(|_| count < SUSPECTS_MAX) {
-                let namespaces = self.namespaces.ids.clone();
-                let query = DiagnosisQuery::SuspectConfigs { polls, from, namespaces };
-                let reply = watchers::diagnose(self.api, core, query).await?;
-                let DiagnosisReply::SuspectConfigs { rows, next } = reply else {
-                    return Err(unexpected_reply());
-                };
-
+        for polls in [false, true] {
+            let namespaces = self.namespaces.ids.clone();
+            let mut pages = self.api.core_query.scan(scan::SuspectConfigs { polls, namespaces });
+            while count < SUSPECTS_MAX
+                && let Some(rows) = pages.next_page().await?
+            {
                 count += rows.len();
                 memory::check_memory_for_rows(count)?;
                 for row in rows {
@@ -251,7 +246,6 @@ impl<'a> Scan<'a> {
                     let suspect = Suspect { problem, relation: row.relation, is_ongoing: true };
                     suspects.entry(name).or_default().push(suspect);
                 }
-                cursor = next;
             }
         }
         Ok(suspects)
@@ -323,23 +317,17 @@ impl<'a> Scan<'a> {
     /// Reports the clients that have registered instances in an unknown namespace.
     async fn publishers(&mut self, namespace: String) -> Result<(), CallError> {
         let (mut conns, mut addresses) = (HashSet::new(), BTreeSet::new());
-        for core in self.api.core_query.cores() {
-            let mut cursor = Some((0, 0));
-            while let Some(from) = cursor.filter(|_| conns.len() + addresses.len() < PER_KIND_MAX) {
-                let query = RolloutQuery::Instances { namespace: Some(namespace.clone()), from };
-                let reply = self.api.inspect(core, Inspection::Rollout(query)).await?;
-                let InspectionReply::Rollout(RolloutReply::Instances { rows, next }) = reply else {
-                    return Err(unexpected_reply());
-                };
-
-                for (address, publisher) in rows.into_iter().flat_map(|(_, instances)| instances) {
-                    match publisher {
-                        Publisher::Connection(conn) => conns.extend([conn]),
-                        Publisher::Connectionless => addresses.extend(address.ip.parse::<IpAddr>()),
-                        Publisher::Remote => {}
-                    }
+        let query = scan::Providers { namespace: Some(namespace.clone()) };
+        let mut pages = self.api.core_query.scan(query);
+        while conns.len() + addresses.len() < PER_KIND_MAX
+            && let Some(rows) = pages.next_page().await?
+        {
+            for (address, publisher) in rows.into_iter().flat_map(|(_, instances)| instances) {
+                match publisher {
+                    Publisher::Connection(conn) => conns.extend([conn]),
+                    Publisher::Connectionless => addresses.extend(address.ip.parse::<IpAddr>()),
+                    Publisher::Remote => {}
                 }
-                cursor = next;
             }
         }
 
