@@ -117,6 +117,16 @@ impl Connections {
     }
 }
 
+impl<M: PushModule> Subscriptions<M> {
+    /// At most `rows` record indexes of a topic's subscribers, and the start of the next page.
+    fn subscriber_page(&self, key: &M::Name, from: u32, rows: usize) -> (&[u32], Option<u32>) {
+        let all = self.find_topic(key).map_or(&[][..], |at| &self.topics()[at].subscribers);
+        let start = all.len().min(from as usize);
+        let end = all.len().min(start + rows);
+        (&all[start..end], (end < all.len()).then_some(end as u32))
+    }
+}
+
 impl Subscriptions<Services> {
     pub(crate) fn count_subscribers(&self, services: &[ServiceKey]) -> InspectionReply {
         let count = |key| {
@@ -175,23 +185,17 @@ impl HomeState {
             overwritten: self.cx.trace.overwritten_count(hash),
             ..TopicTrace::default()
         };
-        let indices: &[u32] = match topic {
-            Topic::Service(key) => match self.subscriptions.find_topic(key) {
-                Some(service) => {
-                    let service = &self.subscriptions.topics()[service];
-                    trace.revision = service.revision;
-                    &service.subscribers
-                }
-                None => &[],
-            },
-            Topic::Config(key) => match self.listeners.subscriptions().find_topic(key) {
-                Some(config) => &self.listeners.subscriptions().topics()[config].subscribers,
-                None => &[],
-            },
+        let (indices, next) = match topic {
+            Topic::Service(key) => {
+                let all = &self.subscriptions;
+                trace.revision = all.find_topic(key).map_or(0, |at| all.topics()[at].revision);
+                all.subscriber_page(key, from, INSPECTION_ROWS_MAX)
+            }
+            Topic::Config(key) => {
+                self.listeners.subscriptions().subscriber_page(key, from, INSPECTION_ROWS_MAX)
+            }
         };
-        let start = (from as usize).min(indices.len());
-        let end = (start + INSPECTION_ROWS_MAX).min(indices.len());
-        for index in &indices[start..end] {
+        for index in indices {
             trace.subscribers.extend(match topic {
                 Topic::Service(_) => {
                     self.subscriber_trace::<Services>(&self.subscriptions, *index, clock, &pushes)
@@ -199,7 +203,7 @@ impl HomeState {
                 Topic::Config(key) => self.listener_trace(key, *index, clock, &pushes),
             });
         }
-        trace.next = (end < indices.len()).then_some(end as u32);
+        trace.next = next;
         if from == 0 {
             if let Topic::Config(key) = topic {
                 trace.polls = self.listeners.polls().poll_count(key);

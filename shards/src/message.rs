@@ -31,7 +31,7 @@ use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::body::Body;
 use crate::message::call::Call;
 use crate::message::checked_call::CheckedCall;
-use crate::message::config::{ListenerFilter, MetricsQuery};
+use crate::message::config::MetricsQuery;
 use crate::message::inspection::Inspection;
 use crate::message::lock::{LockCall, LockReply};
 use crate::message::reset::Redirect;
@@ -280,12 +280,6 @@ pub enum CoreRequest {
     Lock {
         waiter: Waiter,
         call: Box<LockCall>,
-    },
-    /// To any core: lists the config listeners of its clients.
-    Listeners {
-        waiter: Waiter,
-        filter: Box<ListenerFilter>,
-        from: u32,
     },
     /// To any core: queries its config clients at one address for their metrics. The reply is sent
     /// when all have responded, or after a second.

@@ -225,7 +225,6 @@ impl OwnerState {
                 CoreReply::ApiReply { waiter, result }
             }
             CoreRequest::Propose { .. }
-            | CoreRequest::Listeners { .. }
             | CoreRequest::QueryClients { .. }
             | CoreRequest::ReadState { .. }
             | CoreRequest::Lock { .. }

@@ -425,10 +425,6 @@ fn execute_core_request(
             home.cx.conns.redirect(&mut home.cx.env, &reset, turn);
             Some(CoreReply::ApiReply { waiter, result: CallResult::Done })
         }
-        CoreRequest::Listeners { waiter, filter, from: start } => Some(CoreReply::ApiReply {
-            waiter,
-            result: home.listeners.list_listeners(&home.cx, &filter, start),
-        }),
         CoreRequest::ApiCall { waiter, call: checked }
             if owner.try_forward(from, waiter, &checked) =>
         {

@@ -75,7 +75,7 @@ fn parse_hex_digit(byte: u8) -> Option<u8> {
     }
 }
 
-pub(crate) fn to_hex_or_empty(md5: Option<Md5>) -> String {
+pub fn to_hex_or_empty(md5: Option<Md5>) -> String {
     md5.map(Md5::to_hex).unwrap_or_default()
 }
 

@@ -45,6 +45,7 @@ pub(crate) fn respond(
             };
             DiagnosisReply::Watchers { rows, next }
         }
+        DiagnosisQuery::ListenedAt { address, from } => list_listened_at(home, address, *from),
         DiagnosisQuery::Connected { among, from } => {
             let end = home.cx.conns.table().slot_count();
             let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
@@ -60,6 +61,24 @@ pub(crate) fn respond(
             DiagnosisReply::Clients(conns.map(client).collect())
         }
     }
+}
+
+pub(crate) fn list_listened_at(home: &HomeState, address: &str, from: u32) -> DiagnosisReply {
+    let all = home.listeners.subscriptions();
+    let end = all.records().index_bound();
+    let last = end.min(from.saturating_add(INSPECTION_VISITS_MAX as u32));
+
+    let mut rows = Vec::new();
+    for record in (from..last).filter_map(|index| all.records().get(index)) {
+        if home.cx.conns.at(record.conn).is_some_and(|it| it.client_ip_text() == address) {
+            rows.push((all.topics()[record.topic].key.clone(), record.client.md5));
+        }
+    }
+    if last == end {
+        let polls = home.listeners.polls();
+        polls.for_each_polled_config(address, |key, md5| rows.push((key.clone(), md5)));
+    }
+    DiagnosisReply::ListenedAt { rows, next: (last < end).then_some(last) }
 }
 
 fn list_suspect_configs(
@@ -149,7 +168,7 @@ fn list_connections<M: PushModule>(
     (address, from): (Option<&str>, u32),
     describe: impl Fn(&Subscription<M>, &mut Watcher),
 ) -> (Vec<Watcher>, Option<u32>) {
-    let indexes = all.find_topic(key).map_or(&[][..], |at| &all.topics()[at].subscribers);
+    let (indexes, next) = all.subscriber_page(key, from, INSPECTION_ROWS_MAX);
     let watcher = |index: &u32| {
         let record = &all.records()[*index];
         let mut watcher = new_watcher(home.cx.conns.client_at(record.conn)?, address)?;
@@ -158,9 +177,7 @@ fn list_connections<M: PushModule>(
         Some(watcher)
     };
 
-    let rows = indexes.iter().skip(from as usize).take(INSPECTION_ROWS_MAX).filter_map(watcher);
-    let end = from as usize + INSPECTION_ROWS_MAX;
-    (rows.collect(), (end < indexes.len()).then_some(end as u32))
+    (indexes.iter().filter_map(watcher).collect(), next)
 }
 
 fn served(

@@ -13,7 +13,7 @@ use crate::owner::OwnerState;
 
 pub(crate) fn respond(home: &HomeState, owner: &OwnerState, query: &RolloutQuery) -> RolloutReply {
     match query {
-        RolloutQuery::Listeners { config, from } => list_listeners(home, config, *from as usize),
+        RolloutQuery::Listeners { config, from } => list_listeners(home, config, *from),
         RolloutQuery::Instances { namespace, from } => {
             list_instances(owner, namespace.as_deref(), *from)
         }
@@ -32,10 +32,9 @@ fn client_id(connection: &Connection) -> ClientId {
     ClientId { address: connection.client_ip_text(), source: connection.distinct_source_ip() }
 }
 
-fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutReply {
+fn list_listeners(home: &HomeState, key: &ConfigKey, from: u32) -> RolloutReply {
     let listeners = home.listeners.subscriptions();
-    let topic = listeners.find_topic(key).map(|at| &listeners.topics()[at]);
-    let all = topic.map_or(&[][..], |topic| &topic.subscribers);
+    let (indexes, next) = listeners.subscriber_page(key, from, INSPECTION_VISITS_MAX);
 
     let row = |index: &u32| {
         let record = &listeners.records()[*index];
@@ -43,12 +42,10 @@ fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutRepl
         let connected_ms = Some(connection.id_ms);
         Some(Listener { client: client_id(connection), md5: record.client.md5, connected_ms })
     };
-    let mut rows: Vec<_> =
-        all.iter().skip(from).take(INSPECTION_VISITS_MAX).filter_map(row).collect();
+    let mut rows: Vec<_> = indexes.iter().filter_map(row).collect();
 
-    let end = from + INSPECTION_VISITS_MAX;
-    if end < all.len() {
-        return RolloutReply::Listeners { rows, next: Some(end as u32) };
+    if next.is_some() {
+        return RolloutReply::Listeners { rows, next };
     }
     rows.extend(home.listeners.polls().pollers(key).map(|(labels, md5)| {
         let client = ClientId { address: labels.client_ip.to_owned(), source: None };

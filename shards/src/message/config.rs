@@ -57,12 +57,6 @@ pub enum Call {
     },
     /// Cancels the long poll without a response, because its client has disconnected.
     CancelPoll,
-    /// Lists the config listeners on one core, starting at position `from`.
-    Listeners {
-        core: Core,
-        filter: ListenerFilter,
-        from: u32,
-    },
     QueryClients {
         core: Core,
         query: MetricsQuery,
@@ -135,14 +129,6 @@ pub struct WriteSource {
     pub user: Box<str>,
     /// Which API made the write. Must be a [`Purpose`] whose response the API handler encodes.
     pub purpose: Purpose,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ListenerFilter {
-    /// Selects the client addresses that listen to this config, each with the MD5 of its copy.
-    Config(ConfigKey),
-    /// Selects the configs that this client address listens to, each with the client's MD5.
-    Client(Box<str>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -50,12 +50,6 @@ pub enum CallResult {
     Body(crate::message::body::Body),
     /// The configs that changed since a long poll began; empty if it timed out.
     Changed(Vec<message::config::ChangedConfig>),
-    /// The config listeners of one core, as (client address, MD5) or (config, MD5) pairs.
-    Listeners {
-        found: Vec<(String, String)>,
-        /// The cursor from which the next query continues; `None` after the last page.
-        next: Option<u32>,
-    },
     /// The metrics that clients of one core reported, each as a JSON document.
     Metrics(Vec<Bytes>),
     StateReply(Box<StateReply>),

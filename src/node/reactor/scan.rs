@@ -223,6 +223,10 @@ queries! {
     |from: Option<u32>| Query::Listened { conn, from },
     Reply::Listened { rows, next } => (rows, next.map(Some));
 
+    ListenedAt { address: Box<str> } -> Vec<(ConfigKey, Option<Md5>)>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::ListenedAt { address, from }),
+    Reply::Diagnosis(DiagnosisReply::ListenedAt { rows, next }) => (rows, next);
+
     Traces { topic: Topic } -> Box<TopicTrace>,
     |from: u32| Query::SubscriberTrace { topic, from },
     Reply::SubscriberTrace(trace) => { let next = trace.next; (trace, next) };

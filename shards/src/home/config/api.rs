@@ -1,21 +1,14 @@
-//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), with gRPC's checks.
+//! HTTP config writes and long polls (`http-api.md` 2, 5, 6), with gRPC's checks.
 
-use crate::config::md5::to_hex_or_empty;
 use crate::durable::admission;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
 use crate::home::HomeState;
-use crate::home::config::ConfigListeners;
-use crate::home::conns::connection::Connection;
-use crate::home::context::Context;
-use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
-use crate::limits::INSPECTION_VISITS_MAX;
 use crate::message::CoreRequest;
-use crate::message::config::{BatchAction, Call, ConfigBatchRequest, ListenerFilter, WriteSource};
+use crate::message::config::{BatchAction, Call, ConfigBatchRequest, WriteSource};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::{Purpose, Waiter};
-use crate::response::config::group_key;
 use crate::validate;
 use crate::validate::config::Caller;
 use crate::validate::config::ai_publish_command;
@@ -83,11 +76,6 @@ impl HomeState {
             Call::CancelPoll => {
                 self.listeners.cancel_poll(&mut self.cx, ticket);
                 Ok(())
-            }
-            Call::Listeners { core, filter, from } => {
-                let waiter = Waiter::for_ticket(env.home, ticket);
-                let request = CoreRequest::Listeners { waiter, filter: Box::new(filter), from };
-                self.send_request_to_core(core, request, turn)
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
@@ -183,53 +171,4 @@ impl HomeState {
         self.cx.env.queues.send(raft_core, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(())
     }
-}
-
-impl ConfigListeners {
-    /// Lists this core's config listeners from position `from`: first those on gRPC connections,
-    /// then the held long polls. A client address is repeated for each of its listeners.
-    pub(crate) fn list_listeners(
-        &self,
-        cx: &Context,
-        filter: &ListenerFilter,
-        from: u32,
-    ) -> CallResult {
-        let (mut found, records) = (Vec::new(), &self.listeners.records());
-        let last = from.saturating_add(INSPECTION_VISITS_MAX as u32);
-        let ip = |conn| cx.conns.at(conn).map(Connection::client_ip_text).unwrap_or_default();
-        let end = match filter {
-            ListenerFilter::Config(key) => {
-                let config = self.listeners.find_topic(key).map(|at| &self.listeners.topics()[at]);
-                let all = config.map_or(&[][..], |config| &config.subscribers);
-                let page = all.iter().take(last as usize).skip(from as usize);
-                let page = page.map(|index| &records[*index]);
-                found.extend(page.map(|it| (ip(it.conn), md5_text(&it.client))));
-                all.len() as u32
-            }
-            ListenerFilter::Client(address) => {
-                let page =
-                    (from..last.min(records.index_bound())).filter_map(|index| records.get(index));
-                found.extend(page.filter(|it| *ip(it.conn) == **address).map(|it| {
-                    (group_key(&self.listeners.topics()[it.topic].key), md5_text(&it.client))
-                }));
-                records.index_bound()
-            }
-        };
-        match filter {
-            _ if last < end => return CallResult::Listeners { found, next: Some(last) },
-            ListenerFilter::Config(key) => {
-                for (labels, md5) in self.polls.pollers(key) {
-                    found.push((labels.client_ip.to_owned(), to_hex_or_empty(md5)))
-                }
-            }
-            ListenerFilter::Client(ip) => {
-                self.polls.for_each_polled_config(ip, |key, md5| found.push((group_key(key), md5)));
-            }
-        }
-        CallResult::Listeners { found, next: None }
-    }
-}
-
-fn md5_text(listener: &Listener) -> String {
-    to_hex_or_empty(listener.md5)
 }

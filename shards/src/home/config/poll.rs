@@ -12,7 +12,7 @@ pub mod respond;
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
-use crate::config::md5::{Md5, to_hex_or_empty};
+use crate::config::md5::Md5;
 use crate::config::table::Tables;
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::{END, Slab};
@@ -283,13 +283,13 @@ impl PollTable {
     pub(crate) fn for_each_polled_config(
         &self,
         client_ip: &str,
-        mut visit: impl FnMut(&ConfigKey, String),
+        mut visit: impl FnMut(&ConfigKey, Option<Md5>),
     ) {
         for (_, held) in self.held.iter().filter(|(_, held)| *held.client_ip == *client_ip) {
             let mut next = held.first_entry;
             while let Some(link) = self.entries.get(next) {
                 next = link.next;
-                visit(&self.configs[link.config].key, to_hex_or_empty(link.md5));
+                visit(&self.configs[link.config].key, link.md5);
             }
         }
     }

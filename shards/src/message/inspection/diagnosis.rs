@@ -17,6 +17,8 @@ pub enum DiagnosisQuery {
     SuspectConfigs { polls: bool, from: u32, namespaces: Arc<BTreeSet<Box<str>>> },
     /// A page of a topic's subscribers or listeners. The last page also has the HTTP clients.
     Watchers { topic: Topic, address: Option<Box<str>>, from: u32 },
+    /// A page of the configs that an address listens to. The last page also has its long polls.
+    ListenedAt { address: Box<str>, from: u32 },
     /// The clients of these connections of this core.
     Clients { conns: Vec<ConnKey> },
     /// A page of those addresses that a connection comes from or reports as its own.
@@ -32,6 +34,11 @@ pub enum DiagnosisReply {
     },
     Watchers {
         rows: Vec<Watcher>,
+        next: Option<u32>,
+    },
+    /// Each config with the MD5 of the client's copy.
+    ListenedAt {
+        rows: Vec<(ConfigKey, Option<Md5>)>,
         next: Option<u32>,
     },
     /// `None` for a closed connection.

@@ -7,13 +7,13 @@ use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, memory, unexpected_result};
+use crate::http_api::{Api, CallError, memory};
+use nacre_node::reactor::scan::{self, PagedQuery};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::config::md5::{Md5, to_hex_or_empty};
 use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
-use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{Call as ConfigCall, ListenerFilter};
-use nacre_shards::message::result::CallResult;
+use nacre_shards::response::config::group_key;
 use nacre_shards::validate;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -95,40 +95,34 @@ pub async fn local_listeners(
     api: &Api,
     filter: &ListenerQuery,
 ) -> Result<Map<String, Value>, CallError> {
-    let filters = match filter {
+    let mut all = Map::new();
+    match filter {
         ListenerQuery::To((namespace, group, data_id)) => {
             let key = ConfigKey::new(ConfigName { data_id, group, namespace })?;
-            api.tables.served_names(key).into_iter().map(ListenerFilter::Config).collect()
+            for config in api.tables.served_names(key) {
+                let query = scan::Listeners { config };
+                add_rows(api, query, |it| (it.client.address, it.md5), &mut all).await?;
+            }
         }
-        ListenerQuery::Client(ip) => vec![ListenerFilter::Client(ip.as_str().into())],
-    };
-    let mut all = Map::new();
-    for filter in filters {
-        visit_listeners(api, &filter, &mut |name, md5| drop(all.insert(name, md5.into()))).await?;
+        ListenerQuery::Client(ip) => {
+            let query = scan::ListenedAt { address: ip.as_str().into() };
+            add_rows(api, query, |(key, md5)| (group_key(&key), md5), &mut all).await?;
+        }
     }
     Ok(all)
 }
 
-async fn visit_listeners(
+async fn add_rows<T>(
     api: &Api,
-    filter: &ListenerFilter,
-    visit: &mut dyn FnMut(String, String),
+    query: impl PagedQuery<Page = Vec<T>>,
+    entry: fn(T) -> (String, Option<Md5>),
+    all: &mut Map<String, Value>,
 ) -> Result<(), CallError> {
-    let mut visited = 0;
-    for core in api.core_query.cores() {
-        let mut position = Some(0);
-        while let Some(from) = position {
-            let call = ConfigCall::Listeners { core, filter: filter.clone(), from };
-            match api.call_shard(Call::Config(call)).await? {
-                CallResult::Listeners { found, next } => {
-                    visited += found.len();
-                    for_each(found, |(name, md5)| visit(name, md5)).await;
-                    position = next;
-                }
-                other => return Err(unexpected_result(&other)),
-            }
-            memory::check_memory_for_rows(visited)?;
-        }
+    let mut pages = api.core_query.scan(query);
+    while let Some(rows) = pages.next_page().await? {
+        let entries = rows.into_iter().map(entry);
+        for_each(entries, |(name, md5)| drop(all.insert(name, to_hex_or_empty(md5).into()))).await;
+        memory::check_memory_for_rows(all.len())?;
     }
     Ok(())
 }

@@ -2,12 +2,14 @@ use super::*;
 use crate::config::rules::ConfigSettings;
 use crate::config::switches::PollSwitches;
 use crate::home::config::fixture::ConfigFixture;
+use crate::inspect::diagnosis::list_listened_at;
 use crate::key::ConfigName;
 use crate::limits::{POLL_MS_MAX, POLLS_PER_TURN_MAX};
 use crate::message::Message;
 use crate::message::call::Call;
-use crate::message::config::{Call as ConfigCall, ListenerFilter};
+use crate::message::config::Call as ConfigCall;
 use crate::message::effect::Effect;
+use crate::message::inspection::diagnosis::DiagnosisReply;
 use crate::message::result::{CallResult, ErrorKind};
 use crate::settings::Settings;
 use crate::validate::poll::{parse_items, poll_hold_time_ms};
@@ -245,25 +247,18 @@ fn listener_queries_include_held_polls() {
     poll(&mut node, 1, poll_request(vec![item("a", MD5_OF_ONE), item("b", "")]));
     let conn = node.connect_client_with(3, "192.0.2.3", &[]);
     node.listen(conn, "a", "\"\"", MD5_OF_ONE);
-    let found = |node: &ConfigFixture, filter: ListenerFilter| match node
-        .core
-        .home
-        .listeners
-        .list_listeners(&node.core.home.cx, &filter, 0)
+    let one = (config_key("a"), Some(Md5::digest("one")));
+
+    for (address, expected) in
+        [("192.0.2.2", vec![one.clone(), (config_key("b"), None)]), ("192.0.2.3", vec![one])]
     {
-        CallResult::Listeners { mut found, next: None } => {
-            found.sort();
-            found
-        }
-        other => panic!("{other:?}"),
-    };
-    let pair = |name: &str, md5: &str| (name.to_owned(), md5.to_owned());
-    let all = [pair("192.0.2.2", MD5_OF_ONE), pair("192.0.2.3", MD5_OF_ONE)];
-    assert_eq!(found(&node, ListenerFilter::Config(config_key("a"))), all);
-    let expected = [pair("a+g+public", MD5_OF_ONE), pair("b+g+public", "")];
-    assert_eq!(found(&node, ListenerFilter::Client("192.0.2.2".into())), expected);
-    let expected = [pair("a+g+public", MD5_OF_ONE)];
-    assert_eq!(found(&node, ListenerFilter::Client("192.0.2.3".into())), expected);
+        let reply = list_listened_at(&node.core.home, address, 0);
+        let DiagnosisReply::ListenedAt { rows, next: None } = reply else { panic!("{reply:?}") };
+        assert!(
+            rows.len() == expected.len() && expected.iter().all(|it| rows.contains(it)),
+            "{rows:?}"
+        );
+    }
 }
 
 /// For each recent config change, returns (clients notified, clients that polled again).
