@@ -21,6 +21,7 @@ use nacre_api::local_admin::{
     status, trace, users, verify,
 };
 use nacre_auth::password::{self, Password};
+use nacre_messages::verdict::Verdict;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
@@ -297,7 +298,10 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
         NodeCommand::Trace { action, json, .. } => {
             let request = Request::Trace(trace_target(action, namespace));
             let (parts, head) = collect_parts(target, &request)?;
-            let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            let exit = match completeness(&head) {
+                Verdict::Yes if head["exists"] != true => Verdict::No.exit_code(),
+                verdict => verdict.exit_code(),
+            };
             let output = trace::trace_json(&parts, &head);
             Ok((to_output(*json, &output, || trace::format_trace(&parts, &head)), exit))
         }
@@ -398,15 +402,25 @@ fn show_store_state(path: &Path, as_json: bool) -> ToolResult {
 
 fn show_store_states(cluster: &Cluster<'_>, as_json: bool) -> ToolResult {
     let (mut nodes, mut sections) = (Vec::new(), Vec::new());
+    let mut verdict = Verdict::Yes;
     for (address, result) in cluster.send_to_all(&Request::Store)? {
         let (node, text) = match result {
             Ok(store) => (json!({ "address": address, "store": store }), inspect::to_text(&store)),
-            Err(it) => (json!({ "address": address, "error": it.text }), format!("{}\n", it.text)),
+            Err(it) => {
+                verdict = Verdict::Unknown;
+                (
+                    json!({ "address": address, "error": it.text }),
+                    format!("UNREACHABLE: {}\n", it.text),
+                )
+            }
         };
         nodes.push(node);
         sections.push(if address.is_empty() { text } else { format!("{address}:\n{text}") });
     }
-    Ok((to_output(as_json, &json!({ "nodes": nodes }), || sections.join("\n")), EXIT_OK))
+    Ok((
+        to_output(as_json, &json!({ "nodes": nodes }), || sections.join("\n")),
+        verdict.exit_code(),
+    ))
 }
 
 fn show_inspection_list(target: &Target<'_>, action: &InspectAction, as_json: bool) -> ToolResult {
@@ -431,7 +445,14 @@ fn show_inspection_list(target: &Target<'_>, action: &InspectAction, as_json: bo
         }
         false => lists::format_table(name, &parts, &done),
     };
-    Ok((text, EXIT_OK))
+    Ok((text, completeness(&done).exit_code()))
+}
+
+/// Unknown if the end of a response names a node or a core whose part is missing.
+fn completeness(done: &Value) -> Verdict {
+    let lacks_nodes = done["silent_nodes"].as_object().is_some_and(|it| !it.is_empty());
+    let lacks_cores = done["silent_cores"].as_array().is_some_and(|it| !it.is_empty());
+    if lacks_nodes || lacks_cores { Verdict::Unknown } else { Verdict::Yes }
 }
 
 fn send_write_request(target: &Target<'_>, request: &Request) -> ToolResult {

@@ -22,6 +22,10 @@ pub fn start_cluster() -> (Nodes, Cli, String) {
     (nodes, cli, token)
 }
 
+pub fn wait_until_healthy(cli: &Cli) {
+    until("the cluster is healthy", || cli.spawn("status", "").wait_exit_code() == Some(0));
+}
+
 pub fn subscribe(node: &Server, token: &str) -> Client {
     let client = grpc::client(node);
     let body = json!({
@@ -52,11 +56,12 @@ fn inspection_covers_all_nodes_and_names_those_that_are_missing() {
     until("all subscribers", || cli.json("inspect services")["services"][0]["subscribers"] == 3);
     assert_eq!(cli.json("trace service orders")["told"].as_array().unwrap().len(), 3);
     assert_eq!(cli.json("inspect")["nodes"].as_array().unwrap().len(), 3);
+    wait_until_healthy(&cli);
     assert_eq!(cli.json("status")["nodes"][2]["status"]["clients"], 1);
 
     nodes.nodes[2].kill();
     let missing = format!("node {} IS UNREACHABLE", nodes.nodes[2].address());
-    assert_contains(&cli.ok("inspect clients"), &missing);
+    assert_contains(&cli.exits(2, "inspect clients").stdout, &missing);
 }
 
 #[test]
@@ -74,6 +79,7 @@ fn users_members_events_and_backups_work_remotely_and_are_audited() {
     assert_contains(&cli.ok("user list"), "alice");
     let leader = nodes.nodes[1].address();
     assert_contains(&cli.ok(&format!("cluster transfer-leader {leader}")), "is the leader");
+    wait_until_healthy(&cli);
     assert_contains(&cli.ok("cluster status"), &leader);
 
     cli.ok("backup saved");

@@ -1,9 +1,8 @@
 //! The `--json` outputs keep the fields of the last release, which `json_outputs.txt` lists. To
 //! regenerate it, run this test with `NACRE_BLESS=1` and that release in `NACRE_BIN`.
 
-use super::administration::{start_cluster, subscribe};
+use super::administration::{start_cluster, subscribe, wait_until_healthy};
 use crate::wire::auth::post;
-use nacre_testkit::wait::until;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,7 +24,7 @@ fn collect_fields(path: &str, value: &Value, all: &mut BTreeSet<String>) {
 #[test]
 fn released_fields_are_still_printed() {
     let (cluster, cli, token) = start_cluster();
-    until("the cluster is healthy", || cli.spawn("status", "").wait_exit_code() == Some(0));
+    wait_until_healthy(&cli);
     cli.put_config("a --wait", "1");
     let register = "/nacos/v1/ns/instance?serviceName=orders&ip=127.0.0.1&ephemeral=false";
     post(

@@ -3,6 +3,7 @@
 use nacre_testkit::certificates::Certificates;
 use nacre_testkit::http::request;
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::skip::skipped;
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::network::Link;
 use nacre_testkit::testbed::{Testbed, wait_for, wait_until};
@@ -11,7 +12,7 @@ use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The node that remote observers ask, and the node that has the fault.
@@ -20,6 +21,18 @@ const FAULTY: usize = 2;
 
 const SECRET: &str = "the shared secret of the testbed\n";
 const KEY_SETTING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
+
+const CLUSTER_WIDE_COMMANDS: [&str; 9] = [
+    "problems",
+    "inspect",
+    "inspect clients",
+    "inspect services",
+    "inspect configs",
+    "trace config a",
+    "trace service a",
+    "explain config a",
+    "explain service a",
+];
 
 struct Cluster {
     bed: Testbed,
@@ -35,6 +48,10 @@ fn run_remote(server: &str, token: &str, line: &str) -> ToolOutput {
 
 impl Cluster {
     fn start() -> Self {
+        Self::start_with_last_node(binary())
+    }
+
+    fn start_with_last_node(binary: PathBuf) -> Self {
         let settings = ["nacos.core.auth.enabled=true", "nacos.plugin.control.manager.type=nacos"];
         let mut bed = Testbed::new(3, &settings);
         let certificates = [(); 3].map(|()| Certificates::generate());
@@ -44,6 +61,7 @@ impl Cluster {
             bed[node].settings.push(format!("nacre.cluster.secret.file={}", secret.display()));
             bed[node].settings.extend(files.grpc_arguments().into_iter().filter(|it| it != "-D"));
         }
+        bed[FAULTY].binary = binary;
         bed.start_three_nodes();
 
         let create = |arguments: &[&str], name| {
@@ -114,6 +132,23 @@ impl Cluster {
         }
     }
 
+    fn create_config_and_service(&self) {
+        let address = self.bed[ASKED].endpoint().http_address();
+        let instance = format!(
+            "ns/instance?serviceName=a&ip={}&port={}&ephemeral=false",
+            address.ip(),
+            address.port()
+        );
+        for path in ["cs/configs?dataId=a&group=DEFAULT_GROUP&content=1", &instance] {
+            request(address, "POST", &format!("/nacos/v1/{path}"))
+                .header("accessToken", &self.administrator)
+                .send_ok();
+        }
+        wait_until("a usable instance", || {
+            self.run(&self.administrator, "explain service a").exit == 0
+        });
+    }
+
     fn expect_health(&self) {
         self.wait_for_observers(FAULTY, true);
     }
@@ -171,22 +206,17 @@ fn frozen_node_makes_every_answer_partial() {
     let cluster = Cluster::start();
     let token = &cluster.administrator;
     let frozen = cluster.bed[FAULTY].address();
+    cluster.create_config_and_service();
     cluster.bed[FAULTY].signal(Signal::STOP);
     assert_ne!(cluster.run("", "status").exit, 0);
     cluster.expect_fault(ASKED, &format!("{frozen}: UNKNOWN"));
 
-    cluster.run(token, "problems").assert_exit(2, &frozen);
-    for line in [
-        "inspect clients",
-        "inspect services",
-        "inspect configs",
-        "trace config a",
-        "trace service a",
-        "explain config a",
-        "explain service a",
-    ] {
-        let text = cluster.run(token, line).stdout;
-        assert!(text.contains(&format!("{frozen} IS UNREACHABLE")), "{line}: {text}");
+    for line in CLUSTER_WIDE_COMMANDS {
+        let ToolOutput { exit, stdout, .. } = cluster.run(token, line);
+        assert!(
+            exit == 2 && stdout.contains(&frozen) && stdout.contains("UNREACHABLE"),
+            "{line}: {exit} {stdout}"
+        );
     }
     for path in [
         "nacre/clients",
@@ -312,4 +342,23 @@ fn cluster_status_fails_before_the_bootstrap() {
     bed[0].start();
     wait_until("the node responds", || bed[0].status().code == Some(1));
     tool::run(&mut bed[0].command(&["cluster", "status"])).assert_exit(1, "the node is starting");
+}
+
+#[test]
+#[ignore = "needs an earlier release: tests/run --part upgrade"]
+fn cluster_with_an_earlier_release_answers_every_command() {
+    let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
+        return skipped("NACRE_OLD_BIN is not set");
+    };
+    let cluster = Cluster::start_with_last_node(old.into());
+    cluster.create_config_and_service();
+    cluster.wait_for_observers(ASKED, true);
+
+    for node in [ASKED, FAULTY] {
+        let server = cluster.bed[node].endpoint().http_address().to_string();
+        for line in CLUSTER_WIDE_COMMANDS.into_iter().chain(["status", "cluster status"]) {
+            wait_until(line, || run_remote(&server, &cluster.administrator, line).exit == 0);
+        }
+        assert_eq!(run_remote(&server, "", "status").exit, if node == ASKED { 0 } else { 2 });
+    }
 }

@@ -19,14 +19,15 @@ export function ProblemsPage({ query }: PageProps) {
     value: id,
     label: id ? me.namespaceTitle(id) : t.allNamespaces,
   }));
-  const empty =
-    namespaceId || client ? (
-      <NoResults onClear={() => filter({ namespaceId: null, client: null })} />
-    ) : (
-      <Empty icon={CircleCheck} tone="success" title={t.noProblems}>
-        {t.noProblemsHint}
-      </Empty>
-    );
+  const empty = problems.data?.silent.length ? (
+    <Empty title={t.noneReported} />
+  ) : namespaceId || client ? (
+    <NoResults onClear={() => filter({ namespaceId: null, client: null })} />
+  ) : (
+    <Empty icon={CircleCheck} tone="success" title={t.noProblems}>
+      {t.noProblemsHint}
+    </Empty>
+  );
   return (
     <Page title={t.problems} subtitle={t.problemsHint}>
       {namespaceId && <UnknownNamespace namespace={namespaceId} section="services" />}

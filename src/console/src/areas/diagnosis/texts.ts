@@ -316,6 +316,7 @@ export const t = defineTexts(
     namespaceFilter: "Filter by namespace",
     allNamespaces: "All namespaces",
     noProblems: "No client problems",
+noneReported: "Unknown: the nodes that responded report no problem",
     noProblemsHint:
       "Failed logins, denied requests, and names that are probably mistyped appear here.",
     unavailable: "This node does not report client problems to you",
@@ -348,6 +349,7 @@ export const t = defineTexts(
     namespaceFilter: "按命名空间筛选",
     allNamespaces: "所有命名空间",
     noProblems: "没有客户端问题",
+noneReported: "未知：已响应的节点未报告问题",
     noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",
     unavailable: "无法从此节点获取客户端问题",
     kinds: KINDS_ZH,
