@@ -36,8 +36,6 @@ pub(crate) struct NodeHealth {
 pub(crate) struct Assessment {
     started_at: Instant,
     pub cluster: ClusterHealth,
-    /// The differing settings, as they affect this node's own status.
-    pub local_findings: Vec<HealthFinding>,
 }
 
 /// The latest assessment, shared by all cores.
@@ -72,7 +70,7 @@ impl HealthState {
             || self.latest().is_none_or(|it| now() >= it.started_at + INTERVAL)
     }
 
-    /// Combines the reports of all members, this node's first.
+    /// Combines the reports of all members.
     pub(crate) fn publish(&self, started_at: Instant, reports: &[(String, NodeHealth)]) {
         let mut findings = Vec::new();
         for (node, report) in reports {
@@ -81,16 +79,10 @@ impl HealthState {
 
         findings.sort_by(|one, other| one.node.cmp(&other.node));
 
-        let mut local_findings = Vec::new();
-        for difference in settings::compare(reports) {
-            // A rolling restart waits for the status of the node that it has just changed.
-            let verdict = if difference.is_new_here { Verdict::Yes } else { Verdict::No };
-            local_findings.push(HealthFinding { verdict, ..difference.finding.clone() });
-            findings.push(difference.finding);
-        }
+        findings.extend(settings::compare(reports));
 
         let cluster = ClusterHealth::new(findings);
-        self.latest.store(Some(Arc::new(Assessment { started_at, cluster, local_findings })));
+        self.latest.store(Some(Arc::new(Assessment { started_at, cluster })));
     }
 }
 

@@ -166,6 +166,9 @@ pub enum NodeCommand {
         /// Print JSON
         #[arg(long)]
         json: bool,
+        /// Exit with 0 although settings differ between members, while you change them node by node
+        #[arg(long)]
+        ignore_settings: bool,
         #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },

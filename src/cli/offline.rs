@@ -128,8 +128,8 @@ fn dispatch_node_command(
     };
 
     let client = remote::connect(tool, &resolved).map_err(fatal)?;
-    if let NodeCommand::Status { json, .. } = tool {
-        return remote::run_status(&client, *json);
+    if let NodeCommand::Status { json, ignore_settings, .. } = tool {
+        return remote::run_status(&client, *json, *ignore_settings);
     }
     let namespace = get_variable(&resolved.environment, variable::NAMESPACE).unwrap_or(PUBLIC);
     print_result(run_node_command(tool, &Target::Cluster(Cluster(&client)), namespace))
@@ -283,9 +283,9 @@ fn run_local_command(
 /// Runs a command that consists of requests. `namespace` is the default one.
 fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) -> ToolResult {
     match tool {
-        NodeCommand::Status { json, .. } => {
+        NodeCommand::Status { json, ignore_settings, .. } => {
             let (_, status) = collect_parts(target, &Request::Status)?;
-            let exit = status::read_health(&status).verdict.exit_code();
+            let exit = status::read_health(&status).exit_code(*ignore_settings);
             Ok((to_output(*json, &status, || status::format_text(&status)), exit))
         }
         NodeCommand::Inspect { action: None, json, .. } => match target {

@@ -91,7 +91,11 @@ pub fn connect(tool: &NodeCommand, resolved: &Resolved) -> Result<Client, Error>
     nacre_remote::connect(&connection, &build_context(&connection, false, resolved)?)
 }
 
-pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
+pub fn run_status(
+    client: &Client,
+    json: bool,
+    ignore_settings: bool,
+) -> Result<ExitCode, FatalError> {
     // Only administrators may read the nodes, and only those of this release.
     let nodes = || {
         let results = Cluster(client).send_to_all(&Request::Status);
@@ -99,7 +103,9 @@ pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
             |error: &CommandError| note(&format!("the nodes are not listed: {}", error.text));
         results.inspect_err(skipped).ok().map(summarize_nodes)
     };
-    into_exit_code(nacre_remote::status(client, json, nodes))
+    into_exit_code(
+        nacre_remote::status(client, json, nodes).map(|it| it.exit_code(ignore_settings)),
+    )
 }
 
 fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {

@@ -5,6 +5,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The checks that fail if members differ in a setting: for long, or since a recent change.
+pub const SETTINGS_CHECK: &str = "settings";
+pub const ROLLING_CHANGE_CHECK: &str = "rolling-change";
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterHealth {
@@ -31,6 +35,13 @@ impl ClusterHealth {
         Self { verdict, findings }
     }
 
+    /// The exit code of `nacre status`.
+    pub fn exit_code(&self, ignore_settings: bool) -> u8 {
+        let counted =
+            self.findings.iter().filter(|it| !(ignore_settings && it.is_about_settings()));
+        counted.map(|it| it.verdict).max().unwrap_or(Verdict::Yes).exit_code()
+    }
+
     /// Keeps only the names of the checks that did not pass.
     pub fn without_details(&self) -> Self {
         let failed = self.findings.iter().filter(|it| it.verdict != Verdict::Yes);
@@ -50,6 +61,10 @@ impl HealthFinding {
     /// Evidence that could not be read.
     pub fn unreadable(message: impl Into<String>) -> Self {
         Self::new(Verdict::Unknown, "unreadable", message)
+    }
+
+    pub fn is_about_settings(&self) -> bool {
+        [SETTINGS_CHECK, ROLLING_CHANGE_CHECK].contains(&&*self.check)
     }
 
     pub fn on_node(self, node: &str) -> Self {

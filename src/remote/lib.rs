@@ -34,6 +34,7 @@ use config::content::FormatCheck;
 pub use error::Error;
 use error::SUCCESS;
 use http::Auth;
+use nacre_messages::health::ClusterHealth;
 use nacre_shards::key::PUBLIC;
 use output::Output;
 use serde_json::json;
@@ -124,7 +125,7 @@ pub fn status(
     client: &Client,
     json: bool,
     nodes: impl FnOnce() -> Option<NodeStatuses>,
-) -> Result<u8, Error> {
+) -> Result<ClusterHealth, Error> {
     status::run(client, Output { json }, nodes)
 }
 

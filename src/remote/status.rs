@@ -61,7 +61,7 @@ pub fn run(
     client: &Client,
     output: Output,
     nodes: impl FnOnce() -> Option<NodeStatuses>,
-) -> Result<u8, Error> {
+) -> Result<ClusterHealth, Error> {
     let cluster_id = client.fetch_cluster_id()?;
     let servers = parallel::map(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
@@ -115,7 +115,7 @@ pub fn run(
         }
         text
     })?;
-    Ok(health.verdict.exit_code())
+    Ok(health)
 }
 
 fn server_status(http: &HttpClient, cluster_id: &str) -> Value {

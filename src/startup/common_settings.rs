@@ -4,6 +4,8 @@ use crate::settings::certificates::ClientAuthMode;
 use crate::settings::{Settings, keys};
 use nacre_auth::token::TokenSigner;
 use nacre_node::telemetry::members::Members;
+use serde_json::json;
+use std::collections::BTreeSet;
 
 /// Records the values in effect, so that two spellings of a value are equal. A setting without
 /// effect is omitted, and so is not compared.
@@ -19,6 +21,26 @@ pub fn record(settings: &Settings, members: &Members) {
     if auth.clients || auth.admin || auth.console {
         set(&keys::AUTH_TYPE, &[auth.directory.is_some().into(), auth.oidc.is_some().into()]);
         record_signing_key(members, auth.signer.as_ref());
+    }
+
+    // The policy service may be a sidecar, so its address may differ.
+    set(&keys::EXT_AUTHZ, &[auth.ext_authz.is_some().into()]);
+    if let Some(policy) = &auth.ext_authz {
+        let namespaces = json!(BTreeSet::from_iter(&policy.namespaces));
+        set(&keys::EXT_AUTHZ_NAMESPACES, namespaces.to_string().as_bytes());
+        set(&keys::EXT_AUTHZ_FAILURE, &[policy.fail_open.into()]);
+    }
+
+    let quotas = &settings.memory.quotas;
+    for (key, quota) in
+        [(&keys::INSTANCE_QUOTA, &quotas.instances), (&keys::STORAGE_QUOTA, &quotas.stored_bytes)]
+    {
+        set(key, json!([quota.default, quota.by_namespace]).to_string().as_bytes());
+    }
+    set(&keys::CAPACITY_CHECK, &[settings.config.quotas.is_some().into()]);
+    let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
+    for (key, quota) in quota_keys.into_iter().zip(settings.config.quotas.into_iter().flatten()) {
+        set(key, &quota.to_le_bytes());
     }
 
     for (port, [enabled, plaintext, mutual]) in [

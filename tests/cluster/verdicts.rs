@@ -158,25 +158,24 @@ impl Cluster {
         self.bed[FAULTY].start();
     }
 
-    fn check_setting(&mut self, setting: &str, local: usize, reason: &str) {
+    fn check_setting(&mut self, setting: &str, reason: &str) {
         self.bed[FAULTY].settings.push(setting.to_owned());
         self.restart();
-        self.expect_fault(local, reason);
-        if local == ASKED {
-            wait_until("a rolling change may continue", || {
-                self.bed[FAULTY].status().code == Some(0)
-            });
-        }
+        self.expect_fault(FAULTY, reason);
+        wait_until("--ignore-settings ignores nothing else", || {
+            self.bed[FAULTY].run(&["status", "--ignore-settings"]).is_ok()
+                == reason.contains("rolling-change")
+        });
 
         self.bed[FAULTY].settings.pop();
         self.restart();
         self.expect_health();
     }
 
-    fn check_file(&self, path: impl AsRef<Path>, content: &str, local: usize, reason: &str) {
+    fn check_file(&self, path: impl AsRef<Path>, content: &str, reason: &str) {
         let original = fs::read(&path).unwrap_or_default();
         fs::write(&path, content).unwrap();
-        self.expect_fault(local, reason);
+        self.expect_fault(FAULTY, reason);
 
         fs::write(&path, original).unwrap();
         self.expect_health();
@@ -239,15 +238,16 @@ fn differing_settings() {
     let mut cluster = Cluster::start();
     let secret = cluster.bed.path_in_home("secret-2");
     let rotated = format!("{SECRET}the next secret of the testbed\n");
-    cluster.check_file(secret, &rotated, ASKED, "nacre.cluster.secret ");
+    cluster.check_file(secret, &rotated, "nacre.cluster.secret ");
 
     for (key, value) in [
         (KEY_SETTING, "c2lnbmluZyBrZXkgb2Ygb25lIG5vZGUgb2YgdGhlIHRlc3RiZWQh"),
         ("nacos.remote.server.rpc.tls.enableTls", "false"),
         ("nacos.core.auth.admin.enabled", "false"),
+        ("nacre.quota.instances", "10"),
     ] {
-        let reason = format!("{key} has changed on {}", cluster.bed[FAULTY].address());
-        cluster.check_setting(&format!("{key}={value}"), ASKED, &reason);
+        let reason = format!("rolling-change: {key} differs on {}", cluster.bed[FAULTY].address());
+        cluster.check_setting(&format!("{key}={value}"), &reason);
     }
 }
 
@@ -257,28 +257,22 @@ fn unusable_files() {
     let [certificate, key] =
         ["server", "server-key"].map(|it| cluster.certificates[FAULTY].path(it));
     let other = fs::read_to_string(cluster.certificates[ASKED].path("server")).unwrap();
-    cluster.check_file(&certificate, &other, FAULTY, &certificate);
+    cluster.check_file(&certificate, &other, &certificate);
 
     let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
     params.not_after = date_time_ymd(2020, 1, 1);
     let key = KeyPair::from_pem(&fs::read_to_string(key).unwrap()).unwrap();
-    cluster.check_file(
-        &certificate,
-        &params.self_signed(&key).unwrap().pem(),
-        FAULTY,
-        "ALERT certificate",
-    );
+    cluster.check_file(&certificate, &params.self_signed(&key).unwrap().pem(), "ALERT certificate");
 
     cluster.check_file(
         cluster.bed.path_in_home("secret-2"),
         "short",
-        FAULTY,
         "ALERT reload-cluster-secret",
     );
 
     let rules = cluster.bed[FAULTY].data.join("connection");
     fs::create_dir_all(&rules).unwrap();
-    cluster.check_file(rules.join("limitRule"), "{", FAULTY, "ALERT reload-rules");
+    cluster.check_file(rules.join("limitRule"), "{", "ALERT reload-rules");
 }
 
 #[test]
@@ -286,7 +280,7 @@ fn exhausted_resources() {
     let mut cluster = Cluster::start();
     let leader = format!("cluster transfer-leader {}", cluster.bed[ASKED].address());
     cluster.run(&cluster.administrator, &leader).expect_ok();
-    cluster.check_setting("nacre.store.reserve-bytes=1125899906842624", FAULTY, "ALERT disk-full");
+    cluster.check_setting("nacre.store.reserve-bytes=1125899906842624", "ALERT disk-full");
 
     cluster.bed[FAULTY].disk.set_fault(Some(DiskFault::SyncError));
     cluster.run(&cluster.administrator, "namespace create dev").expect_ok();

@@ -1,7 +1,7 @@
 //! Compares the members' fingerprints of the settings that must be equal.
 
 use super::NodeHealth;
-use nacre_messages::health::HealthFinding;
+use nacre_messages::health::{HealthFinding, ROLLING_CHANGE_CHECK, SETTINGS_CHECK};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,18 +12,12 @@ const ROLLING_MS: u64 = 10 * 60_000;
 /// Of two values that took effect within this time, neither is the newer one.
 const SIMULTANEOUS_MS: u64 = 1_000;
 
-pub struct Difference {
-    pub finding: HealthFinding,
-    /// Whether the first node has just changed the setting, and others have yet to follow.
-    pub is_new_here: bool,
-}
-
-pub fn compare(reports: &[(String, NodeHealth)]) -> Vec<Difference> {
+pub fn compare(reports: &[(String, NodeHealth)]) -> Vec<HealthFinding> {
     let keys: BTreeSet<_> = reports.iter().flat_map(|(_, it)| it.settings.keys()).collect();
     keys.into_iter().filter_map(|key| compare_setting(key, reports)).collect()
 }
 
-fn compare_setting(key: &str, reports: &[(String, NodeHealth)]) -> Option<Difference> {
+fn compare_setting(key: &str, reports: &[(String, NodeHealth)]) -> Option<HealthFinding> {
     let values = || reports.iter().filter_map(|(node, it)| Some((&**node, it.settings.get(key)?)));
     let mut groups = BTreeMap::<u64, BTreeSet<&str>>::new();
     for (node, value) in values() {
@@ -47,16 +41,8 @@ fn compare_setting(key: &str, reports: &[(String, NodeHealth)]) -> Option<Differ
     let others: BTreeSet<_> =
         values().map(|(node, _)| node).filter(|it| !named.contains(it)).collect();
     let [named, others] = [named, &others].map(|it| Vec::from_iter(it.iter().copied()).join(", "));
-    let (check, message) = match newest {
-        Some(_) => {
-            ("rolling-change", format!("{key} has changed on {named}, but not yet on {others}"))
-        }
-        None => ("settings", format!("{key} differs on {named} from {others}")),
-    };
-    Some(Difference {
-        finding: HealthFinding::new(Verdict::No, check, message),
-        is_new_here: reports[0].1.settings.get(key).is_some_and(is_new),
-    })
+    let check = if newest.is_some() { ROLLING_CHANGE_CHECK } else { SETTINGS_CHECK };
+    Some(HealthFinding::new(Verdict::No, check, format!("{key} differs on {named} from {others}")))
 }
 
 #[cfg(test)]
@@ -68,11 +54,8 @@ mod tests {
         // Each node has a fingerprint and its age in seconds.
         for (nodes, expected) in [
             ([(1, 5), (1, 900), (1, 900)], None),
-            ([(2, 5), (1, 900), (1, 900)], Some(("k has changed on a, but not yet on b, c", true))),
-            (
-                [(1, 900), (2, 700), (2, 5)],
-                Some(("k has changed on b, c, but not yet on a", false)),
-            ),
+            ([(2, 5), (1, 900), (1, 900)], Some(("k differs on a from b, c", true))),
+            ([(1, 900), (2, 700), (2, 5)], Some(("k differs on b, c from a", true))),
             ([(2, 700), (2, 700), (1, 900)], Some(("k differs on c from a, b", false))),
             ([(2, 5), (1, 5), (1, 5)], Some(("k differs on a from b, c", false))),
         ] {
@@ -87,7 +70,9 @@ mod tests {
 
             let differences = compare(&reports);
             assert_eq!(
-                differences.first().map(|it| (&*it.finding.message, it.is_new_here)),
+                differences
+                    .first()
+                    .map(|it| (&*it.finding.message, it.check == ROLLING_CHANGE_CHECK)),
                 expected
             );
         }

@@ -40,7 +40,10 @@ async fn check_node(context: &AdminContext) -> ClusterHealth {
     if context.members.snapshot().len() > 1 {
         let fresh = context.health.refresh(COMPARISON_TIMEOUT).await;
         differences = match fresh.or_else(|| context.health.latest()) {
-            Some(assessment) => assessment.local_findings.clone(),
+            Some(assessment) => {
+                let all = assessment.cluster.findings.iter();
+                all.filter(|it| it.is_about_settings()).cloned().collect()
+            }
             None => vec![HealthFinding::unreadable("the members' settings were not compared")],
         };
     }

@@ -7,7 +7,7 @@ use crate::http_api::{Api, CallError};
 use futures_lite::future;
 use futures_util::future::join_all;
 use nacre_messages::admin::Request;
-use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth};
+use nacre_messages::health::{ClusterHealth, HealthFinding, SETTINGS_CHECK, StatusHealth};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::FingerprintKey;
@@ -79,7 +79,7 @@ async fn peer_health(api: &Api, member: &Member, key: FingerprintKey) -> NodeHea
         Some(status) => {
             let remark = "not compared, because the node runs an earlier release";
             let mut findings = status.into_findings();
-            findings.push(HealthFinding::new(Verdict::Yes, "settings", remark));
+            findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, remark));
             findings
         }
         None => vec![HealthFinding::unreadable("the node does not report its health")],
