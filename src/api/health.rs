@@ -6,15 +6,18 @@ mod settings;
 
 use arc_swap::ArcSwapOption;
 pub use checks::NodeChecks;
+use futures_lite::future;
+use futures_util::task::AtomicWaker;
 use nacre_messages::health::{ClusterHealth, HealthFinding};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{now, sleep, tick};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 /// The time between two assessments that no request asks for.
@@ -43,6 +46,7 @@ pub(crate) struct Assessment {
 pub struct HealthState {
     latest: ArcSwapOption<Assessment>,
     is_requested: AtomicBool,
+    assessor: AtomicWaker,
 }
 
 impl HealthState {
@@ -54,6 +58,7 @@ impl HealthState {
     pub(crate) async fn refresh(&self, timeout: Duration) -> Option<Arc<Assessment>> {
         let requested_at = now();
         self.is_requested.store(true, Ordering::SeqCst);
+        self.assessor.wake();
 
         while now() < requested_at + timeout {
             sleep(POLL_INTERVAL).await;
@@ -64,10 +69,20 @@ impl HealthState {
         None
     }
 
-    /// Whether an assessment must start now. Resets the request for one.
-    pub(crate) fn take_due(&self) -> bool {
-        self.is_requested.swap(false, Ordering::SeqCst)
-            || self.latest().is_none_or(|it| now() >= it.started_at + INTERVAL)
+    /// Waits until an assessment is requested or due.
+    pub(crate) async fn wait_until_due(&self) {
+        let requested = future::poll_fn(|context| {
+            self.assessor.register(context.waker());
+            if self.is_requested.swap(false, Ordering::SeqCst) {
+                Poll::Ready(())
+            } else {
+                Poll::Pending
+            }
+        });
+        future::or(requested, async {
+            tick(INTERVAL).await;
+        })
+        .await
     }
 
     /// Combines the reports of all members.

@@ -12,14 +12,14 @@ use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::FingerprintKey;
 use nacre_node::telemetry::members::{Member, MemberStatus};
-use nacre_runtime::executor::{now, spawn, tick};
+use nacre_runtime::executor::{now, sleep, spawn};
 use serde::Deserialize;
 use serde_json::Value;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// The shortest time between two assessments, however many requests ask for one.
-const INTERVAL_MIN: Duration = Duration::from_millis(100);
+const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Allows for the running assessment and the next, each with two queries to a frozen member.
 const TIMEOUT: Duration = Duration::from_secs(9);
@@ -36,11 +36,6 @@ impl Api {
 
 async fn assess_continuously(api: Api) {
     loop {
-        tick(INTERVAL_MIN).await;
-        if !api.info.health.take_due() {
-            continue;
-        }
-
         let started_at = now();
         let key = rand::random();
         let members = api.info.members.snapshot();
@@ -50,6 +45,9 @@ async fn assess_continuously(api: Api) {
 
         reports.insert(0, (local_address(&api), local));
         api.info.health.publish(started_at, &reports);
+
+        sleep(INTERVAL_MIN).await;
+        api.info.health.wait_until_due().await;
     }
 }
 
