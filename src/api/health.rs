@@ -5,7 +5,7 @@ mod checks;
 mod settings;
 
 use arc_swap::ArcSwapOption;
-pub use checks::NodeChecks;
+pub use checks::{DISK_FULL_CHECK, NodeChecks};
 use futures_lite::future;
 use futures_util::task::AtomicWaker;
 use nacre_messages::health::{ClusterHealth, HealthFinding};

@@ -1,6 +1,7 @@
 //! Members whose disks fall below the reserve, or fill up.
 
 use super::availability::ALL;
+use nacre_testkit::http::request;
 use nacre_testkit::skip::skipped;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_until};
 use std::fs::{self, File};
@@ -57,6 +58,13 @@ fn fill_below_reserve(bed: &Testbed, disks: &[SmallDisk], node: usize) {
     wait_until("a read-only store", || bed[node].status().json["store"]["state"] == "read-only");
 }
 
+/// Whether a node's console says that writes are rejected for lack of space.
+fn has_banner(bed: &Testbed, node: usize) -> bool {
+    let alerts =
+        request(bed[node].endpoint().http_address(), "GET", "/nacos/v3/console/nacre/alerts");
+    alerts.send_ok().data()["writesRejected"][0] == "disk-full"
+}
+
 #[test]
 fn a_leader_below_its_disk_reserve_steps_down_and_forwards_writes() {
     with_small_disks(|bed, disks, [leader, followers @ ..]| {
@@ -70,6 +78,8 @@ fn a_leader_below_its_disk_reserve_steps_down_and_forwards_writes() {
             assert!(endpoint.read_config("app") == Ok(Some(content)));
         }
         assert!(endpoint.is_ready());
+        wait_until("no banner", || !has_banner(bed, leader));
+        assert!(bed[leader].run(&["status"]).unwrap_err().contains("MiB free; nacre.store"));
 
         disks[leader].free();
         bed.wait_healthy(&ALL);
@@ -85,6 +95,7 @@ fn writes_are_rejected_while_no_member_has_its_reserve() {
             let error =
                 bed[node].endpoint().with_timeout(DEADLINE).publish("app", "v1").unwrap_err();
             assert!(error.contains("disk"), "{error}");
+            wait_until("a banner", || has_banner(bed, node));
             assert!(bed[node].endpoint().is_ready());
         }
 

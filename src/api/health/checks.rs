@@ -13,6 +13,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
+pub const DISK_FULL_CHECK: &str = "disk-full";
+
 /// The sources of a node's findings. Only the Raft core has them.
 pub struct NodeChecks {
     pub readiness: Readiness,
@@ -51,9 +53,7 @@ impl NodeChecks {
         }
         match self.replica.raft_group().map(|group| group.status().state) {
             Some(State::Ok) => {}
-            Some(State::ReadOnly(reason)) => {
-                fail("disk-full", &format!("writes are rejected: {reason}"))
-            }
+            Some(State::ReadOnly(reason)) => fail(DISK_FULL_CHECK, &reason),
             Some(State::Latched(reason)) => {
                 fail("disk-failed", &format!("writes are rejected: {reason}"))
             }

@@ -10,7 +10,6 @@ pub fn limit_label(name: &str) -> &str {
         "asks under way of a core" => "in-flight cross-core requests per core",
         "commands waiting" => "queued writes",
         "bytes of commands waiting" => "bytes of queued writes",
-        "reserve of free bytes" => "disk space (nacre.store.reserve-bytes of the free bytes)",
         other => other,
     }
 }

@@ -28,6 +28,9 @@ use std::time::Duration;
 /// A limit is reported as near when this percentage of it is used.
 const NEAR_PERCENT: u64 = 80;
 
+/// The limit whose `used` is the reserve, and whose `max` is the free space.
+const DISK_LIMIT: &str = "reserve of free bytes";
+
 /// States of a member in the JSON output.
 const THIS_NODE: &str = "this node";
 const UNREACHABLE: &str = "DOES NOT ANSWER";
@@ -247,7 +250,7 @@ fn limits_json(
         limits.push(limit_json("bytes of commands waiting", counters.queue_bytes, bytes_max));
         // Report the disk reserve divided by the free space, a ratio that rises as the disk fills.
         let reserve = settings.reserve_bytes;
-        limits.push(limit_json("reserve of free bytes", reserve, counters.free_bytes));
+        limits.push(limit_json(DISK_LIMIT, reserve, counters.free_bytes));
     }
     limits
 }
@@ -373,6 +376,12 @@ fn warning_lines(status: &Value) -> String {
 fn near_limit_lines(status: &Value) -> String {
     let limits = status["limits"].as_array().into_iter().flatten();
     let line = |limit: &Value| {
+        if limit["name"] == DISK_LIMIT {
+            let [free, reserve] = ["max", "used"].map(|it| display::format_bytes(&limit[it]));
+            return format!(
+                "LOW DISK SPACE: {free} free; nacre.store.reserve-bytes is {reserve}\n"
+            );
+        }
         let label = labels::limit_label(&display::cell_text(&limit["name"])).to_owned();
         format!("NEAR ITS LIMIT {label}: {} of {}\n", limit["used"], limit["max"])
     };
@@ -438,10 +447,13 @@ fn store_line(store: &Value) -> String {
     if store.is_null() {
         return "not open yet: replaying the log, or waiting for other members".to_owned();
     }
+    let role = match store["role"].as_str() {
+        Some("none") | None => "not replicating since".to_owned(),
+        Some(role) => format!("{} of", display::escape_line(role)),
+    };
     format!(
-        "{}, {} of term {}, applied index {}, apply lag {}, checkpoint lag {}, {} free on disk",
+        "{}, {role} term {}, applied index {}, apply lag {}, checkpoint lag {}, {} free on disk",
         display::cell_text(&store["state"]),
-        display::cell_text(&store["role"]),
         store["term"],
         display::cell_text(&store["applied"]),
         store["lag"],
