@@ -21,7 +21,7 @@ pub(crate) mod fixture;
 pub mod fuzzy;
 pub mod latency;
 mod origins;
-mod oversized;
+pub(crate) mod oversized;
 pub mod push;
 mod query_cache;
 pub mod queues;

@@ -76,6 +76,9 @@ pub struct WatchingClient {
     pub group_name: String,
     /// Its user has lost the read permission, so it receives no changes.
     pub withheld: bool,
+    /// The list or config exceeds the limit of its SDK, so it does not receive it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub too_large: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -106,6 +106,12 @@ fn explanation_verdict(context: &ExplanationContext, receives: bool) -> Verdict 
     Verdict::from_search(!receives || is_blocked, &context.silent)
 }
 
+/// Why a client that listens or subscribes gets nothing.
+fn obstacle(client: &WatchingClient) -> Option<&'static str> {
+    let too_large = client.too_large.then_some("too large for its SDK");
+    client.withheld.then_some("read permission revoked").or(too_large)
+}
+
 fn describe_connection(connected: Verdict) -> &'static str {
     match connected {
         Verdict::Yes => "This address is connected.",
@@ -123,7 +129,14 @@ fn describe_client(client: Option<IpAddr>) -> String {
 }
 
 /// The heading, the verdict, and what exists instead.
-fn opening(noun: &str, context: &ExplanationContext, verdict: String) -> Vec<String> {
+fn opening(
+    noun: &str,
+    context: &ExplanationContext,
+    verdict: String,
+    obstacle: Option<&str>,
+) -> Vec<String> {
+    let verdict = obstacle
+        .map_or(verdict, |it| format!("A client at this address does not receive it: {it}."));
     let ExplanationContext { namespace_id, group_name, name, .. } = context;
     let mut lines = Vec::from_iter(context.connected.map(|it| describe_connection(it).to_owned()));
     lines.extend([format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict]);
@@ -153,7 +166,7 @@ fn closing<'a>(
 ) -> String {
     let row = |(client, [first, second]): (&WatchingClient, [String; 2])| {
         let WatchingClient { address, app_name, user, namespace_id, node, .. } = client.clone();
-        let second = if client.withheld { "read permission revoked".to_owned() } else { second };
+        let second = obstacle(client).map_or(second, str::to_owned);
         [address, app_name, user, namespace_id, node, first, second]
     };
     let header = ["CLIENT", "APPLICATION", "USER", "NAMESPACE", "NODE", first, second];
@@ -206,11 +219,12 @@ fn explain_config(
     let connected = found.clients.iter().find(|it| it.client.namespace_id == session.namespace);
     let receives =
         connected.filter(|_| client.is_some()).map_or(&found.receives, |it| &it.receives);
+    let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
     session.output.print(&to_json(&found), || {
         let version = describe_version(receives.as_ref(), &key.group);
         let verdict = format!("{} receives {version}.", describe_client(client));
-        let mut lines = opening("Config", &found.context, verdict);
+        let mut lines = opening("Config", &found.context, verdict, obstacle);
         let selected = receives.as_ref().and_then(|version| version.gray.as_ref());
         let others = found.gray_rules.iter().filter(|rule| Some(*rule) != selected);
         lines.extend(
@@ -229,7 +243,7 @@ fn explain_config(
         let columns = ["RECEIVES", "STATE"];
         join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
     })?;
-    Ok(explanation_verdict(&found.context, receives.is_some()))
+    Ok(explanation_verdict(&found.context, receives.is_some() && obstacle.is_none()))
 }
 
 fn instance_row(instance: &ExplainedInstance, group: &str) -> [String; 5] {
@@ -262,6 +276,7 @@ fn explain_service(
     // The server omits only usable instances, unless it lists none.
     let listed = found.instances.iter().filter(is_usable).count();
     let usable = listed + if listed > 0 { found.instance_count - found.instances.len() } else { 0 };
+    let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
     session.output.print(&to_json(&found), || {
         let all = pluralize(found.instance_count, "instance");
@@ -272,7 +287,7 @@ fn explain_service(
             ),
             _ => format!("{} can use {usable} of {all}.", describe_client(client)),
         };
-        let mut lines = opening("Service", &found.context, verdict);
+        let mut lines = opening("Service", &found.context, verdict, obstacle);
         lines.extend(found.link.iter().map(|link| format!("  link {link} applies to this name")));
         if !found.clusters.is_empty() {
             lines.push(format!("  it selects only the clusters {}", found.clusters));
@@ -296,5 +311,5 @@ fn explain_service(
         });
         text + &closing(&found.context, ("subscribes", client), ["CLUSTERS", "STATE"], clients)
     })?;
-    Ok(explanation_verdict(&found.context, usable > 0))
+    Ok(explanation_verdict(&found.context, usable > 0 && obstacle.is_none()))
 }

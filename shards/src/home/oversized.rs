@@ -18,7 +18,7 @@ use nacre_proto::quirks::{ReceiveLimit, repeats_oversized_queries};
 const ENVELOPE_BYTES: usize = 256;
 
 /// Whether a list or a JSON body of this size fits into a message for every client.
-pub(super) fn fits_every_client(bytes: usize) -> bool {
+pub(crate) fn fits_every_client(bytes: usize) -> bool {
     bytes + ENVELOPE_BYTES <= ReceiveLimit::Fixed.default_bytes()
 }
 
@@ -31,6 +31,12 @@ pub(super) fn certain_limit(limit: ReceiveLimit) -> usize {
 }
 
 impl Context {
+    /// Whether a list or config of this size certainly does not reach the client in `slot`.
+    pub(crate) fn exceeds_receive_limit(&self, slot: u32, bytes: usize) -> bool {
+        let limit = self.conns.at(slot).map(|it| certain_limit(it.quirks.receive_limit));
+        limit.is_some_and(|limit| bytes + ENVELOPE_BYTES > limit)
+    }
+
     /// Returns true, and records a problem, if a message around `bytes` would exceed `limit`.
     pub(super) fn report_if_oversized(
         &self,

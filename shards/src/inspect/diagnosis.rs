@@ -6,6 +6,7 @@ use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::fuzzy::Configs;
+use crate::home::oversized::fits_every_client;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{Stage, Subscription};
@@ -154,6 +155,7 @@ fn new_watcher(client: Client<&str>, address: Option<&str>) -> Option<Watcher> {
     address.is_none_or(|address| client.has_address(address)).then(|| Watcher {
         client,
         is_withheld: false,
+        is_too_large: false,
         clusters: Box::default(),
         md5: None,
         served: None,
@@ -174,6 +176,14 @@ fn list_connections<M: PushModule>(
         let mut watcher = new_watcher(home.cx.conns.client_at(record.conn)?, address)?;
         watcher.is_withheld = record.stage == Stage::Withheld;
         describe(record, &mut watcher);
+
+        let bytes = match &watcher.served {
+            Some((entry, Some(gray))) => entry.grays[*gray].variant.content().len(),
+            Some((entry, None)) => entry.formal.as_ref().map_or(0, |it| it.content().len()),
+            None if fits_every_client(all.topic_of(*index).paced_bytes as usize) => 0,
+            None => M::pushed_bytes(all, &home.cx, *index),
+        };
+        watcher.is_too_large = home.cx.exceeds_receive_limit(record.conn, bytes);
         Some(watcher)
     };
 

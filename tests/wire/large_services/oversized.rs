@@ -33,6 +33,9 @@ fn list_over_a_fixed_limit_is_withheld_until_it_fits() {
     assert_eq!(next_list(&java).0.len(), 3_600);
     assert_eq!(next_list(&filtered).0.len(), 0);
     wait_for_problem(&server, "big");
+    let explained = get_data(&server, "/nacos/v3/console/nacre/explain/service?serviceName=big");
+    let clients = explained["clients"].as_array().unwrap();
+    assert_eq!(clients.iter().filter(|it| it["tooLarge"] == true).count(), 1, "{clients:?}");
     let error = late.subscribe(&big, "").map(drop).unwrap_err().to_string();
     assert!(error.contains("this SDK accepts messages of up to 4194304"), "{error}");
 

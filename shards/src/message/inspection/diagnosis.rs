@@ -61,6 +61,8 @@ pub struct Watcher {
     pub client: Client,
     /// Whether its user has lost the read permission.
     pub is_withheld: bool,
+    /// Whether the list or config exceeds the limit of its SDK.
+    pub is_too_large: bool,
     /// For a service: the clusters that the client selects.
     pub clusters: Box<str>,
     /// For a config: the MD5 of the client's copy.

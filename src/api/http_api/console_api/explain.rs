@@ -44,6 +44,7 @@ fn watching_client(watcher: &Watcher, [namespace, group, _]: Parts<'_>) -> Watch
         namespace_id: namespace.to_owned(),
         group_name: group.to_owned(),
         withheld: watcher.is_withheld,
+        too_large: watcher.is_too_large,
     }
 }
 

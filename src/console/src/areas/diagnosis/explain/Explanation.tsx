@@ -66,7 +66,7 @@ export function Watchers<T extends Watcher>({ title, rows, hasMore, columns }: W
           {
             header: problemTexts.client,
             kind: "name",
-            cell: ({ clientId, address, withheld }) => (
+            cell: ({ clientId, address, withheld, tooLarge }) => (
               <span class="row">
                 {clientId ? (
                   <a class="mono" href={clientUrl(clientId)}>
@@ -76,6 +76,7 @@ export function Watchers<T extends Watcher>({ title, rows, hasMore, columns }: W
                   <span class="mono">{address}</span>
                 )}
                 {withheld && <Badge tone="danger">{t.withheld}</Badge>}
+                {tooLarge && <Badge tone="danger">{t.tooLarge}</Badge>}
               </span>
             ),
           },
@@ -148,11 +149,15 @@ export function ExplanationPage<T extends Explanation>({
             <>
               <Card title={client ? t.receivedBy(client) : t.received}>
                 <div class="explanation stack">
+                  {explanation.connected && <p>{t.connected[explanation.connected]}</p>}
                   {client && own.length === 0 && (
                     <Alert tone="warning">{t.notWatching[type](client)}</Alert>
                   )}
                   {client && own.some(({ withheld }) => withheld) && (
                     <Alert tone="danger">{t.withheldHint}</Alert>
+                  )}
+                  {client && own.some(({ tooLarge }) => tooLarge) && (
+                    <Alert tone="danger">{t.tooLargeHint}</Alert>
                   )}
                   {summary(explanation, client)}
                   {explanation.mirrors?.map((status) => (

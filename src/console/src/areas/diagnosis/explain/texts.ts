@@ -20,6 +20,13 @@ export const t = defineTexts(
       naming: (address: string) =>
         `No client at ${address} subscribes to this service. The following applies to an authorized request from there.`,
     },
+    connected: {
+      yes: "This address is connected.",
+      no: "This address is not connected over gRPC.",
+      unknown: "It is unknown whether this address is connected.",
+    },
+    tooLarge: "Too large",
+    tooLargeHint: "The client does not receive the following, which exceeds the limit of its SDK.",
     withheld: "No permission",
     withheldHint: "Its user has lost the read permission, so it receives no changes.",
     noNamespace: (id: string) => `The namespace ${id} was never created.`,
@@ -90,6 +97,13 @@ export const t = defineTexts(
       naming: (address) =>
         `${address} 上没有客户端订阅此服务。以下是该地址发出有权限的请求时的结果。`,
     },
+    connected: {
+      yes: "该地址已连接。",
+      no: "该地址没有 gRPC 连接。",
+      unknown: "无法确定该地址是否已连接。",
+    },
+    tooLarge: "内容过大",
+    tooLargeHint: "以下内容超出了其 SDK 的上限，客户端无法收到。",
     withheld: "无权限",
     withheldHint: "其用户已失去读权限，因此不会收到变更。",
     noNamespace: (id) => `命名空间 ${id} 从未创建。`,
