@@ -80,6 +80,7 @@ kinds! {
     InvalidRequest "invalid-request" "a client sends an invalid name or value",
     Unavailable "unavailable" "a client is rejected because the cluster cannot serve it",
     NotConnected "not-connected" "an SDK logs in but does not connect",
+    DnsRefused "dns-refused" "a client's DNS queries are refused",
     Limit "limit" "a client is rejected by a limit",
     TlsHandshake "tls-handshake" "a client's TLS handshake fails",
 }

@@ -240,11 +240,13 @@ impl Api {
             RouteMatch::Route(route) => {
                 (number, series) =
                     (route_index(route), route.operation.histogram.map(Series::Http));
+                let peer = conn.peer.ip();
                 let reply = match admission::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(admission::reject_disabled_route(route, module)).await,
                     None => self.serve_route(route, conn, &head, body).await,
                 };
                 memory::enforce_response_budget(reply, &head.method, route)
+                    .unwrap_or_else(|error| self.reject(route, (peer, &head), &error))
             }
             RouteMatch::OtherMethods(rows, indexes) => {
                 self.method_not_allowed(&head.method, path, rows, &indexes)
@@ -328,16 +330,16 @@ impl Api {
             return limited;
         }
         let version = route.version();
-        let buffered = match self.read_body(route, (conn.peer.ip(), head), incoming).await {
+        let buffered = match self.read_body(head, incoming, route.operation.body_bytes_max).await {
             Ok(buffered) => buffered,
-            Err(rejection) => return response::rejection_reply(&rejection, version),
+            Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
         let body = encoding::decode_body_bom(buffered.bytes());
         let form = match collect_parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
-            Err(rejection) => return response::rejection_reply(&rejection, version),
+            Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),
         };
         let mut input = Input {
             form,
@@ -381,24 +383,23 @@ impl Api {
         self.execute_and_log(route, &input, audited).await
     }
 
+    fn reject(&self, route: &Route, request: (IpAddr, &Parts), error: &CallError) -> Reply {
+        client_problems::record_unnamed(self, route, request, error);
+        response::rejection_reply(error, route.version())
+    }
+
     async fn read_body(
         &self,
-        route: &Route,
-        (peer, head): (IpAddr, &Parts),
+        head: &Parts,
         incoming: Incoming,
+        bytes_max: usize,
     ) -> Result<BufferedBody, CallError> {
-        let bytes_max = route.operation.body_bytes_max;
         let body = body::read_budgeted(incoming, bytes_max, &self.body_budget).await;
         body.map_err(|error| match error {
             BodyError::OverBudget if memory::always_exceeds_budget(head) => {
                 memory::memory_error(RequestMemoryError::TooLarge)
             }
             error => body_rejection(error, bytes_max),
-        })
-        .inspect_err(|rejection| {
-            if rejection.reason != ErrorKind::Invalid && !route.is_for_operators() {
-                client_problems::record_limit(self, (peer, head), &rejection.text);
-            }
         })
     }
 

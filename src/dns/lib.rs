@@ -23,6 +23,7 @@ use ahash::RandomState;
 use cache::NameCache;
 use limits::{DATAGRAM_BYTES_MAX, DEFERRED_MAX, NO_EDNS_BYTES_MAX, REFUSED_PER_SECOND_MAX};
 use message::{ParseError, RECURSION_DESIRED, Rcode};
+use nacre_node::problems::record_rejection;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::health::Readiness;
@@ -31,6 +32,7 @@ use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy::Network;
+use nacre_shards::problems::{Client, Kind, Report};
 use response_writer::{CLASS_IN, NOT_AUTHORITATIVE, PROHIBITED, ResponseWriter, TYPE_ANY};
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
@@ -92,6 +94,7 @@ pub struct Dns {
     reregistration: ReregistrationPeriod,
     readiness: Readiness,
     metrics: Metrics,
+    problems: Option<Arc<Tables>>,
     /// The state of the random number generator: a secret hash key and a counter.
     random_key: RandomState,
     random_count: Cell<u64>,
@@ -122,6 +125,7 @@ impl Dns {
             epoch,
             reregistration: redo,
             readiness: Readiness::default(),
+            problems: None,
             metrics,
             random_key: RandomState::new(),
             random_count: Cell::default(),
@@ -134,6 +138,19 @@ impl Dns {
     #[must_use]
     pub fn with_readiness(self, readiness: Readiness) -> Self {
         Self { readiness, ..self }
+    }
+
+    /// Makes the server record rejected queries among the client problems of `tables`.
+    #[must_use]
+    pub fn with_problems(self, tables: Arc<Tables>) -> Self {
+        Self { problems: Some(tables), ..self }
+    }
+
+    #[cold]
+    fn record_rejection(&self, from: IpAddr, kind: Kind, detail: &str) {
+        let Some(tables) = &self.problems else { return };
+        let report = Report { kind, client: Client::at(from), resource: None, detail };
+        record_rejection(tables.problems(), &self.readiness, report, self.epoch.unix_ms());
     }
 
     fn secure_random(&self) -> u64 {
@@ -200,6 +217,7 @@ impl Dns {
         let has_upstreams = !self.settings.upstreams.is_empty();
         response.set_recursion_available(has_upstreams);
         if !is_served {
+            self.record_rejection(from, Kind::DnsRefused, "nacre.dns.networks");
             // To prevent amplification, a UDP response here is never longer than the query.
             return match transport {
                 Transport::Udp => self.complete_response(&mut response, Rcode::Refused),
@@ -221,13 +239,14 @@ impl Dns {
             return self.reject(response, Rcode::Refused, NOT_AUTHORITATIVE);
         }
         response.set_authoritative();
-        self.respond_in_zone(&query, target, response, (transport, has_waited))
+        self.respond_in_zone(&query, target, response, (from, transport, has_waited))
     }
 
     /// Takes a permit for a query that must wait. Returns `None` if too many are waiting.
-    fn try_defer_query(self: &Rc<Self>) -> Option<DeferredQueryPermit> {
+    fn try_defer_query(self: &Rc<Self>, from: IpAddr) -> Option<DeferredQueryPermit> {
         if self.deferred.get() >= DEFERRED_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
+            self.record_rejection(from, Kind::Limit, "too many DNS queries are waiting");
             return None;
         }
         self.deferred.set(self.deferred.get() + 1);

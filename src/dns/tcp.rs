@@ -95,7 +95,7 @@ async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> i
     let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
     let mut step = dns.respond((query, from), Transport::Tcp, false, out);
     if let QueryAction::Wait(_) | QueryAction::Forward(_) = step {
-        let _waiting = dns.try_defer_query().ok_or_else(aborted)?;
+        let _waiting = dns.try_defer_query(from).ok_or_else(aborted)?;
         match step {
             QueryAction::Forward(edns_at) => {
                 return Ok(forward::forward(dns, (query, from, edns_at), Transport::Tcp, out).await);

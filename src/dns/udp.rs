@@ -39,7 +39,7 @@ fn respond_deferred(
     step: QueryAction,
 ) {
     // Drop the query if too many others are already waiting; DNS clients retry.
-    let Some(permit) = dns.try_defer_query() else { return };
+    let Some(permit) = dns.try_defer_query(from.ip()) else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];

@@ -9,6 +9,7 @@ use super::response_writer::{
 use super::zone::{NameKind, ServiceLabels, ServiceQuery, write_address_labels};
 use super::{Dns, QueryAction, Transport};
 use nacre_node::telemetry::counter::Counter;
+use nacre_shards::problems::Kind;
 use std::net::IpAddr;
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -67,7 +68,7 @@ impl Dns {
         query: &Query<'_>,
         name_kind: NameKind,
         mut response: ResponseWriter<'_>,
-        (transport, has_waited): (Transport, bool),
+        (from, transport, has_waited): (IpAddr, Transport, bool),
     ) -> QueryAction {
         let kind = |kind| [kind, TYPE_ANY].contains(&query.kind);
         match name_kind {
@@ -97,9 +98,11 @@ impl Dns {
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
                         return self.respond_noerror(query, response, transport, NEGATIVE_TTL_S);
                     }
+                    self.record_rejection(from, Kind::DnsRefused, "nacre.dns.namespaces");
                     return self.reject(response, Rcode::Refused, NOT_SERVED);
                 };
                 if self.readiness.check_can_serve().is_err() {
+                    self.record_rejection(from, Kind::Unavailable, "incomplete instance lists");
                     return self.reject(response, Rcode::ServFail, INCOMPLETE);
                 }
                 let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;

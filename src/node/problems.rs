@@ -151,7 +151,8 @@ pub fn record_rejection(
     }
 
     let text = report.detail.trim_start_matches("caused: ").trim_end_matches(';');
-    let names_parameter = ["Param '", "Required "].iter().any(|it| text.starts_with(it));
+    let names_parameter =
+        ["Param '", "Required ", "the parameter '"].iter().any(|it| text.starts_with(it));
     (report.kind, report.detail) = match report.kind {
         Kind::Limit if is_outage(text) => (Kind::Unavailable, text),
         // Other texts may quote a config's content, which must not reach the log.

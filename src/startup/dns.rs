@@ -27,6 +27,7 @@ impl DnsSockets {
         let tables = shared.policy.clients.then(|| shared.tables.clone());
         let (shard_client, metrics) = (core.shard_client.clone(), core.metrics.clone());
         let dns = nacre_dns::Dns::new(settings, shard_client, time, metrics, tables);
+        let dns = dns.with_problems(shared.tables.clone());
         self.0.serve(dns.with_readiness(shared.readiness.clone()).into());
     }
 }

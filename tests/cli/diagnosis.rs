@@ -367,3 +367,19 @@ fn sdk_that_logs_in_is_listed_until_it_reaches_any_node() {
     until("the problem is gone", || problems(&cli).is_empty());
     assert!(cli.ok(explain).starts_with("This address is connected."));
 }
+
+#[test]
+fn rejections_of_the_consul_api_are_listed() {
+    let auth = AuthServer::start_with(&["-D", "nacre.consul.enabled=true"]);
+    let token = auth.create_user("traefik", "dev:*:*", "r");
+    for (query, status) in [("dc=prod", 403), ("dc=dev&peer=x", 400)] {
+        let target = format!("/v1/health/service/orders?token={token}&{query}");
+        assert_eq!(send(&auth.server, "GET", &target).status, status);
+    }
+
+    let cli = Cli::new(&auth.server.address()).env("NACRE_TOKEN", &auth.admin_token);
+    let text = cli.exits(1, "problems").stdout;
+    for part in ["permission-denied", "user traefik", "'peer' is not supported"] {
+        assert_contains(&text, part);
+    }
+}

@@ -339,6 +339,8 @@ fn parent_domains_of_served_names_return_noerror() {
         assert_eq!(node.resolve(name, A).code, NO_ERROR, "{name}");
     }
     assert_eq!(node.resolve("shop.prod.nacos", A).code, REFUSED);
+    let problems = get_data(&node.server, "/nacos/v3/console/nacre/problems");
+    assert!(problems.to_string().contains("nacre.dns.namespaces does not cover"), "{problems}");
 }
 
 #[test]

@@ -49,18 +49,40 @@ pub fn record_route_denial(api: &Api, route: &Route, input: &Input<'_>, denial: 
 /// Records an application's rejected request.
 #[cold]
 pub fn record_rejection(api: &Api, route: &Route, input: &Input<'_>, rejection: &CallError) {
-    let kind = match rejection.reason {
-        ErrorKind::TooLarge => Some(Kind::Limit),
-        _ => problems::rejection_kind(rejection.code.number()),
-    };
-    let Some(kind) = kind.filter(|_| !route.is_for_operators()) else { return };
-
-    let permission = permissions::required_permission(route, input);
-    let resource = permission.filter(|_| kind == Kind::InvalidRequest).map(|(_, it)| it);
-    record(api, Report { kind, client: client(input), resource, detail: &rejection.text });
+    if !route.is_for_operators() {
+        let resource = permissions::required_permission(route, input).map(|(_, it)| it);
+        record_error(api, client(input), resource, rejection);
+    }
 }
 
-/// Records a limit that has rejected a request before its parameters were read.
+/// Records a rejection for which the request's parameters are not available.
+#[cold]
+pub fn record_unnamed(api: &Api, route: &Route, (peer, head): (IpAddr, &Parts), error: &CallError) {
+    let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));
+    if !route.is_for_operators() {
+        record_error(api, client, None, error);
+    }
+}
+
+/// Records an error, unless it is a denial or an ordinary result such as "not found".
+#[cold]
+pub fn record_error(
+    api: &Api,
+    client: Client<&str>,
+    resource: Option<Resource<'_>>,
+    error: &CallError,
+) {
+    let kind = match error.reason {
+        ErrorKind::TooLarge | ErrorKind::Busy => Some(Kind::Limit),
+        _ => problems::rejection_kind(error.code.number()),
+    };
+    if let Some(kind) = kind {
+        let resource = resource.filter(|_| kind == Kind::InvalidRequest);
+        record(api, Report { kind, client, resource, detail: &error.text });
+    }
+}
+
+/// Records the rejection by a rate limit.
 #[cold]
 pub fn record_limit(api: &Api, (peer, head): (IpAddr, &Parts), detail: &str) {
     let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));

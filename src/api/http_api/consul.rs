@@ -153,9 +153,10 @@ pub(super) async fn serve(
     let mut request = Request::new(api, route, &conn, head);
     let outcome = authenticate_and_dispatch(&mut request, route, settings, (parameter, body)).await;
     request.finish_audit(&outcome);
-    match outcome {
-        Ok(reply) => memory::enforce_response_budget(reply, &head.method, route),
+    match outcome.and_then(|reply| memory::enforce_response_budget(reply, &head.method, route)) {
+        Ok(reply) => reply,
         Err(rejection) => {
+            request.record_rejection(parameter, &rejection);
             if rejection.reason == ErrorKind::Busy {
                 // Delay the rejection, because Dapr retries a failed blocking query immediately.
                 pause(REJECT_DELAY).await;

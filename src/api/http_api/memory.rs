@@ -5,7 +5,7 @@ use super::operation::{HandlerFuture, Operation};
 use super::request::header_str;
 use super::route::Route;
 use super::unsent::{UnsentResponseGuard, out_of_memory_error};
-use super::{Api, CallError, Outcome, Reply, response};
+use super::{Api, CallError, Outcome, Reply};
 use futures_lite::future::poll_once;
 use http::request::Parts;
 use http::{Method, header};
@@ -100,17 +100,19 @@ pub(super) async fn with_parse_budget<'a>(
     handler.await
 }
 
-/// Replaces a large GET response with 503 if there is no memory to hold it until it is sent.
-pub(super) fn enforce_response_budget(mut reply: Reply, method: &Method, route: &Route) -> Reply {
+/// Rejects a large GET response if there is no memory to hold it until it is sent.
+pub(super) fn enforce_response_budget(
+    mut reply: Reply,
+    method: &Method,
+    route: &Route,
+) -> Result<Reply, CallError> {
     let bytes = reply.body().bytes().len();
     let is_large = method == Method::GET && bytes > heap::UNCHECKED_BYTES;
     if !is_large || route.operation.is_essential {
-        return reply;
+        return Ok(reply);
     }
     let mut unsent = UnsentResponseGuard::default();
-    if let Err(error) = unsent.reserve_bytes(bytes) {
-        return response::rejection_reply(&error, route.version());
-    }
+    unsent.reserve_bytes(bytes)?;
     reply.body_mut().keep_until_sent(unsent);
-    reply
+    Ok(reply)
 }

@@ -23,6 +23,7 @@ use nacre_shards::key::ConfigKey;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ChangedConfig, Poll, PollItem};
 use nacre_shards::message::result::CallResult;
+use nacre_shards::problems::Client;
 use nacre_shards::validate::poll::{parse_items, poll_hold_time_ms};
 use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, form, pause, reply};
@@ -94,11 +95,15 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
     let (claims, version, needs_quorum) =
         (input.claims.clone(), input.version, input.is_from_sdk());
+    let source = input.source;
     reply::deferred_reply(async move {
         let user = claims.as_ref().map(|claims| &claims.user);
         match wait_for_changes(&api, poll, user, needs_quorum).await {
             Ok(changed) => close_if_stopping(&api, long_poll_response(&changed)),
-            Err(error) => delayed_error_reply(add_v1_error_prefix(error, version), version).await,
+            Err(error) => {
+                client_problems::record_error(&api, Client::at(source), None, &error);
+                delayed_error_reply(add_v1_error_prefix(error, version), version).await
+            }
         }
     })
 }

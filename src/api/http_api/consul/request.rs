@@ -3,18 +3,20 @@
 use crate::http_api::identity::denial_to_error;
 use crate::http_api::request::{X_FORWARDED_FOR, X_REAL_IP, client_ip, header_str};
 use crate::http_api::route::{Route, Verb};
-use crate::http_api::{Api, Outcome};
+use crate::http_api::{Api, Outcome, client_problems};
 use http::request::Parts;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_auth::{Credentials, Scope};
 use nacre_node::audit::{self, RequestSource};
+use nacre_node::problems::{DeniedRequest, record_denial};
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::auth::{Action, Denial, Resource};
-use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::message::call::RawName;
 use nacre_shards::message::result::CallError;
+use nacre_shards::problems::Client;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header::{self, HeaderName};
@@ -138,7 +140,7 @@ impl<'a> Request<'a> {
             let credentials = extract_credentials(self.head, self.param("token"));
             let claims = self.api.authenticator.verify_credentials(&credentials, self.source).await;
             self.claims = claims.as_ref().ok().cloned();
-            self.audit_authorization(&Resource::Named("consul"), claims.map(drop))?;
+            self.apply_decision((Action::Read, Resource::Named("consul")), claims.map(drop))?;
         }
         Ok(())
     }
@@ -164,18 +166,39 @@ impl<'a> Request<'a> {
             let names = [("namespaceId", service.namespace()), ("serviceName", service.service())];
             audit.set_params(audit::format_params(names));
         }
-        self.audit_authorization(&resource, decision)
+        self.apply_decision((action, resource), decision)
     }
 
-    fn audit_authorization(
+    fn apply_decision(
         &self,
-        resource: &Resource<'_>,
+        (action, resource): (Action, Resource<'_>),
         decision: Result<(), Denial>,
     ) -> Result<(), CallError> {
         if let Some(audit) = &self.audit {
-            audit.set_authorization(self.user_name(), resource, decision.err());
+            audit.set_authorization(self.user_name(), &resource, decision.err());
         }
-        decision.map_err(denial_to_error)
+        decision.map_err(|denial| self.deny((action, resource), denial))
+    }
+
+    /// Records a denial as a client problem, and returns its error.
+    fn deny(&self, permission: (Action, Resource<'_>), denial: Denial) -> CallError {
+        let request = DeniedRequest {
+            client: Client::at(self.source),
+            credentials: extract_credentials(self.head, self.param("token")),
+            has_access_key: false,
+            permission: Some(permission),
+        };
+        record_denial(self.api.tables.problems(), &self.api.authenticator, &request, denial);
+        denial_to_error(denial)
+    }
+
+    /// Records any other rejection. `name` is the parameter in the path.
+    pub fn record_rejection(&self, name: &str, error: &CallError) {
+        let namespace = self.param("dc").unwrap_or(PUBLIC);
+        let resource =
+            Resource::Item { namespace, group: DEFAULT_GROUP, kind: ResourceKind::Naming, name };
+        let client = Client { user: self.user_name(), ..Client::at(self.source) };
+        client_problems::record_error(self.api, client, Some(resource), error);
     }
 
     pub fn finish_audit(&self, outcome: &Outcome) {

@@ -71,6 +71,7 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::NotConnected => {
             format!("an SDK has logged in, but has not connected to the gRPC port, {detail}")
         }
+        Kind::DnsRefused => format!("a DNS query is refused, because {detail} does not cover it"),
         Kind::Limit => format!("rejected by a limit: {detail}"),
         Kind::TlsHandshake => format!("the TLS handshake fails on port {detail}"),
     }
@@ -108,6 +109,7 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::InvalidRequest => "correct the name or value in the application",
         Kind::Unavailable => "repair the cluster, not the application; see nacre status",
         Kind::NotConnected => "open the gRPC port in each firewall and load balancer on the way",
+        Kind::DnsRefused => "correct the query, or extend that setting",
         Kind::Limit => "reduce the load, or raise the limit",
         Kind::TlsHandshake => "check the client's TLS settings and the CA that it trusts",
     }

@@ -158,6 +158,13 @@ const KINDS_EN: Kinds = {
       "Open that port in each firewall and load balancer on the way.",
     ],
   },
+  "dns-refused": {
+    title: "DNS query refused",
+    describe: ({ detail }) => [
+      `The setting ${detail} does not cover the query.`,
+      "Correct the query, or extend that setting.",
+    ],
+  },
   limit: {
     title: "Limit reached",
     describe: ({ detail }) => [
@@ -288,6 +295,13 @@ const KINDS_ZH: Kinds = {
       "请在沿途的防火墙和负载均衡器上开放该端口。",
     ],
   },
+  "dns-refused": {
+    title: "DNS 查询被拒绝",
+    describe: ({ detail }) => [
+      `该查询不在 ${detail} 的范围内。`,
+      "请修正查询，或扩大该设置的范围。",
+    ],
+  },
   limit: {
     title: "触发限制",
     describe: ({ detail }) => [`客户端因超出限制被拒绝：${detail}`, "请降低负载，或提高上限。"],
@@ -316,7 +330,7 @@ export const t = defineTexts(
     namespaceFilter: "Filter by namespace",
     allNamespaces: "All namespaces",
     noProblems: "No client problems",
-noneReported: "Unknown: the nodes that responded report no problem",
+    noneReported: "Unknown: the nodes that responded report no problem",
     noProblemsHint:
       "Failed logins, denied requests, and names that are probably mistyped appear here.",
     unavailable: "This node does not report client problems to you",
@@ -349,7 +363,7 @@ noneReported: "Unknown: the nodes that responded report no problem",
     namespaceFilter: "按命名空间筛选",
     allNamespaces: "所有命名空间",
     noProblems: "没有客户端问题",
-noneReported: "未知：已响应的节点未报告问题",
+    noneReported: "未知：已响应的节点未报告问题",
     noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",
     unavailable: "无法从此节点获取客户端问题",
     kinds: KINDS_ZH,
