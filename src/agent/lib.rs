@@ -34,7 +34,7 @@ mod yaml;
 pub use error::Error;
 pub use log::LogWriter;
 pub use run::run;
-pub use settings::connection::{Defaults, SelectDefaults};
+pub use settings::connection::{Defaults, Login, Secret, SelectDefaults};
 pub use settings::options::{ConnectionOptions, Options};
 
 const LOG: &str = "nacre::agent";

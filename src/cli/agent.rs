@@ -1,8 +1,9 @@
 use crate::cli::command::Command;
-use crate::cli::context;
-use nacre_agent::{ConnectionOptions, Defaults, Error, LogWriter, Options, lock};
+use crate::cli::{context, remote};
+use nacre_agent::{ConnectionOptions, Defaults, Error, LogWriter, Login, Options, Secret, lock};
 use nacre_node::telemetry::log;
 use nacre_remote::args::ConnectionArgs;
+use nacre_remote::http::Auth;
 use nacre_remote::variable::{self, Environment};
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::process::ExitCode;
@@ -93,7 +94,29 @@ fn select_defaults(
     let resolved = context::resolve(&connection, environment).map_err(|error| error.to_string())?;
 
     resolved.announce();
-    Ok(Defaults { is_from_context: resolved.name.is_some(), variables: resolved.environment })
+    Ok(Defaults {
+        is_from_context: resolved.name.is_some(),
+        variables: resolved.environment,
+        select_login,
+    })
+}
+
+fn select_login(options: &ConnectionOptions, environment: &Environment) -> Result<Login, String> {
+    let ConnectionOptions { user, password_file, token_file, .. } = options.clone();
+    let flags = ConnectionArgs { password_file, token_file, ..ConnectionArgs::default() };
+
+    // The user may come from the settings file, so unlike a flag it does not exclude NACRE_TOKEN.
+    let mut variables = Vec::from_iter(user.map(|user| (variable::USER.to_owned(), user)));
+    variables.extend_from_slice(environment);
+
+    Ok(match remote::resolve_login(&flags, false, &variables).map_err(|it| it.to_string())? {
+        Auth::None => Login::None,
+        Auth::Token(token) => Login::Token(Secret::new(flags.token_file.as_deref(), token)?),
+        Auth::Password { user, password } => Login::Password {
+            user,
+            password: Secret::new(flags.password_file.as_deref(), password)?,
+        },
+    })
 }
 
 fn init_log(environment: &Environment, default_filter: &str) -> Result<(), FatalError> {

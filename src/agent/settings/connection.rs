@@ -44,6 +44,12 @@ pub enum Secret {
 }
 
 impl Secret {
+    /// The secret in `file`, which must be readable, or else `value`.
+    pub fn new(file: Option<&Path>, value: String) -> Result<Self, String> {
+        let secret = file.map_or(Self::Value(value), |path| Self::File(path.to_owned()));
+        secret.read().map(|_| secret)
+    }
+
     pub fn read(&self) -> Result<String, String> {
         match self {
             Self::Value(value) => Ok(value.clone()),
@@ -56,7 +62,11 @@ impl Secret {
 pub struct Defaults {
     pub variables: Vec<(String, String)>,
     pub is_from_context: bool,
+    /// Chooses the login, given the completed options and `variables`.
+    pub select_login: SelectLogin,
 }
+
+type SelectLogin = fn(&ConnectionOptions, &[(String, String)]) -> Result<Login, String>;
 
 /// Chooses between the environment and a context, as for every other command.
 pub type SelectDefaults<'a> = &'a dyn Fn(&ConnectionOptions) -> Result<Defaults, String>;
@@ -93,7 +103,7 @@ impl ConnectionSettings {
         let servers = servers.collect::<Result<_, _>>();
         Ok(Self {
             servers: servers.map_err(|reason| format!("invalid server address: {reason}"))?,
-            login: parse_login(options, defaults)?,
+            login: (defaults.select_login)(options, &defaults.variables)?,
             timeout: options.timeout.map_or(DEFAULT_TIMEOUT, |timeout| timeout.0),
             namespace: namespace.unwrap_or("public").to_owned(),
         })
@@ -143,22 +153,4 @@ fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, String> {
     };
     TrustRoots::from_file_content(&input::read_bytes(path)?)
         .map_err(|error| format!("{}: {error}", path.display()))
-}
-
-fn parse_login(options: &ConnectionOptions, defaults: &Defaults) -> Result<Login, String> {
-    let file = |path: &PathBuf| input::read_secret(path).map(|_| Secret::File(path.clone()));
-    if let Some(path) = &options.token_file {
-        return Ok(Login::Token(file(path)?));
-    }
-    let [password, token] = SECRET_VARIABLES.map(|name| defaults.get(name).map(Secret::Value));
-    let password = options.password_file.as_ref().map(file).transpose()?.or(password);
-    match (options.user.clone(), password, token) {
-        (Some(user), Some(password), _) => Ok(Login::Password { user, password }),
-        (_, _, Some(token)) => Ok(Login::Token(token)),
-        (Some(user), None, None) => {
-            Err(format!("no password for {user}: use --password-file or NACRE_PASSWORD"))
-        }
-        (None, Some(_), None) => Err("a password needs a user: use --user or NACRE_USER".into()),
-        (None, None, None) => Ok(Login::None),
-    }
 }
