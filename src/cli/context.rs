@@ -182,6 +182,17 @@ pub struct Resolved {
 }
 
 impl Resolved {
+    /// Fails if a destructive command, which was not given `flag`, would use the default server.
+    pub fn require_server(&self, flag: &str) -> Result<(), Error> {
+        match get_variable(&self.environment, variable::SERVER) {
+            Some(_) => Ok(()),
+            None => Err(Error::Input(format!(
+                "this command can delete data, so it uses no default server; specify {flag}, \
+                 NACRE_SERVER or a context"
+            ))),
+        }
+    }
+
     /// Prints which context a command uses, before it changes something.
     pub fn announce(&self) {
         if let Some(name) = &self.name {

@@ -181,6 +181,10 @@ fn import(
     data: &Path,
     environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
+    if command.conflict == Conflict::Overwrite && !command.dry_run {
+        command.servers.target.require_server(environment)?;
+    }
+
     let clock = Epoch::now();
     let limits = ClientLimits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =

@@ -31,6 +31,9 @@ pub fn run(
 ) -> Result<ExitCode, FatalError> {
     let run = || {
         let resolved = resolve(tool.connection(), command, environment)?;
+        if tool.is_destructive() && tool.connection().server.is_none() {
+            resolved.require_server("--server")?;
+        }
         if tool.is_write() {
             resolved.announce();
         }

@@ -202,6 +202,18 @@ impl RemoteCommand {
             Self::Explain { .. } | Self::Login { .. } => false,
         }
     }
+
+    /// Whether the command deletes data that it does not name item by item.
+    pub fn is_destructive(&self) -> bool {
+        match self {
+            Self::Config { command: ConfigCommand::Apply(it), .. } => {
+                it.changes.prune && !it.mode.dry_run
+            }
+            Self::Namespace { command, .. } => matches!(command, NamespaceCommand::Delete { .. }),
+            Self::Site { command, .. } => matches!(command, site::SiteCommand::Unmirror { .. }),
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]

@@ -43,3 +43,18 @@ fn commands_that_replace_data_use_no_default_directory() {
     cli.write("node.properties", "nacre.data=three");
     cli.ok("restore --replace saved --config node.properties");
 }
+
+#[test]
+fn commands_that_delete_in_bulk_use_no_default_server() {
+    let cli = Cli::new("");
+    cli.write("configs.zip", "");
+    for line in [
+        "namespace delete a",
+        "config apply . --prune",
+        "site unmirror a",
+        "import configs.zip --conflict overwrite",
+    ] {
+        // Should the check be lost, the unusable files still prevent a request.
+        cli.fails(2, &format!("{line} --token-file missing"), "uses no default server");
+    }
+}

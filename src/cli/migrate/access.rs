@@ -146,6 +146,18 @@ impl SourceAccess {
 }
 
 impl TargetAccess {
+    /// Fails if the new server would be the default one.
+    pub fn require_server(&self, environment: &EnvVars) -> Result<(), Error> {
+        if self.to.is_some() {
+            return Ok(());
+        }
+
+        let options = ConnectionArgs { context: self.context.clone(), ..ConnectionArgs::default() };
+        let checked =
+            context::resolve(&options, environment).and_then(|it| it.require_server("--to"));
+        checked.map_err(|error| Error::cannot_run(error.to_string()))
+    }
+
     /// Prompts for the password if it is needed and was not given.
     pub fn remote(&self, environment: &EnvVars) -> Result<Remote, Error> {
         let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
