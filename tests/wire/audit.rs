@@ -79,7 +79,7 @@ fn text_audit_log_has_stable_fields_and_logs_the_peer_address() {
 
 fn is_write(row: &Route, method: &str) -> bool {
     const OPEN: [&str; 4] = ["/login", "/admin", "/health/server", "/{cluster}"];
-    let is_read = matches!(row.access, Some((Action::Read, _)));
+    let is_read = matches!(row.access, Some((Action::Read, _))) || row.path.contains("/preview/");
     let is_open = OPEN.iter().any(|end| row.path.ends_with(end));
     let is_reload = row.path.to_lowercase().contains("reload");
     (method != "GET" || is_reload) && !is_read && !is_open && row.label != CompatibilityLabel::Inner

@@ -100,6 +100,7 @@ fn accepts_config_content(row: &Route, method: &str) -> bool {
         "/cs/config/gray",
         "/cs/config/import",
         "/nacre/review",
+        "/nacre/preview/import",
     ];
     let is_config = paths.iter().any(|path| row.path.ends_with(path));
     let is_draft = row.path.ends_with("/cs/change") || row.path.ends_with("/cs/change/check");

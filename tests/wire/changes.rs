@@ -76,8 +76,8 @@ fn attempt_writes(node: &AuthNode, method: &str, path: &str, archive: &[u8]) -> 
 #[test]
 fn every_write_path_enforces_the_approval_policy() {
     /// Path fragments of routes that need config write permission but do not modify a config.
-    const OTHER_WRITES: [&str; 6] =
-        ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review"];
+    const OTHER_WRITES: [&str; 7] =
+        ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review", "/preview/"];
     let node = AuthNode::start(&[]);
     node.admin_ok("POST", "/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev");
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));

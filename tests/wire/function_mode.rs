@@ -40,9 +40,12 @@ fn routes_without_module_prefix(disabled: &str) -> &'static [&'static str] {
             "/v3/console/nacre/instances",
             "/v3/console/nacre/services",
         ],
-        _ => {
-            &["/v3/console/nacre/review", "/v3/console/nacre/compare", "/v3/console/nacre/configs"]
-        }
+        _ => &[
+            "/v3/console/nacre/review",
+            "/v3/console/nacre/preview/import",
+            "/v3/console/nacre/compare",
+            "/v3/console/nacre/configs",
+        ],
     }
 }
 
