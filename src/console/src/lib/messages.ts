@@ -332,6 +332,7 @@ export interface ClientProblem {
     | "invalid-request"
     | "unavailable"
     | "not-connected"
+    | "dns-refused"
     | "limit"
     | "tls-handshake";
   lastTime: number;
@@ -443,6 +444,10 @@ export interface ConfigClient {
   namespaceId: string;
   node: string;
   receives: ConfigVersion | null;
+  /**
+   * The list or config exceeds the limit of its SDK, so it does not receive it.
+   */
+  tooLarge?: boolean;
   user: string;
   /**
    * Its user has lost the read permission, so it receives no changes.
@@ -948,6 +953,10 @@ export interface ServiceClient {
   groupName: string;
   namespaceId: string;
   node: string;
+  /**
+   * The list or config exceeds the limit of its SDK, so it does not receive it.
+   */
+  tooLarge?: boolean;
   user: string;
   /**
    * Its user has lost the read permission, so it receives no changes.
