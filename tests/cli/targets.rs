@@ -17,6 +17,7 @@ fn lock_and_agent_use_the_server_and_login_of_the_context() {
     cli.fails(0, "lock migrations --wait-timeout 30s -- /bin/true", "using context prod");
     cli.ok("agent --file a=out --once");
     assert_eq!(cli.read("out"), "of prod");
+    assert_eq!(cli.ok("problems"), "no client problems\n");
     cli.fails(3, "lock migrations --context typo -- /bin/true", "does not exist");
 
     // An explicit server never gets the context's login.

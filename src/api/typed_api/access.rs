@@ -11,7 +11,7 @@ use nacre_runtime::executor::sleep;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::message::call::RawName;
-use nacre_shards::problems::Client;
+use nacre_shards::problems::{Client, Kind};
 use nacre_shards::validate::call::validated_key;
 use std::cell::OnceCell;
 use std::net::IpAddr;
@@ -88,6 +88,12 @@ impl Caller<'_> {
     }
 
     fn record_denial(&self, permission: (Action, Resource<'_>), denial: Denial) {
+        // Clients such as `nacre agent` log in only after one of these responses.
+        let kind = self.api.authenticator.classify_denial(&self.credentials(), false, denial);
+        if matches!(kind, Some((Kind::NoCredentials | Kind::ExpiredToken, _))) {
+            return;
+        }
+
         let request = DeniedRequest {
             client: Client::at(self.peer),
             credentials: self.credentials(),
