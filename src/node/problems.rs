@@ -7,7 +7,7 @@ use nacre_proto::code::Code;
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::{Kind as RequestKind, Request};
 use nacre_runtime::heap;
-use nacre_shards::auth::{Action, Denial, Resource};
+use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::home::requests::config_batch_listen::required_permissions;
@@ -101,13 +101,18 @@ fn parse_again<'a>(view: &PayloadView<'a>) -> Option<Request<'a>> {
 
 /// The kind of problem that one of Nacos' error codes shows; `None` for an ordinary result.
 pub fn rejection_kind(code: i32) -> Option<Kind> {
-    const INVALID: [Code; 6] = [
+    const INVALID: [Code; 11] = [
         Code::ClientInvalidParam,
         Code::InvalidParam,
         Code::ParameterMissing,
         Code::ParameterValidateError,
         Code::TenantParamError,
         Code::WeightError,
+        Code::InvalidDataId,
+        Code::ServiceNameError,
+        Code::InstanceMetadataError,
+        Code::ServiceMetadataError,
+        Code::IllegalNamespace,
     ];
     const LIMITS: [Code; 6] = [
         Code::OverThreshold,
@@ -151,10 +156,17 @@ pub fn record_rejection(
     }
 
     let text = report.detail.trim_start_matches("caused: ").trim_end_matches(';');
+    let text = text.trim_start_matches("instance format invalid: ");
     let names_parameter =
         ["Param '", "Required ", "the parameter '"].iter().any(|it| text.starts_with(it));
+    let is_naming =
+        matches!(report.resource, Some(Resource::Item { kind: ResourceKind::Naming, .. }));
     (report.kind, report.detail) = match report.kind {
         Kind::Limit if is_outage(text) => (Kind::Unavailable, text),
+        // Metadata may hold passwords, so the text ends before any that it quotes.
+        Kind::InvalidRequest if is_naming && !names_parameter => {
+            (Kind::InvalidRequest, text.split([':', '{', '[', '"', '=']).next().unwrap_or_default())
+        }
         // Other texts may quote a config's content, which must not reach the log.
         Kind::InvalidRequest if !names_parameter => (Kind::InvalidRequest, ""),
         kind => (kind, text),

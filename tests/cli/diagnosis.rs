@@ -383,3 +383,17 @@ fn rejections_of_the_consul_api_are_listed() {
         assert_contains(&text, part);
     }
 }
+
+#[test]
+fn invalid_instances_are_listed_without_their_metadata() {
+    let (server, cli) = start();
+    for query in ["serviceName=a&weight=-4", "serviceName=b&metadata=%7B%22p%22:%22hidden%22"] {
+        send(&server, "POST", &format!("/nacos/v1/ns/instance?ip=127.0.0.1&port=1&{query}"));
+    }
+
+    let text = cli.exits(1, "problems").stdout;
+    assert!(
+        text.contains("weight") && text.contains("\"b\"") && !text.contains("hidden"),
+        "{text}"
+    );
+}
