@@ -80,7 +80,11 @@ impl fmt::Display for HealthFinding {
             Verdict::No => "ALERT",
         };
         let check = format!("{label} {}", self.check);
-        let parts = [&*self.node, &check, &self.message].into_iter().filter(|it| !it.is_empty());
+        let message = match &*self.message {
+            "" if self.verdict == Verdict::Unknown => "a member has not reported its health",
+            message => message,
+        };
+        let parts = [&*self.node, &check, message].into_iter().filter(|it| !it.is_empty());
         f.write_str(&parts.collect::<Vec<_>>().join(": "))
     }
 }

@@ -21,8 +21,22 @@ pub struct NodeStatuses {
 
 /// Fetches the server's verdict; `None` if its release reports none. Details need a login.
 pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<ClusterHealth>, Error> {
-    let suffix = if with_details { "/details" } else { "" };
-    client.get_if_supported(&format!("{VERDICT_PATH}{suffix}"), &[])
+    if with_details {
+        match client.get_if_supported(&format!("{VERDICT_PATH}/details"), &[]) {
+            // Behind a load balancer, a node with another signing key rejects the login's token.
+            Err(Error::Denied(_)) => {
+                note("a node rejects the token; for details, query one node directly")
+            }
+            result => return result,
+        }
+    }
+
+    // During an upgrade, another of the addresses may have the verdict.
+    let fetch = |http: &HttpClient| {
+        serde_json::from_value(http.json(Method::Get, VERDICT_PATH, &[], &[]).ok()?).ok()
+    };
+    let health = client.get_if_supported(VERDICT_PATH, &[])?;
+    Ok(health.or_else(|| client.servers().into_iter().find_map(fetch)))
 }
 
 /// Adds to the server's verdict what only the caller can see: whether it reaches each address.
