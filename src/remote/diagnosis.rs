@@ -116,7 +116,7 @@ fn describe_connection(connected: Verdict) -> &'static str {
     match connected {
         Verdict::Yes => "This address is connected.",
         Verdict::No => {
-            "This address is NOT CONNECTED over gRPC. The rest applies once it connects."
+            "This address is NOT CONNECTED over gRPC. Until it is, only HTTP gets the following."
         }
         Verdict::Unknown => {
             "It is unknown whether this address is connected: not every node has reported."

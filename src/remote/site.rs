@@ -2,11 +2,12 @@
 
 use crate::args::site::{MirrorArgs, SiteArgs, SiteCommand};
 use crate::client::Client;
-use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::error::{Error, SUCCESS};
 use crate::http::{Method, Pair};
 use crate::output::{Output, format_time, pluralize, table};
 use nacre_messages::sites::{Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites};
 use nacre_messages::to_json;
+use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -23,7 +24,7 @@ pub fn run(
     read_text: ReadText,
 ) -> Result<u8, Error> {
     let (noun, name, result) = match command {
-        SiteCommand::List => return print_list(client, output).map(|()| SUCCESS),
+        SiteCommand::List => return print_list(client, output),
         SiteCommand::Status { mirror } => return print_status(client, output, mirror.as_deref()),
         SiteCommand::Add(args) => {
             put(client, "site", ("name", &args.name), &to_json(&site_request(args, read_text)?))?;
@@ -111,10 +112,10 @@ fn fetch(client: &Client) -> Result<Sites, Error> {
 }
 
 fn silent_lines(all: &Sites) -> String {
-    all.silent.iter().map(|node| format!("node {node} did not respond\n")).collect()
+    all.silent.iter().map(|node| format!("node {node} IS UNREACHABLE\n")).collect()
 }
 
-fn print_list(client: &Client, output: Output) -> Result<(), Error> {
+fn print_list(client: &Client, output: Output) -> Result<u8, Error> {
     let all = fetch(client)?;
     let sites = all.sites.iter().map(|it| {
         let trust = if it.has_ca { "own CA" } else { "system" };
@@ -149,10 +150,11 @@ fn print_list(client: &Client, output: Output) -> Result<(), Error> {
     if parts.is_empty() {
         parts.push("There are no other sites, and none reads this cluster's exports.\n".to_owned());
     }
-    output.print(&to_json(&all), || parts.join("\n") + &silent_lines(&all))
+    output.print(&to_json(&all), || parts.join("\n") + &silent_lines(&all))?;
+    Ok(Verdict::from_search(false, &all.silent).exit_code())
 }
 
-/// Exits with 1 unless each mirror is current on every node.
+/// Exits with 1 if a mirror is not current, and with 2 if a node is missing.
 fn print_status(client: &Client, output: Output, only: Option<&str>) -> Result<u8, Error> {
     let mut all = fetch(client)?;
     all.mirrors.retain(|it| only.is_none_or(|id| id == it.namespace_id));
@@ -162,7 +164,7 @@ fn print_status(client: &Client, output: Output, only: Option<&str>) -> Result<u
 
     let json = json!({ "mirrors": all.mirrors, "silent": all.silent });
     output.print(&json, || match &all.mirrors[..] {
-        [] => "There are no mirrors.\n".to_owned(),
+        [] => "There are no mirrors.\n".to_owned() + &silent_lines(&all),
         mirrors => {
             Vec::from_iter(mirrors.iter().map(format_mirror)).join("\n") + &silent_lines(&all)
         }
@@ -170,11 +172,7 @@ fn print_status(client: &Client, output: Output, only: Option<&str>) -> Result<u
 
     let is_current =
         |it: &Mirror| !it.nodes.is_empty() && it.nodes.iter().all(|it| it.state == "current");
-    Ok(if all.silent.is_empty() && all.mirrors.iter().all(is_current) {
-        SUCCESS
-    } else {
-        EXIT_NEGATIVE
-    })
+    Ok(Verdict::from_search(!all.mirrors.iter().all(is_current), &all.silent).exit_code())
 }
 
 fn format_mirror(mirror: &Mirror) -> String {

@@ -22,7 +22,7 @@ const FAULTY: usize = 2;
 const SECRET: &str = "the shared secret of the testbed\n";
 const KEY_SETTING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 
-const CLUSTER_WIDE_COMMANDS: [&str; 9] = [
+const CLUSTER_WIDE_COMMANDS: [&str; 11] = [
     "problems",
     "inspect",
     "inspect clients",
@@ -32,6 +32,8 @@ const CLUSTER_WIDE_COMMANDS: [&str; 9] = [
     "trace service a",
     "explain config a",
     "explain service a",
+    "site list",
+    "site status",
 ];
 
 struct Cluster {

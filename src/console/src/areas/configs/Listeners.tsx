@@ -1,6 +1,7 @@
 import { clientUrl } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, type Column, Empty, Table, Time } from "@/ui";
+import { PartialBadge } from "../naming/status";
 import { type Delivery, type Listener, listenerCount } from "./api";
 import { t } from "./texts";
 
@@ -27,7 +28,12 @@ export function Reach({ delivery, grayCount = 0 }: { delivery: Delivery; grayCou
   );
 }
 
-export function DeliveryBadge({ delivery: { clients, haveNewest } }: { delivery: Delivery }) {
+export function DeliveryBadge({
+  delivery: { clients, haveNewest, silent },
+}: {
+  delivery: Delivery;
+}) {
+  if (silent.length > 0) return <PartialBadge nodes={silent} />;
   if (clients === 0) return null;
   return (
     <Badge dot tone={haveNewest === clients ? "success" : "warning"}>

@@ -339,7 +339,7 @@ export const t = defineTexts(
     differences: {
       "namespace-name": "That is a namespace's name. Use its ID instead: ",
       extension: "It exists with another extension: ",
-      case: "It exists in another letter case: ",
+      case: "It exists in another letter case, or without spaces:  ",
       group: "It exists in another group: ",
       namespace: "It exists in another namespace: ",
       version: "It exists with another Dubbo version or group: ",
@@ -371,7 +371,7 @@ export const t = defineTexts(
     differences: {
       "namespace-name": "这是命名空间的名称，请改用其 ID：",
       extension: "存在扩展名不同的配置：",
-      case: "存在大小写不同的名称：",
+      case: "存在仅大小写或空格不同的名称：",
       group: "它存在于另一个分组：",
       namespace: "它存在于另一个命名空间：",
       version: "存在 Dubbo 版本或分组不同的服务：",

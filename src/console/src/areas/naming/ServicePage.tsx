@@ -28,7 +28,7 @@ import { Dependencies } from "./graph/Dependencies";
 import { InstancesTab, useInstanceFilter } from "./InstancesTab";
 import { deleteService, editService } from "./serviceActions";
 import { SettingsTab } from "./SettingsTab";
-import { isProtected, ServiceStatus, statusOf, UnreachableNodes } from "./status";
+import { isProtected, PartialBadge, ServiceStatus, statusOf, UnreachableNodes } from "./status";
 import { SubscribersTab } from "./SubscribersTab";
 import { t } from "./texts";
 
@@ -159,6 +159,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
         data && (
           <>
             <ServiceStatus counts={data.instances.counts} />
+            <PartialBadge nodes={[...data.instances.silent, ...data.delivery.silent]} />
             {!data.service.ephemeral && <Badge>{t.persistent}</Badge>}
             <SharingBadges sources={sources} />
             {!canWrite && <Badge>{t.readOnly}</Badge>}

@@ -74,3 +74,9 @@ export function UnreachableNodes({ nodes }: { nodes: string[] }) {
   if (nodes.length === 0) return null;
   return <Alert tone="warning">{t.unreachableNodes([...new Set(nodes)].join(", "))}</Alert>;
 }
+
+/** For a page's header, whose counts lack the clients of these nodes. */
+export function PartialBadge({ nodes }: { nodes: string[] }) {
+  if (nodes.length === 0) return null;
+  return <Badge tone="warning">{t.partial([...new Set(nodes)].join(", "))}</Badge>;
+}

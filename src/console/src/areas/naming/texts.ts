@@ -20,7 +20,8 @@ export const t = defineTexts(
     none: "None",
     firstOf: (shown: number, total: number) => `Showing ${n(shown)} of ${n(total)}`,
     unreachableNodes: (nodes: string) =>
-      `No response from ${nodes}. The clients of these nodes are missing here.`,
+      `No response from ${nodes}. The data of these nodes is missing here.`,
+    partial: (nodes: string) => `Partial: without ${nodes}`,
 
     healthy: "Healthy",
     unhealthy: "Unhealthy",
@@ -231,7 +232,8 @@ export const t = defineTexts(
     readOnly: "只读",
     none: "无",
     firstOf: (shown, total) => `显示 ${n(shown)} 条，共 ${n(total)} 条`,
-    unreachableNodes: (nodes) => `${nodes} 无响应，此处缺少这些节点的客户端。`,
+    unreachableNodes: (nodes) => `${nodes} 无响应，此处缺少这些节点的数据。`,
+    partial: (nodes) => `不完整：缺少 ${nodes}`,
 
     healthy: "健康",
     unhealthy: "不健康",
