@@ -25,6 +25,7 @@ use nacre_messages::verdict::Verdict;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
+use nacre_remote::output::note;
 use nacre_remote::variable::{self, get_variable};
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::FatalError;
@@ -90,6 +91,10 @@ pub fn run(
                 .any(|it| it.key == keys::DATA.name && it.origin != Origin::Default);
             if *replace && !is_configured {
                 return print_result(Err(unnamed_directory_error()));
+            }
+
+            if *replace && !settings.data.join(DIR).exists() {
+                note(&format!("warning: {} has no data to replace", settings.data.display()));
             }
 
             let options = restore::RestoreOptions {

@@ -39,7 +39,7 @@ fn commands_that_replace_data_use_no_default_directory() {
     }
     assert!(!cli.path("data").exists());
 
-    cli.ok("restore --replace saved --data one");
+    cli.fails(0, "restore --replace saved --data one", "one has no data to replace");
     cli.env("NACRE_DATA", "two").ok("restore --replace saved");
     cli.write("node.properties", "nacre.data=three");
     cli.ok("restore --replace saved --config node.properties");
