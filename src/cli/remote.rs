@@ -24,6 +24,9 @@ use std::time::Duration;
 
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Short, so that a frozen server does not outlast the timeout of a monitoring job.
+const STATUS_TIMEOUT_SECONDS: u64 = 10;
+
 pub fn run(
     tool: &RemoteCommand,
     command: &Command,
@@ -90,7 +93,10 @@ pub fn connect(tool: &NodeCommand, resolved: &Resolved) -> Result<Client, Error>
     if tool.is_write() {
         resolved.announce();
     }
-    let connection = tool.connection().cloned().unwrap_or_default();
+    let mut connection = tool.connection().cloned().unwrap_or_default();
+    if matches!(tool, NodeCommand::Status { .. }) {
+        connection.timeout.get_or_insert(STATUS_TIMEOUT_SECONDS);
+    }
     nacre_remote::connect(&connection, &build_context(&connection, false, resolved)?)
 }
 
