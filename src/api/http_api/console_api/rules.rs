@@ -32,8 +32,8 @@ pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
     let (replies, missing) =
         gather(api, &NodeQuery::Rules, async { Ok(local_rules(api)) }).await?.into_parts();
     let nodes = replies.into_iter().map(|(node, NodeRules { on, rules, connections })| {
-json!({ "node": node, "on": on, "rules": rules, "connections": connections })
-});
+        json!({ "node": node, "on": on, "rules": rules, "connections": connections })
+    });
     let points: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
     Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "silent": missing, "points": points }))
 }

@@ -239,11 +239,14 @@ module.exports = {
       await see("Learner");
       await see("3 of 6 nodes are down. The cluster still has a quorum.");
       await page.unrouteAll({ behavior: "wait" });
+      await server.register({ serviceName: "orders", ip: "127.0.0.1", ephemeral: false });
       await server.nodes[2].kill();
       await see("1 of 3 nodes is down. The cluster still has a quorum.");
       await tab.shot("cluster");
       await tab.checkAccessibility();
       await tab.checkPhone();
+      await open("#/ns/public/services/DEFAULT_GROUP/orders");
+      await see("Partial: without");
       await click("Overview", "link");
       await see(`Node ${server.nodes[2].host}`);
       await see("Alert: members");
