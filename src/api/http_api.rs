@@ -31,6 +31,7 @@ mod memory;
 mod namespace;
 mod node;
 mod node_info;
+mod nodes;
 pub mod operation;
 mod operator;
 pub mod ops;
@@ -64,7 +65,7 @@ use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_auth::token::Claims;
 use nacre_node::audit::{Request as AuditRequest, scope};
-use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
@@ -94,7 +95,7 @@ use operation::{BoxedHandler, Handler, InlineHandler, Operation};
 use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
 use route::{CompatibilityLabel, Route, RouteMatch, Router};
 use std::io;
-use std::net::TcpListener;
+use std::net::{IpAddr, TcpListener};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -151,6 +152,8 @@ pub struct Api {
     /// The prefix of every path on this port.
     context_path: Rc<str>,
     core_query: CoreQuery,
+    /// Set only on the Raft core, by [`Api::monitor_health`].
+    checks: Option<Rc<crate::health::NodeChecks>>,
     /// The metrics block that counts responses, and the clock that times them.
     metrics: (metrics::CoreMetricsHandle, Epoch),
 }
@@ -172,6 +175,7 @@ impl Api {
             shard_client,
             authenticator,
             read_barrier: None,
+            checks: None,
             body_budget: BodyBudget::new(limits::BODY_BYTES_CORE_MAX),
             searches: config::Permits::for_searches(metrics.0.clone()),
             exports: config::Permits::for_exports(metrics.0.clone()),
@@ -191,7 +195,7 @@ impl Api {
     /// Handles a query from another cluster node. An unknown query gets an empty reply.
     pub fn handle_node_query(&self, query: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
-        Box::pin(async move { console_api::nodes::handle_node_query(&api, &query).await })
+        Box::pin(async move { console_api::handle_node_query(&api, &query).await })
     }
 
     pub fn buffered_body_bytes(&self) -> usize {
@@ -236,11 +240,13 @@ impl Api {
             RouteMatch::Route(route) => {
                 (number, series) =
                     (route_index(route), route.operation.histogram.map(Series::Http));
+                let peer = conn.peer.ip();
                 let reply = match admission::disabled_module(self.function_mode(), route) {
                     Some(module) => Box::pin(admission::reject_disabled_route(route, module)).await,
                     None => self.serve_route(route, conn, &head, body).await,
                 };
                 memory::enforce_response_budget(reply, &head.method, route)
+                    .unwrap_or_else(|error| self.reject(route, (peer, &head), &error))
             }
             RouteMatch::OtherMethods(rows, indexes) => {
                 self.method_not_allowed(&head.method, path, rows, &indexes)
@@ -326,14 +332,14 @@ impl Api {
         let version = route.version();
         let buffered = match self.read_body(head, incoming, route.operation.body_bytes_max).await {
             Ok(buffered) => buffered,
-            Err(rejection) => return response::rejection_reply(&rejection, version),
+            Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
         let body = encoding::decode_body_bom(buffered.bytes());
         let form = match collect_parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
-            Err(rejection) => return response::rejection_reply(&rejection, version),
+            Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),
         };
         let mut input = Input {
             form,
@@ -377,6 +383,11 @@ impl Api {
         self.execute_and_log(route, &input, audited).await
     }
 
+    fn reject(&self, route: &Route, request: (IpAddr, &Parts), error: &CallError) -> Reply {
+        client_problems::record_unnamed(self, route, request, error);
+        response::rejection_reply(error, route.version())
+    }
+
     async fn read_body(
         &self,
         head: &Parts,
@@ -398,6 +409,9 @@ impl Api {
         input: &Input<'_>,
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
+        if route.access.is_some() {
+            self.tables.problems().activity.record(input.source, self.authenticator.now().unix_ms);
+        }
         let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,
             Err(rejection) => {
@@ -527,7 +541,7 @@ impl Api {
         inspection: Inspection,
     ) -> Result<InspectionReply, CallError> {
         let reply = self.core_query.inspect(core, inspection).await;
-        reply.ok_or_else(|| CallError::busy("A core of this node is not responding."))
+        Ok(reply.ok_or(MissingCoreError(core))?)
     }
 
     /// Sends a write to the shard and waits for it, including any commit to the replicated log.

@@ -1,6 +1,9 @@
 use crate::cli::command::Command;
-use nacre_agent::{Error, LogWriter, Options, lock};
+use crate::cli::{context, remote};
+use nacre_agent::{ConnectionOptions, Defaults, Error, LogWriter, Login, Options, Secret, lock};
 use nacre_node::telemetry::log;
+use nacre_remote::args::ConnectionArgs;
+use nacre_remote::http::Auth;
 use nacre_remote::variable::{self, Environment};
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::process::ExitCode;
@@ -64,7 +67,7 @@ pub fn run(
         ));
     }
     init_log(environment, DEFAULT_LOG_FILTER)?;
-    exit_code(nacre_agent::run(options.clone()))
+    exit_code(nacre_agent::run(options.clone(), &|it| select_defaults(it, environment)))
 }
 
 pub fn run_lock(
@@ -79,7 +82,41 @@ pub fn run_lock(
         ));
     }
     init_log(environment, "warn")?;
-    exit_code(lock::run(options.clone()))
+    exit_code(lock::run(options.clone(), &|it| select_defaults(it, environment)))
+}
+
+fn select_defaults(
+    options: &ConnectionOptions,
+    environment: &Environment,
+) -> Result<Defaults, String> {
+    let ConnectionOptions { context, server, user, .. } = options.clone();
+    let connection = ConnectionArgs { context, server, user, ..ConnectionArgs::default() };
+    let resolved = context::resolve(&connection, environment).map_err(|error| error.to_string())?;
+
+    resolved.announce();
+    Ok(Defaults {
+        is_from_context: resolved.name.is_some(),
+        variables: resolved.environment,
+        select_login,
+    })
+}
+
+fn select_login(options: &ConnectionOptions, environment: &Environment) -> Result<Login, String> {
+    let ConnectionOptions { user, password_file, token_file, .. } = options.clone();
+    let flags = ConnectionArgs { password_file, token_file, ..ConnectionArgs::default() };
+
+    // The user may come from the settings file, so unlike a flag it does not exclude NACRE_TOKEN.
+    let mut variables = Vec::from_iter(user.map(|user| (variable::USER.to_owned(), user)));
+    variables.extend_from_slice(environment);
+
+    Ok(match remote::resolve_login(&flags, false, &variables).map_err(|it| it.to_string())? {
+        Auth::None => Login::None,
+        Auth::Token(token) => Login::Token(Secret::new(flags.token_file.as_deref(), token)?),
+        Auth::Password { user, password } => Login::Password {
+            user,
+            password: Secret::new(flags.password_file.as_deref(), password)?,
+        },
+    })
 }
 
 fn init_log(environment: &Environment, default_filter: &str) -> Result<(), FatalError> {

@@ -158,7 +158,7 @@ pub enum Tool {
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum NodeCommand {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
-    /// 1: needs attention, 2: no running node
+    /// 1: needs attention, 2: unknown, or no running node
     ///
     /// With --server or a context, shows the whole cluster; administrators also see each node.
     /// NACRE_SERVER has the same effect unless --data or NACRE_DATA is set.
@@ -166,6 +166,9 @@ pub enum NodeCommand {
         /// Print JSON
         #[arg(long)]
         json: bool,
+        /// Exit with 0 although settings differ between members, while you change them node by node
+        #[arg(long)]
+        ignore_settings: bool,
         #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
@@ -265,11 +268,13 @@ impl NodeCommand {
         match self {
             Self::Inspect { action, .. } => matches!(action, Some(InspectAction::Backups { .. })),
             Self::User { action, .. } => matches!(action, UserAction::Admin(_)),
-            Self::Cluster { action, .. } => {
-                matches!(action, ClusterAction::Recover | ClusterAction::Reset)
-            }
+            Self::Cluster { .. } => self.replaces_data(),
             other => other.connection().is_none(),
         }
+    }
+
+    pub fn replaces_data(&self) -> bool {
+        matches!(self, Self::Cluster { action: ClusterAction::Recover | ClusterAction::Reset, .. })
     }
 
     pub fn is_write(&self) -> bool {
@@ -385,7 +390,7 @@ pub enum KubernetesAction {
 /// Changes of the cluster's members.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ClusterAction {
-    /// Show the members, as `nacre status` does
+    /// Show the members and the alerts, with the exit code of `nacre status`
     Status,
     /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
     /// that contains itself and a member

@@ -8,6 +8,8 @@ use crate::cli::command::{
 };
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, context, help, load, manual, prompt, remote};
+use crate::settings::keys;
+use crate::settings::source::Origin;
 use crate::startup::saved_instances::carry_over;
 use clap::CommandFactory;
 use nacre_api::local_admin::wire::{
@@ -19,9 +21,11 @@ use nacre_api::local_admin::{
     status, trace, users, verify,
 };
 use nacre_auth::password::{self, Password};
+use nacre_messages::verdict::Verdict;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
+use nacre_remote::output::note;
 use nacre_remote::variable::{self, get_variable};
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::FatalError;
@@ -80,6 +84,19 @@ pub fn run(
         },
         Tool::Restore { directory, replace, plaintext, .. } => {
             let settings = load::load_settings(command, environment)?;
+            let is_configured = settings
+                .inventory
+                .effective
+                .iter()
+                .any(|it| it.key == keys::DATA.name && it.origin != Origin::Default);
+            if *replace && !is_configured {
+                return print_result(Err(unnamed_directory_error()));
+            }
+
+            if *replace && !settings.data.join(DIR).exists() {
+                note(&format!("warning: {} has no data to replace", settings.data.display()));
+            }
+
             let options = restore::RestoreOptions {
                 address: settings.grpc.first().map(ToString::to_string).unwrap_or_default(),
                 kms: settings.kms.as_ref(),
@@ -104,6 +121,11 @@ fn dispatch_node_command(
     let selected = remote::select_cluster(tool, command, &environment, || data().ok());
 
     let Some(resolved) = selected.map_err(fatal)? else {
+        let is_named = command.data.is_some() || get_variable(&environment, "NACRE_DATA").is_some();
+        if tool.replaces_data() && !is_named {
+            return print_result(Err(unnamed_directory_error()));
+        }
+
         let path = data()?;
         let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
         silence_file_check_panics();
@@ -111,11 +133,17 @@ fn dispatch_node_command(
     };
 
     let client = remote::connect(tool, &resolved).map_err(fatal)?;
-    if let NodeCommand::Status { json, .. } = tool {
-        return remote::run_status(&client, *json);
+    if let NodeCommand::Status { json, ignore_settings, .. } = tool {
+        return remote::run_status(&client, *json, *ignore_settings);
     }
     let namespace = get_variable(&resolved.environment, variable::NAMESPACE).unwrap_or(PUBLIC);
     print_result(run_node_command(tool, &Target::Cluster(Cluster(&client)), namespace))
+}
+
+fn unnamed_directory_error() -> CommandError {
+    CommandError::cannot_run(
+        "this command replaces a node's data, so it uses no default directory; specify --data",
+    )
 }
 
 fn print_result(result: ToolResult) -> Result<ExitCode, FatalError> {
@@ -260,9 +288,9 @@ fn run_local_command(
 /// Runs a command that consists of requests. `namespace` is the default one.
 fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) -> ToolResult {
     match tool {
-        NodeCommand::Status { json, .. } => {
+        NodeCommand::Status { json, ignore_settings, .. } => {
             let (_, status) = collect_parts(target, &Request::Status)?;
-            let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            let exit = status::read_health(&status).exit_code(*ignore_settings);
             Ok((to_output(*json, &status, || status::format_text(&status)), exit))
         }
         NodeCommand::Inspect { action: None, json, .. } => match target {
@@ -275,7 +303,10 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
         NodeCommand::Trace { action, json, .. } => {
             let request = Request::Trace(trace_target(action, namespace));
             let (parts, head) = collect_parts(target, &request)?;
-            let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
+            let exit = match completeness(&head) {
+                Verdict::Yes if head["exists"] != true => Verdict::No.exit_code(),
+                verdict => verdict.exit_code(),
+            };
             let output = trace::trace_json(&parts, &head);
             Ok((to_output(*json, &output, || trace::format_trace(&parts, &head)), exit))
         }
@@ -297,7 +328,11 @@ fn run_cluster_command(action: &ClusterAction, target: &Target<'_>) -> ToolResul
     let change = match action.clone() {
         ClusterAction::Status => {
             let (_, status) = collect_parts(target, &Request::Status)?;
-            return Ok((status::format_members(&status), EXIT_OK));
+            let health = match target {
+                Target::Node(_) => status::read_health(&status),
+                Target::Cluster(cluster) => cluster.health()?,
+            };
+            return Ok((status::format_members(&status, &health), health.verdict.exit_code()));
         }
         ClusterAction::Add { address } => MemberChange::Add { address, replaces: None },
         ClusterAction::Replace { member, address } => {
@@ -372,15 +407,25 @@ fn show_store_state(path: &Path, as_json: bool) -> ToolResult {
 
 fn show_store_states(cluster: &Cluster<'_>, as_json: bool) -> ToolResult {
     let (mut nodes, mut sections) = (Vec::new(), Vec::new());
+    let mut verdict = Verdict::Yes;
     for (address, result) in cluster.send_to_all(&Request::Store)? {
         let (node, text) = match result {
             Ok(store) => (json!({ "address": address, "store": store }), inspect::to_text(&store)),
-            Err(it) => (json!({ "address": address, "error": it.text }), format!("{}\n", it.text)),
+            Err(it) => {
+                verdict = Verdict::Unknown;
+                (
+                    json!({ "address": address, "error": it.text }),
+                    format!("UNREACHABLE: {}\n", it.text),
+                )
+            }
         };
         nodes.push(node);
         sections.push(if address.is_empty() { text } else { format!("{address}:\n{text}") });
     }
-    Ok((to_output(as_json, &json!({ "nodes": nodes }), || sections.join("\n")), EXIT_OK))
+    Ok((
+        to_output(as_json, &json!({ "nodes": nodes }), || sections.join("\n")),
+        verdict.exit_code(),
+    ))
 }
 
 fn show_inspection_list(target: &Target<'_>, action: &InspectAction, as_json: bool) -> ToolResult {
@@ -405,7 +450,14 @@ fn show_inspection_list(target: &Target<'_>, action: &InspectAction, as_json: bo
         }
         false => lists::format_table(name, &parts, &done),
     };
-    Ok((text, EXIT_OK))
+    Ok((text, completeness(&done).exit_code()))
+}
+
+/// Unknown if the end of a response names a node or a core whose part is missing.
+fn completeness(done: &Value) -> Verdict {
+    let lacks_nodes = done["silent_nodes"].as_object().is_some_and(|it| !it.is_empty());
+    let lacks_cores = done["silent_cores"].as_array().is_some_and(|it| !it.is_empty());
+    if lacks_nodes || lacks_cores { Verdict::Unknown } else { Verdict::Yes }
 }
 
 fn send_write_request(target: &Target<'_>, request: &Request) -> ToolResult {

@@ -1,6 +1,6 @@
 //! Runs the CLI commands that use a server's HTTP API, with credentials and a format checker.
 
-use crate::cli::cluster::{Cluster, NodeResult};
+use crate::cli::cluster::{Cluster, NodeResult, status_findings};
 use crate::cli::command::{Command, NodeCommand};
 use crate::cli::context::{self, Resolved};
 use crate::cli::prompt;
@@ -24,6 +24,9 @@ use std::time::Duration;
 
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Short, so that a frozen server does not outlast the timeout of a monitoring job.
+const STATUS_TIMEOUT_SECONDS: u64 = 10;
+
 pub fn run(
     tool: &RemoteCommand,
     command: &Command,
@@ -31,6 +34,9 @@ pub fn run(
 ) -> Result<ExitCode, FatalError> {
     let run = || {
         let resolved = resolve(tool.connection(), command, environment)?;
+        if tool.is_destructive() && tool.connection().server.is_none() {
+            resolved.require_server("--server")?;
+        }
         if tool.is_write() {
             resolved.announce();
         }
@@ -87,31 +93,39 @@ pub fn connect(tool: &NodeCommand, resolved: &Resolved) -> Result<Client, Error>
     if tool.is_write() {
         resolved.announce();
     }
-    let connection = tool.connection().cloned().unwrap_or_default();
+    let mut connection = tool.connection().cloned().unwrap_or_default();
+    if matches!(tool, NodeCommand::Status { .. }) {
+        connection.timeout.get_or_insert(STATUS_TIMEOUT_SECONDS);
+    }
     nacre_remote::connect(&connection, &build_context(&connection, false, resolved)?)
 }
 
-pub fn run_status(client: &Client, json: bool) -> Result<ExitCode, FatalError> {
+pub fn run_status(
+    client: &Client,
+    json: bool,
+    ignore_settings: bool,
+) -> Result<ExitCode, FatalError> {
     // Only administrators may read the nodes, and only those of this release.
     let nodes = || {
         let results = Cluster(client).send_to_all(&Request::Status);
         let skipped =
-            |error: &CommandError| note(&format!("the nodes were not checked: {}", error.text));
+            |error: &CommandError| note(&format!("the nodes are not listed: {}", error.text));
         results.inspect_err(skipped).ok().map(summarize_nodes)
     };
-    into_exit_code(nacre_remote::status(client, json, nodes))
+    into_exit_code(
+        nacre_remote::status(client, json, nodes).map(|it| it.exit_code(ignore_settings)),
+    )
 }
 
 fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
+    let findings = status_findings(&nodes);
     let entry = |(address, result): NodeResult| match result {
         Ok(status) => json!({ "address": address, "status": status }),
         Err(error) => json!({ "address": address, "error": error.text }),
     };
     let nodes: Vec<_> = nodes.into_iter().map(entry).collect();
 
-    // The members' states already show a node that is down.
-    let are_healthy = nodes.iter().all(|node| node["status"]["fine"] != false);
-    NodeStatuses { are_healthy, text: status::format_nodes(&nodes), json: nodes.into() }
+    NodeStatuses { findings, text: status::format_nodes(&nodes), json: nodes.into() }
 }
 
 pub fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {

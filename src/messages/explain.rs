@@ -3,6 +3,7 @@
 use crate::problems::{ClientProblem, NearMatch};
 use crate::sharing::Source;
 use crate::sites::MirrorStatus;
+use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -45,6 +46,8 @@ pub struct ExplanationContext {
     pub group_name: String,
     pub name: String,
     pub namespace_exists: bool,
+    /// Whether the given address has a gRPC connection or watches this name. Null without one.
+    pub connected: Option<Verdict>,
     /// Similar names, if this one gives clients nothing.
     pub matches: Vec<NearMatch>,
     /// The problems of the given client, or else those that concern this name.
@@ -73,6 +76,9 @@ pub struct WatchingClient {
     pub group_name: String,
     /// Its user has lost the read permission, so it receives no changes.
     pub withheld: bool,
+    /// The list or config exceeds the limit of its SDK, so it does not receive it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub too_large: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -202,6 +202,18 @@ impl RemoteCommand {
             Self::Explain { .. } | Self::Login { .. } => false,
         }
     }
+
+    /// Whether the command deletes data that it does not name item by item.
+    pub fn is_destructive(&self) -> bool {
+        match self {
+            Self::Config { command: ConfigCommand::Apply(it), .. } => {
+                it.changes.prune && !it.mode.dry_run
+            }
+            Self::Namespace { command, .. } => matches!(command, NamespaceCommand::Delete { .. }),
+            Self::Site { command, .. } => matches!(command, site::SiteCommand::Unmirror { .. }),
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -250,7 +262,7 @@ pub struct ConnectionArgs {
     /// File with an access token, instead of a user; otherwise NACRE_TOKEN
     #[arg(long, value_name = "FILE", global = true, conflicts_with_all = ["user", "password_file"])]
     pub token_file: Option<PathBuf>,
-    /// Timeout of each request (default 30)
+    /// Timeout of each request (default 30; 10 for status)
     #[arg(long, value_name = "SECONDS", global = true)]
     #[arg(value_parser = value_parser!(u64).range(1..=SECONDS_MAX))]
     pub timeout: Option<u64>,

@@ -3,7 +3,7 @@
 use crate::args::{ConfigName, ExplainCommand, ServiceName};
 use crate::client::{Client, Session};
 use crate::config::api::Key;
-use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
+use crate::error::Error;
 use crate::http::Pair;
 use crate::links::describe_source;
 use crate::output::{Output, format_time, pluralize, table};
@@ -14,7 +14,9 @@ use nacre_messages::explain::{
 };
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_messages::to_json;
+use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
+use nacre_shards::problems::Kind;
 use nacre_transport::outbound::authority;
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
@@ -52,6 +54,9 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
     output.print(&to_json(&problems), || {
         let mut text = problems.rows.iter().map(format_problem).collect::<Vec<_>>().join("\n");
         match problems.total - problems.rows.len() {
+            _ if problems.total == 0 && !problems.silent.is_empty() => {
+                text += "unknown: the nodes that responded report no problem\n"
+            }
             _ if problems.total == 0 => text += "no client problems\n",
             0 => {}
             more => text += &format!("\nand {more} more; use --namespace or --client\n"),
@@ -59,8 +64,7 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
         text + &silent_lines(&problems.silent)
     })?;
 
-    let is_healthy = problems.total == 0 && problems.silent.is_empty();
-    Ok(if is_healthy { SUCCESS } else { EXIT_NEGATIVE })
+    Ok(Verdict::from_search(problems.total > 0, &problems.silent).exit_code())
 }
 
 fn format_problem(problem: &ClientProblem) -> String {
@@ -88,13 +92,36 @@ fn format_problem(problem: &ClientProblem) -> String {
     ])
 }
 
-/// Exits with 1 if a client receives nothing.
+/// Exits with 1 if a client receives nothing, and with 2 if a node is missing.
 pub fn explain(session: &Session, command: &ExplainCommand) -> Result<u8, Error> {
     let receives = match command {
         ExplainCommand::Config { name, client } => explain_config(session, name, *client)?,
         ExplainCommand::Service { name, client } => explain_service(session, name, *client)?,
     };
-    Ok(if receives { SUCCESS } else { EXIT_NEGATIVE })
+    Ok(receives.exit_code())
+}
+
+fn explanation_verdict(context: &ExplanationContext, receives: bool) -> Verdict {
+    let is_blocked = context.problems.iter().any(|it| it.kind == Kind::NotConnected.name());
+    Verdict::from_search(!receives || is_blocked, &context.silent)
+}
+
+/// Why a client that listens or subscribes gets nothing.
+fn obstacle(client: &WatchingClient) -> Option<&'static str> {
+    let too_large = client.too_large.then_some("too large for its SDK");
+    client.withheld.then_some("read permission revoked").or(too_large)
+}
+
+fn describe_connection(connected: Verdict) -> &'static str {
+    match connected {
+        Verdict::Yes => "This address is connected.",
+        Verdict::No => {
+            "This address is NOT CONNECTED over gRPC. Until it is, only HTTP gets the following."
+        }
+        Verdict::Unknown => {
+            "It is unknown whether this address is connected: not every node has reported."
+        }
+    }
 }
 
 fn describe_client(client: Option<IpAddr>) -> String {
@@ -102,10 +129,17 @@ fn describe_client(client: Option<IpAddr>) -> String {
 }
 
 /// The heading, the verdict, and what exists instead.
-fn opening(noun: &str, context: &ExplanationContext, verdict: String) -> Vec<String> {
+fn opening(
+    noun: &str,
+    context: &ExplanationContext,
+    verdict: String,
+    obstacle: Option<&str>,
+) -> Vec<String> {
+    let verdict = obstacle
+        .map_or(verdict, |it| format!("A client at this address does not receive it: {it}."));
     let ExplanationContext { namespace_id, group_name, name, .. } = context;
-    let mut lines =
-        vec![format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict];
+    let mut lines = Vec::from_iter(context.connected.map(|it| describe_connection(it).to_owned()));
+    lines.extend([format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict]);
 
     if !context.namespace_exists {
         lines.push(format!("  namespace {namespace_id} was never created"));
@@ -132,7 +166,7 @@ fn closing<'a>(
 ) -> String {
     let row = |(client, [first, second]): (&WatchingClient, [String; 2])| {
         let WatchingClient { address, app_name, user, namespace_id, node, .. } = client.clone();
-        let second = if client.withheld { "read permission revoked".to_owned() } else { second };
+        let second = obstacle(client).map_or(second, str::to_owned);
         [address, app_name, user, namespace_id, node, first, second]
     };
     let header = ["CLIENT", "APPLICATION", "USER", "NAMESPACE", "NODE", first, second];
@@ -176,7 +210,7 @@ fn explain_config(
     session: &Session,
     name: &ConfigName,
     client: Option<IpAddr>,
-) -> Result<bool, Error> {
+) -> Result<Verdict, Error> {
     let (key, address) = (Key::from(name), client.map(|it| it.to_string()).unwrap_or_default());
     let pairs = [&key.query_params(session)[..], &[("client", &address)]].concat();
     let found: ConfigExplanation = fetch(&session.client, "explain/config", &pairs)?;
@@ -185,11 +219,12 @@ fn explain_config(
     let connected = found.clients.iter().find(|it| it.client.namespace_id == session.namespace);
     let receives =
         connected.filter(|_| client.is_some()).map_or(&found.receives, |it| &it.receives);
+    let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
     session.output.print(&to_json(&found), || {
         let version = describe_version(receives.as_ref(), &key.group);
         let verdict = format!("{} receives {version}.", describe_client(client));
-        let mut lines = opening("Config", &found.context, verdict);
+        let mut lines = opening("Config", &found.context, verdict, obstacle);
         let selected = receives.as_ref().and_then(|version| version.gray.as_ref());
         let others = found.gray_rules.iter().filter(|rule| Some(*rule) != selected);
         lines.extend(
@@ -208,7 +243,7 @@ fn explain_config(
         let columns = ["RECEIVES", "STATE"];
         join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
     })?;
-    Ok(receives.is_some())
+    Ok(explanation_verdict(&found.context, receives.is_some() && obstacle.is_none()))
 }
 
 fn instance_row(instance: &ExplainedInstance, group: &str) -> [String; 5] {
@@ -235,12 +270,13 @@ fn explain_service(
     session: &Session,
     name: &ServiceName,
     client: Option<IpAddr>,
-) -> Result<bool, Error> {
+) -> Result<Verdict, Error> {
     let found = fetch_service(session, name, client)?;
     let is_usable = |it: &&ExplainedInstance| matches!(&*it.status, "available" | "protected");
     // The server omits only usable instances, unless it lists none.
     let listed = found.instances.iter().filter(is_usable).count();
     let usable = listed + if listed > 0 { found.instance_count - found.instances.len() } else { 0 };
+    let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
     session.output.print(&to_json(&found), || {
         let all = pluralize(found.instance_count, "instance");
@@ -251,7 +287,7 @@ fn explain_service(
             ),
             _ => format!("{} can use {usable} of {all}.", describe_client(client)),
         };
-        let mut lines = opening("Service", &found.context, verdict);
+        let mut lines = opening("Service", &found.context, verdict, obstacle);
         lines.extend(found.link.iter().map(|link| format!("  link {link} applies to this name")));
         if !found.clusters.is_empty() {
             lines.push(format!("  it selects only the clusters {}", found.clusters));
@@ -275,5 +311,5 @@ fn explain_service(
         });
         text + &closing(&found.context, ("subscribes", client), ["CLUSTERS", "STATE"], clients)
     })?;
-    Ok(usable > 0)
+    Ok(explanation_verdict(&found.context, usable > 0 && obstacle.is_none()))
 }

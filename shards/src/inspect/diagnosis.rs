@@ -6,6 +6,7 @@ use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
 use crate::home::fuzzy::Configs;
+use crate::home::oversized::fits_every_client;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::home::push::subscription::{Stage, Subscription};
@@ -45,12 +46,40 @@ pub(crate) fn respond(
             };
             DiagnosisReply::Watchers { rows, next }
         }
+        DiagnosisQuery::ListenedAt { address, from } => list_listened_at(home, address, *from),
+        DiagnosisQuery::Connected { among, from } => {
+            let end = home.cx.conns.table().slot_count();
+            let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
+            let clients = (*from..last).filter_map(|slot| home.cx.conns.client_at(slot));
+            let addresses = clients
+                .flat_map(|it| [Some(it.address.to_canonical()), it.reported_address.parse().ok()]);
+            let rows = addresses.flatten().filter(|address| among.contains(address)).collect();
+            DiagnosisReply::Connected { rows, next: (last < end).then_some(last) }
+        }
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();
             DiagnosisReply::Clients(conns.map(client).collect())
         }
     }
+}
+
+pub(crate) fn list_listened_at(home: &HomeState, address: &str, from: u32) -> DiagnosisReply {
+    let all = home.listeners.subscriptions();
+    let end = all.records().index_bound();
+    let last = end.min(from.saturating_add(INSPECTION_VISITS_MAX as u32));
+
+    let mut rows = Vec::new();
+    for record in (from..last).filter_map(|index| all.records().get(index)) {
+        if home.cx.conns.at(record.conn).is_some_and(|it| it.client_ip_text() == address) {
+            rows.push((all.topics()[record.topic].key.clone(), record.client.md5));
+        }
+    }
+    if last == end {
+        let polls = home.listeners.polls();
+        polls.for_each_polled_config(address, |key, md5| rows.push((key.clone(), md5)));
+    }
+    DiagnosisReply::ListenedAt { rows, next: (last < end).then_some(last) }
 }
 
 fn list_suspect_configs(
@@ -126,6 +155,7 @@ fn new_watcher(client: Client<&str>, address: Option<&str>) -> Option<Watcher> {
     address.is_none_or(|address| client.has_address(address)).then(|| Watcher {
         client,
         is_withheld: false,
+        is_too_large: false,
         clusters: Box::default(),
         md5: None,
         served: None,
@@ -140,18 +170,24 @@ fn list_connections<M: PushModule>(
     (address, from): (Option<&str>, u32),
     describe: impl Fn(&Subscription<M>, &mut Watcher),
 ) -> (Vec<Watcher>, Option<u32>) {
-    let indexes = all.find_topic(key).map_or(&[][..], |at| &all.topics()[at].subscribers);
+    let (indexes, next) = all.subscriber_page(key, from, INSPECTION_ROWS_MAX);
     let watcher = |index: &u32| {
         let record = &all.records()[*index];
         let mut watcher = new_watcher(home.cx.conns.client_at(record.conn)?, address)?;
         watcher.is_withheld = record.stage == Stage::Withheld;
         describe(record, &mut watcher);
+
+        let bytes = match &watcher.served {
+            Some((entry, Some(gray))) => entry.grays[*gray].variant.content().len(),
+            Some((entry, None)) => entry.formal.as_ref().map_or(0, |it| it.content().len()),
+            None if fits_every_client(all.topic_of(*index).paced_bytes as usize) => 0,
+            None => M::pushed_bytes(all, &home.cx, *index),
+        };
+        watcher.is_too_large = home.cx.exceeds_receive_limit(record.conn, bytes);
         Some(watcher)
     };
 
-    let rows = indexes.iter().skip(from as usize).take(INSPECTION_ROWS_MAX).filter_map(watcher);
-    let end = from as usize + INSPECTION_ROWS_MAX;
-    (rows.collect(), (end < indexes.len()).then_some(end as u32))
+    (indexes.iter().filter_map(watcher).collect(), next)
 }
 
 fn served(

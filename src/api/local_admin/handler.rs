@@ -3,9 +3,10 @@
 
 use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWriter};
 use super::{audit, backup, events, lists, staleness, status, trace, users};
+use crate::health::{HealthState, NodeChecks};
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
-use nacre_node::reactor::core_query::CoreQuery;
+use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
@@ -15,7 +16,6 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::{self, Metrics};
 use nacre_shards::key::Core;
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_storage::raft::Group;
 use nacre_storage::raft::group::AdminError;
 use nacre_storage::raft::limits::ADDRESS_BYTES_MAX;
@@ -41,6 +41,8 @@ pub struct StatusSettings {
 
 pub struct AdminContext {
     pub settings: StatusSettings,
+    pub checks: NodeChecks,
+    pub health: Arc<HealthState>,
     pub readiness: Readiness,
     pub members: Members,
     pub metrics: Arc<Metrics>,
@@ -62,7 +64,7 @@ pub type ConfirmDeletionsFn = Box<dyn Fn() -> usize>;
 #[derive(Clone)]
 pub struct AdminHandler {
     pub context: Rc<AdminContext>,
-    core_query: CoreQuery,
+    pub core_query: CoreQuery,
     /// Counts event watchers: each holds a clone, so the reference count is their number plus one.
     watchers: Rc<()>,
 }
@@ -137,15 +139,11 @@ impl AdminHandler {
     pub fn cores(&self) -> impl Iterator<Item = Core> + use<> {
         self.core_query.cores()
     }
+}
 
-    /// Sends an inspection query to one core. Returns `None` on a timeout.
-    pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
-        self.core_query.inspect(core, inspection).await
-    }
-
-    /// Runs `query` on all cores, and sums the counters of those that respond element-wise.
-    pub async fn sum_counters(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
-        self.core_query.sum_counters(len, query).await
+impl From<MissingCoreError> for CommandError {
+    fn from(MissingCoreError(Core(core)): MissingCoreError) -> Self {
+        Self::cannot_run(format!("core {core} does not respond"))
     }
 }
 

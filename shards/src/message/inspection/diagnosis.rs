@@ -7,6 +7,7 @@ use crate::key::{ConfigKey, ConnKey};
 use crate::problems::Client;
 use crate::problems::names::Relation;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -16,8 +17,12 @@ pub enum DiagnosisQuery {
     SuspectConfigs { polls: bool, from: u32, namespaces: Arc<BTreeSet<Box<str>>> },
     /// A page of a topic's subscribers or listeners. The last page also has the HTTP clients.
     Watchers { topic: Topic, address: Option<Box<str>>, from: u32 },
+    /// A page of the configs that an address listens to. The last page also has its long polls.
+    ListenedAt { address: Box<str>, from: u32 },
     /// The clients of these connections of this core.
     Clients { conns: Vec<ConnKey> },
+    /// A page of those addresses that a connection comes from or reports as its own.
+    Connected { among: Arc<BTreeSet<IpAddr>>, from: u32 },
 }
 
 /// The response to the [`DiagnosisQuery`] with the same name.
@@ -31,8 +36,17 @@ pub enum DiagnosisReply {
         rows: Vec<Watcher>,
         next: Option<u32>,
     },
+    /// Each config with the MD5 of the client's copy.
+    ListenedAt {
+        rows: Vec<(ConfigKey, Option<Md5>)>,
+        next: Option<u32>,
+    },
     /// `None` for a closed connection.
     Clients(Vec<Option<Client>>),
+    Connected {
+        rows: Vec<IpAddr>,
+        next: Option<u32>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -47,6 +61,8 @@ pub struct Watcher {
     pub client: Client,
     /// Whether its user has lost the read permission.
     pub is_withheld: bool,
+    /// Whether the list or config exceeds the limit of its SDK.
+    pub is_too_large: bool,
     /// For a service: the clusters that the client selects.
     pub clusters: Box<str>,
     /// For a config: the MD5 of the client's copy.

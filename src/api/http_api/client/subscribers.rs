@@ -1,16 +1,17 @@
 //! Lists a service's subscribers by page (`service/subscribers`), gathered from their nodes.
 
 use super::find::format_address;
-use super::service::{may_read, query_subscribers, service_key};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_node};
+use super::service::{may_read, service_key};
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, Outcome, response, unexpected_reply};
+use crate::http_api::{Api, CallError, Outcome, response};
+use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::MemberStatus;
+use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::key::{Core, ServiceKey};
-use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
-use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_transport::http1::{StatusCode, reply};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -33,16 +34,26 @@ pub struct SubscriberQuery {
 }
 
 impl SubscriberQuery {
-    fn filter(&self) -> Result<ServiceFilter, CallError> {
+    /// Selects the service, and the names that link to it.
+    fn filters(&self, rules: &RuleSet) -> Result<Vec<ServiceFilter>, CallError> {
         let (namespace, group, service) = &self.name;
-        Ok(match self.is_like {
+        let own = match self.is_like {
             true => ServiceFilter::Like {
                 namespace: namespace.as_str().into(),
                 group: group.as_str().into(),
                 service: service.as_str().into(),
             },
             false => ServiceFilter::One(ServiceKey::new(namespace, group, service)?),
-        })
+        };
+
+        let mut filters = vec![own];
+        for [linked, group, name] in rules.dependents(Kind::Service, [namespace, group, service]) {
+            // A search by substrings covers its own namespace.
+            if !self.is_like || linked != namespace {
+                filters.push(ServiceFilter::One(ServiceKey::new(linked, group, name)?));
+            }
+        }
+        Ok(filters)
     }
 }
 
@@ -50,6 +61,9 @@ impl SubscriberQuery {
 pub struct SubscriberPage {
     count: u64,
     rows: Vec<Subscriber>,
+    /// The nodes whose subscribers are missing.
+    #[serde(skip)]
+    missing: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -113,11 +127,12 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
     let (page_no, page_size) = input.paging(default_size, PAGE_SIZE_MAX)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
+    let is_console = input.path.contains("/v3/console/");
     let search = SubscriberQuery {
         // Without permission to read the whole namespace, only the named service is searched.
         is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
         // The console lists individual connections.
-        are_merged: !input.path.contains("/v3/console/"),
+        are_merged: !is_console,
         name: (key.namespace().to_owned(), key.group().to_owned(), key.service().to_owned()),
     };
     let from = (page_no - 1).saturating_mul(page_size) as u64;
@@ -127,6 +142,16 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
         false => local_page(api, &search, from, size).await?,
     };
     let rows: Vec<Value> = page.rows.iter().map(|row| row.to_json(input.version)).collect();
+    if is_console && !page.missing.is_empty() {
+        let partial = json!({
+            "totalCount": page.count,
+            "pageNumber": page_no,
+            "pagesAvailable": page.count.div_ceil(page_size as u64),
+            "pageItems": rows,
+            "silent": page.missing,
+        });
+        return Ok(response::ok_envelope(partial.to_string().as_bytes()));
+    }
     if input.version != Version::V1 {
         let items = Value::from(rows).to_string();
         return Ok(response::page_reply(page.count as usize, page_no, page_size, items.as_bytes()));
@@ -155,8 +180,11 @@ async fn cluster_page(
             local_page(api, search, from, rows).await?
         } else {
             let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
-            let reply = query_node(api, member, &query).await;
-            reply.and_then(|page| serde_json::from_value(page).ok()).unwrap_or_default()
+            let Some(page) = query_node(api, member, &query).await else {
+                all.missing.push(member.address.clone());
+                continue;
+            };
+            page
         };
         all.count += page.count;
         all.rows.extend(page.rows);
@@ -170,28 +198,34 @@ pub async fn local_page(
     from: u64,
     size: usize,
 ) -> Result<SubscriberPage, CallError> {
-    let filter = search.filter()?;
+    let filters = search.filters(&api.tables.sharing().rules())?;
     let mut counts = Vec::new();
-    for core in api.core_query.cores() {
-        counts.push((core, count_subscribers(api, core, &filter).await?));
-    }
-    let all = counts.iter().map(|(_, count)| count).sum();
-    if search.are_merged && all <= DEDUP_SUBSCRIBERS_MAX {
-        return deduplicated_page(api, &filter, from, size).await;
-    }
-    let (mut before, mut rows) = (0, Vec::new());
-    for (core, count) in counts {
-        let skipped = from.saturating_sub(before);
-        before += count;
-        let mut at = (skipped < count).then(|| Cursor::skipping_rows(skipped as u32));
-        while let Some(cursor) = at.filter(|_| rows.len() < size) {
-            let left = size - rows.len();
-            let (more, next) = query_subscribers(api, core, filter.clone(), cursor, left).await?;
-            rows.extend(more.into_iter().map(Subscriber::new));
-            at = next;
+    for filter in &filters {
+        for core in api.core_query.cores() {
+            counts.push((core, filter, count_subscribers(api, core, filter).await?));
         }
     }
-    Ok(SubscriberPage { count: all, rows })
+    let all = counts.iter().map(|(.., count)| count).sum();
+    if search.are_merged && all <= DEDUP_SUBSCRIBERS_MAX {
+        return deduplicated_page(api, &filters, from, size).await;
+    }
+    let (mut before, mut rows) = (0, Vec::new());
+    for (core, filter, count) in counts {
+        let skipped = from.saturating_sub(before);
+        before += count;
+        let query = scan::Subscribers { filter: filter.clone() };
+        let mut pages = api
+            .core_query
+            .scan_core(core, query)
+            .starting_at((core.0, Cursor::skipping_rows(skipped as u32)));
+        while skipped < count
+            && rows.len() < size
+            && let Some(more) = pages.next_page().await?
+        {
+            rows.extend(more.into_iter().take(size - rows.len()).map(Subscriber::new));
+        }
+    }
+    Ok(SubscriberPage { count: all, rows, missing: Vec::new() })
 }
 
 async fn count_subscribers(
@@ -199,14 +233,11 @@ async fn count_subscribers(
     core: Core,
     filter: &ServiceFilter,
 ) -> Result<u64, CallError> {
-    let (mut count, mut at) = (0, Some(Cursor::default()));
-    while let Some(cursor) = at {
-        let query = Inspection::CountSubscribers { filter: filter.clone(), at: cursor };
-        let InspectionReply::Count { count: more, next } = api.inspect(core, query).await? else {
-            return Err(unexpected_reply());
-        };
+    let mut count = 0;
+    let mut pages =
+        api.core_query.scan_core(core, scan::SubscriberCount { filter: filter.clone() });
+    while let Some(more) = pages.next_page().await? {
         count += more;
-        at = next;
     }
     Ok(count)
 }
@@ -215,16 +246,14 @@ async fn count_subscribers(
 /// application count as one subscriber of a service, since a process often has several.
 async fn deduplicated_page(
     api: &Api,
-    filter: &ServiceFilter,
+    filters: &[ServiceFilter],
     from: u64,
     size: usize,
 ) -> Result<SubscriberPage, CallError> {
     let (mut seen, mut rows) = (HashSet::new(), Vec::new());
-    for core in api.core_query.cores() {
-        let mut at = Some(Cursor::default());
-        while let Some(cursor) = at {
-            let (batch, next) =
-                query_subscribers(api, core, filter.clone(), cursor, INSPECTION_ROWS_MAX).await?;
+    for filter in filters {
+        let mut pages = api.core_query.scan(scan::Subscribers { filter: filter.clone() });
+        while let Some(batch) = pages.next_page().await? {
             for row in batch {
                 let number = seen.len() as u64;
                 let (agent, app) = (row.agent.clone(), row.app.clone());
@@ -233,8 +262,7 @@ async fn deduplicated_page(
                     rows.push(Subscriber::new(row));
                 }
             }
-            at = next;
         }
     }
-    Ok(SubscriberPage { count: seen.len() as u64, rows })
+    Ok(SubscriberPage { count: seen.len() as u64, rows, missing: Vec::new() })
 }

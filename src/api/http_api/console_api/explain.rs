@@ -3,22 +3,21 @@
 pub mod config;
 pub mod service;
 
-use super::nodes::{NodeQuery, query_nodes};
 use super::problems::catalog::Namespaces;
-use super::problems::{self, concerns_client};
+use super::problems::{self, concerns_client, presence};
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
 use crate::http_api::namespace::sites::local_status;
+use crate::http_api::nodes::Gathered;
 use nacre_messages::explain::{ExplanationContext, WatchingClient};
 use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_messages::sites::MirrorStatus;
+use nacre_messages::verdict::Verdict;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
 use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::message::inspection::diagnosis::Watcher;
 use nacre_shards::problems::Kind;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use std::net::IpAddr;
 
 /// Maximum clients in an explanation. A node reports one more, to show that there are others.
@@ -45,6 +44,7 @@ fn watching_client(watcher: &Watcher, [namespace, group, _]: Parts<'_>) -> Watch
         namespace_id: namespace.to_owned(),
         group_name: group.to_owned(),
         withheld: watcher.is_withheld,
+        too_large: watcher.is_too_large,
     }
 }
 
@@ -64,16 +64,21 @@ impl Subject<'_> {
         may_read(self.api, self.input, &resource)
     }
 
-    /// Collects the clients of all nodes, without those of namespaces that the caller may not read.
-    async fn clients<T: DeserializeOwned>(
+    /// Merges the clients of all nodes, without those of namespaces that the caller may not read.
+    fn clients<T>(
         self,
-        query: &NodeQuery,
+        gathered: Gathered<Vec<T>>,
         common: impl Fn(&mut T) -> &mut WatchingClient,
         context: &mut ExplanationContext,
-    ) -> Result<Vec<T>, CallError> {
+    ) -> Vec<T> {
+        let (replies, missing) = gathered.into_parts();
+        context.silent.extend(missing);
+        context.silent.sort();
+        context.silent.dedup();
+
         let mut all = Vec::new();
-        for (node, reply) in query_nodes(self.api, query).await?.replies {
-            for mut row in Vec::<T>::deserialize(reply).unwrap_or_default() {
+        for (node, rows) in replies {
+            for mut row in rows {
                 let client = common(&mut row);
                 client.node.clone_from(&node);
                 if self.may_read_in(&client.namespace_id, &client.group_name) {
@@ -83,13 +88,14 @@ impl Subject<'_> {
         }
 
         if !all.is_empty() {
+            context.connected = context.connected.and(Some(Verdict::Yes));
             // These clients are admitted, so a failed login at their address is someone else's.
             context.problems.retain(|problem| problem.resource.is_some());
         }
 
         context.has_more_clients = all.len() > CLIENTS_MAX;
         all.truncate(CLIENTS_MAX);
-        Ok(all)
+        all
     }
 
     /// The mirrors that the name is in or links to, with only this name's pending change. Only
@@ -138,13 +144,23 @@ impl Subject<'_> {
         let is_wanted = |problem: &ClientProblem| match client {
             Some(client) => {
                 concerns_client(problem, client)
-                    && (problem.resource.is_none() || concerns_name(problem))
+                    && (problem.resource.is_none()
+                        || problem.kind == Kind::InvalidRequest.name()
+                        || concerns_name(problem))
             }
             None => concerns_name(problem),
         };
         let problems = problems::collect(self.api, self.input, is_wanted).await?;
 
+        let connected = match client.and_then(|text| text.parse().ok()) {
+            Some(address) => {
+                Some(presence::find(self.api, [(address, None)].into()).await?(address))
+            }
+            None => None,
+        };
+
         Ok(ExplanationContext {
+            connected,
             namespace_id: namespace.to_owned(),
             group_name: group.to_owned(),
             name: name.to_owned(),

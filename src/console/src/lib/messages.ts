@@ -95,6 +95,10 @@ export type TraceTarget =
         namespace: string;
       };
     };
+/**
+ * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+ */
+export type Verdict = "yes" | "unknown" | "no";
 export type ItemAction = "publish" | "delete" | "keep" | "claim";
 
 export interface ListRequest {
@@ -304,7 +308,7 @@ export interface ClientProblem {
   clientIds: string[];
   count: number;
   /**
-   * The text of the limit or of the TLS error; else empty.
+   * The text of the rejection or of the TLS error, or the gRPC port; else empty.
    */
   detail: string;
   firstTime: number;
@@ -325,6 +329,10 @@ export interface ClientProblem {
     | "unacknowledged"
     | "not-fetched"
     | "too-large"
+    | "invalid-request"
+    | "unavailable"
+    | "not-connected"
+    | "dns-refused"
     | "limit"
     | "tls-handshake";
   lastTime: number;
@@ -396,6 +404,28 @@ export interface ClientProblems {
    */
   total: number;
 }
+export interface ClusterHealth {
+  findings: HealthFinding[];
+  verdict: Verdict;
+}
+export interface HealthFinding {
+  /**
+   * What was checked, such as `quorum`.
+   */
+  check: string;
+  /**
+   * In English. Only administrators get `node` and `message`.
+   */
+  message: string;
+  /**
+   * The member that reports it. Empty for a standalone node, or if it concerns several members.
+   */
+  node: string;
+  /**
+   * `yes` for a remark that does not affect the health.
+   */
+  verdict: "yes" | "unknown" | "no";
+}
 /**
  * A client that listens or subscribes, directly or through a link from its own namespace.
  */
@@ -414,6 +444,10 @@ export interface ConfigClient {
   namespaceId: string;
   node: string;
   receives: ConfigVersion | null;
+  /**
+   * The list or config exceeds the limit of its SDK, so it does not receive it.
+   */
+  tooLarge?: boolean;
   user: string;
   /**
    * Its user has lost the read permission, so it receives no changes.
@@ -459,6 +493,10 @@ export interface Source {
  */
 export interface ConfigExplanation {
   clients: ConfigClient[];
+  /**
+   * Whether the given address has a gRPC connection or watches this name. Null without one.
+   */
+  connected: Verdict | null;
   /**
    * All gray releases and the rollout that can apply, in the order in which they are tried.
    */
@@ -915,6 +953,10 @@ export interface ServiceClient {
   groupName: string;
   namespaceId: string;
   node: string;
+  /**
+   * The list or config exceeds the limit of its SDK, so it does not receive it.
+   */
+  tooLarge?: boolean;
   user: string;
   /**
    * Its user has lost the read permission, so it receives no changes.
@@ -930,6 +972,10 @@ export interface ServiceExplanation {
    * The clusters that the given client selects, separated by commas; empty for all.
    */
   clusters: string;
+  /**
+   * Whether the given address has a gRPC connection or watches this name. Null without one.
+   */
+  connected: Verdict | null;
   groupName: string;
   /**
    * Whether there are more clients than `clients` lists.

@@ -239,18 +239,21 @@ module.exports = {
       await see("Learner");
       await see("3 of 6 nodes are down. The cluster still has a quorum.");
       await page.unrouteAll({ behavior: "wait" });
+      await server.register({ serviceName: "orders" });
       await server.nodes[2].kill();
       await see("1 of 3 nodes is down. The cluster still has a quorum.");
       await tab.shot("cluster");
       await tab.checkAccessibility();
       await tab.checkPhone();
+      await open("#/ns/public/services/DEFAULT_GROUP/orders");
+      await see("Partial: without");
       await click("Overview", "link");
       await see(`Node ${server.nodes[2].host}`);
-      await see("Alert on this node: members");
+      await see("Alert: members");
       assert.equal(await page.getByText("Writes are rejected", { exact: true }).count(), 0);
       await server.nodes[1].kill();
       await see("This node has no quorum.");
-      await see("Alert on this node: quorum");
+      await see("Alert: quorum");
       await tab.checkAccessibility();
 
       await open("#/namespaces");

@@ -137,6 +137,34 @@ const KINDS_EN: Kinds = {
       "Make it smaller. Java and Go clients can raise their limit to 16 MiB.",
     ],
   },
+  "invalid-request": {
+    title: "Invalid request",
+    describe: ({ subject, detail }) => [
+      [subject, detail || "A name or value is invalid."].filter(Boolean).join(": "),
+      "Correct the name or value in the application. Check it for spaces.",
+    ],
+  },
+  unavailable: {
+    title: "Cluster unavailable",
+    describe: ({ detail }) => [
+      `The cluster could not serve a request: ${detail}`,
+      "Repair the cluster, not the application.",
+    ],
+  },
+  "not-connected": {
+    title: "Not connected",
+    describe: ({ detail }) => [
+      `An SDK has logged in, but has not connected to the gRPC port, ${detail}.`,
+      "Open that port in each firewall and load balancer on the way.",
+    ],
+  },
+  "dns-refused": {
+    title: "DNS query refused",
+    describe: ({ detail }) => [
+      `The setting ${detail} does not cover the query.`,
+      "Correct the query, or extend that setting.",
+    ],
+  },
   limit: {
     title: "Limit reached",
     describe: ({ detail }) => [
@@ -249,6 +277,31 @@ const KINDS_ZH: Kinds = {
       "请缩小内容。Java 和 Go 客户端可将上限提高到 16 MiB。",
     ],
   },
+  "invalid-request": {
+    title: "请求无效",
+    describe: ({ subject, detail }) => [
+      [subject, detail || "名称或取值无效。"].filter(Boolean).join("："),
+      "请修正应用中的名称或取值，并检查是否含有空格。",
+    ],
+  },
+  unavailable: {
+    title: "集群不可用",
+    describe: ({ detail }) => [`集群无法处理请求：${detail}`, "请修复集群，无需修改应用。"],
+  },
+  "not-connected": {
+    title: "未建立连接",
+    describe: ({ detail }) => [
+      `SDK 已登录，但未连接 gRPC 端口 ${detail}。`,
+      "请在沿途的防火墙和负载均衡器上开放该端口。",
+    ],
+  },
+  "dns-refused": {
+    title: "DNS 查询被拒绝",
+    describe: ({ detail }) => [
+      `该查询不在 ${detail} 的范围内。`,
+      "请修正查询，或扩大该设置的范围。",
+    ],
+  },
   limit: {
     title: "触发限制",
     describe: ({ detail }) => [`客户端因超出限制被拒绝：${detail}`, "请降低负载，或提高上限。"],
@@ -277,6 +330,7 @@ export const t = defineTexts(
     namespaceFilter: "Filter by namespace",
     allNamespaces: "All namespaces",
     noProblems: "No client problems",
+    noneReported: "Unknown: the nodes that responded report no problem",
     noProblemsHint:
       "Failed logins, denied requests, and names that are probably mistyped appear here.",
     unavailable: "This node does not report client problems to you",
@@ -285,7 +339,7 @@ export const t = defineTexts(
     differences: {
       "namespace-name": "That is a namespace's name. Use its ID instead: ",
       extension: "It exists with another extension: ",
-      case: "It exists in another letter case: ",
+      case: "It exists in another letter case, or without spaces:  ",
       group: "It exists in another group: ",
       namespace: "It exists in another namespace: ",
       version: "It exists with another Dubbo version or group: ",
@@ -309,6 +363,7 @@ export const t = defineTexts(
     namespaceFilter: "按命名空间筛选",
     allNamespaces: "所有命名空间",
     noProblems: "没有客户端问题",
+    noneReported: "未知：已响应的节点未报告问题",
     noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",
     unavailable: "无法从此节点获取客户端问题",
     kinds: KINDS_ZH,
@@ -316,7 +371,7 @@ export const t = defineTexts(
     differences: {
       "namespace-name": "这是命名空间的名称，请改用其 ID：",
       extension: "存在扩展名不同的配置：",
-      case: "存在大小写不同的名称：",
+      case: "存在仅大小写或空格不同的名称：",
       group: "它存在于另一个分组：",
       namespace: "它存在于另一个命名空间：",
       version: "存在 Dubbo 版本或分组不同的服务：",

@@ -1,9 +1,7 @@
 import CircleCheck from "~icons/circle-check";
-import { nodeAlerts } from "@/lib/alerts";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
@@ -30,15 +28,15 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
 export function Attention({
   data: { troubles, nodes },
   namespace,
+  isHealthy,
   hasProblems,
 }: {
   data: Overview;
   namespace: string;
+  isHealthy: boolean;
   hasProblems: boolean;
 }) {
   const me = useMe();
-  const { writesRejected, alerts } = useStore(nodeAlerts);
-  const hasAlerts = writesRejected.length + Object.keys(alerts).length > 0;
   const down = nodes?.filter((node) => !node.isUp) ?? [];
   const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
@@ -51,7 +49,7 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
-  const allWell = total + silent.length === 0 && !hasAlerts && (
+  const allWell = total + silent.length === 0 && isHealthy && (
     <Empty icon={CircleCheck} tone="success" title={hasProblems ? t.servicesHealthy : t.allHealthy}>
       {t.allHealthyHint}
     </Empty>
