@@ -209,12 +209,15 @@ impl HomeState {
                 self.cx.conns.on_lock_reply(waiter, reply, turn)
             }
             CoreReply::Confirmed => {}
+            CoreReply::Subscribed { waiter, service, view, awaits_mirror: true, .. } => {
+                self.subscriptions.on_list_withheld(&mut self.cx, waiter, &service, &view, turn);
+            }
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>
             {
                 self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
             }
-            CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated } => {
+            CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated, .. } => {
                 let cx = &mut self.cx;
                 self.subscriptions.on_subscribed(cx, waiter, &service, *filter, view, turn);
                 if may_be_outdated {

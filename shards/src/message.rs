@@ -374,6 +374,8 @@ pub enum CoreReply {
         view: Arc<View>,
         /// The subscriber may have a newer list from another node.
         may_be_outdated: bool,
+        /// The view is incomplete and must not be sent. A `ViewChanged` follows when that ends.
+        awaits_mirror: bool,
     },
     /// The latest state of a changed service that this home core subscribes to.
     ViewChanged {

@@ -196,8 +196,7 @@ impl OwnerState {
                 requests::query_service(cx, (from, waiter), &service, &filter, purpose)
             }
             CoreRequest::Subscribe { waiter, service, filter, age_ms } => {
-                let (view, may_be_outdated) = requests::subscribe_core(cx, from, &service, age_ms);
-                CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated }
+                requests::subscribe_core(cx, (from, waiter), service, filter, age_ms)
             }
             CoreRequest::NoSubscribers { service } => {
                 if let Some(id) = cx.services.find(&service) {
@@ -492,6 +491,10 @@ impl OwnerState {
 
     pub(crate) fn is_checked_by_peer(&self, ip: &str, port: i32) -> bool {
         self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
+    }
+
+    pub(crate) fn recent_queries(&self) -> &table::queries::RecentQueries {
+        &self.services.queries
     }
 
     pub(crate) fn pollers(&self) -> &Pollers {

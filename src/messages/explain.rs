@@ -135,9 +135,11 @@ pub struct ExplainedInstance {
     pub port: i32,
     pub cluster_name: String,
     pub weight: f64,
-    /// `protected` is an unhealthy instance that clients are told is healthy.
+    /// `protected` is an unhealthy instance that clients are told is healthy. `no-metadata` is a
+    /// linked Dubbo application whose mapping or metadata is not linked.
     #[cfg_attr(test, schemars(extend("enum" = [
         "available", "protected", "unhealthy", "zero-weight", "disabled", "other-cluster",
+        "no-metadata",
     ])))]
     pub status: String,
     /// An operator has set its weight, state or metadata.

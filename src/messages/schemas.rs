@@ -22,6 +22,7 @@ fn generate() -> Value {
     responses.subschema_for::<sharing::ConfigSources>();
     responses.subschema_for::<sharing::ServiceSources>();
     responses.subschema_for::<sites::Sites>();
+    responses.subschema_for::<sites::FailoverCheck>();
     responses.subschema_for::<health::ClusterHealth>();
     responses.subschema_for::<problems::ClientProblems>();
     responses.subschema_for::<explain::ConfigExplanation>();

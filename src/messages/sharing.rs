@@ -1,5 +1,6 @@
 //! Exports and links between namespaces: `/v3/admin/core/sharing`.
 
+use crate::sites::ExportReader;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -18,6 +19,9 @@ pub struct ExportRequest {
     /// The roles whose API tokens other sites may read the export with.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<String>,
+    /// Includes the Dubbo metadata of the services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dubbo: bool,
     /// True by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count_in_rollouts: Option<bool>,
@@ -38,6 +42,9 @@ pub struct LinkRequest {
     pub mode: Option<String>,
     pub min_available: Option<u32>,
     pub stable_seconds: Option<u32>,
+    /// Includes the Dubbo metadata of the services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dubbo: bool,
     #[serde(default)]
     pub bypass_approval: bool,
 }
@@ -59,6 +66,9 @@ pub struct Sharing {
     pub links: Vec<Link>,
     /// The exports of other namespaces that this one may use.
     pub offers: Vec<SharingRule>,
+    /// The nodes that did not report their readers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent: Vec<String>,
 }
 
 /// The fields that exports and links have in common.
@@ -76,6 +86,9 @@ pub struct SharingRule {
     pub user: String,
     pub modify_time: u64,
     pub revision: u64,
+    /// Includes the Dubbo metadata of the services.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dubbo: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -91,6 +104,9 @@ pub struct Export {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count_in_rollouts: Option<bool>,
     pub dependents: Vec<DependentLink>,
+    /// The nodes of other sites that read it now.
+    #[serde(default)]
+    pub readers: Vec<ExportReader>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -134,6 +150,9 @@ pub struct LinkSource {
     #[serde(flatten)]
     pub source: Source,
     pub exported: bool,
+    /// What the source, or a mirror's origin, does not export.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

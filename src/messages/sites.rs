@@ -1,5 +1,6 @@
 //! Other sites, and the mirrors of their exports: `/v3/admin/core/sites`.
 
+use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -72,6 +73,9 @@ pub struct Mirror {
     pub quota_bytes: u64,
     /// The links that use the mirror, as `namespace/name`.
     pub links: Vec<String>,
+    /// The origin's instances that this site does not use.
+    #[serde(default)]
+    pub disabled_instances: Vec<DisabledInstance>,
     pub user: String,
     pub modify_time: u64,
     /// The state on each node. The node that responds is first.
@@ -89,7 +93,7 @@ pub struct MirrorStatus {
     /// Empty on a standalone node.
     pub node: String,
     /// `paused`: configs wait for a confirmation. `failing`: some configs cannot be stored, or
-    /// the origin exports nothing. Services are current in both states.
+    /// an export is missing. Services are current in both states.
     #[cfg_attr(test, schemars(extend("enum" = [
         "connecting", "current", "stale", "paused", "failing",
     ])))]
@@ -168,4 +172,52 @@ pub struct ExportReader {
     /// The node of this cluster that serves the stream; empty on a standalone node.
     pub node: String,
     pub since_time: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct DisabledInstance {
+    pub group_name: String,
+    pub service_name: String,
+    pub ip: String,
+    pub port: u32,
+}
+
+/// Whether other sites could take over the services that a namespace's clients use.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct FailoverCheck {
+    pub namespace_id: String,
+    pub verdict: Verdict,
+    /// Those that cannot fail over are first.
+    pub services: Vec<ServiceFailover>,
+    /// The links that cannot work, and why the check is incomplete.
+    pub problems: Vec<String>,
+    /// The number of local services that were not checked, because they have no known client.
+    pub unused_count: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceFailover {
+    pub group_name: String,
+    /// The service, or the interface if the cause is `dubbo-mapping`.
+    pub name: String,
+    pub verdict: Verdict,
+    /// Empty if the verdict is `yes`.
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "", "no-link", "not-exported", "stale-mirror", "no-instances", "unavailable",
+        "same-instances", "cluster", "dubbo-mapping", "dubbo-metadata", "dubbo-interface",
+        "protection", "unchecked",
+    ])))]
+    pub cause: String,
+    /// What is wrong and how to repair it, or which mirrors would take over.
+    pub message: String,
+    /// The namespace's own available instances.
+    pub local_count: usize,
+    /// The available instances in the linked mirrors.
+    pub remote_count: usize,
 }

@@ -191,9 +191,12 @@ impl RemoteCommand {
             Self::Sharing { command, .. } => {
                 !matches!(command, SharingCommand::List | SharingCommand::Sources(_))
             }
-            Self::Site { command, .. } => {
-                !matches!(command, site::SiteCommand::List | site::SiteCommand::Status { .. })
-            }
+            Self::Site { command, .. } => !matches!(
+                command,
+                site::SiteCommand::List
+                    | site::SiteCommand::Status { .. }
+                    | site::SiteCommand::Check { .. }
+            ),
             Self::Role { command, .. } => *command != access::RoleCommand::List,
             Self::Permission { command, .. } => {
                 !matches!(command, access::PermissionCommand::List { .. })

@@ -16,6 +16,7 @@ use nacre_messages::to_json;
 use nacre_shards::config::sharing::pattern;
 use nacre_shards::config::sharing::record::ROLE_PREFIX;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 const PATH: &str = "/v3/console/core/sharing";
 
@@ -31,33 +32,34 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
                 comment: record.comment.clone().unwrap_or_default(),
                 consumers: to.clone(),
                 roles: to_role.clone(),
+                dubbo: record.dubbo,
                 count_in_rollouts: ignore_in_rollouts.then_some(false),
             };
             check_consumers(session, to)?;
             if !force {
                 check_dependents(session, &record.name, Some(&export))?;
             }
-            save_or_delete(session, "export", &record.name, Some(to_json(&export)))
+            save_or_delete(session, "export", &record.name, Some(to_json(&export)), *force)
         }
         SharingCommand::AddConsumer(args) => {
             check_consumers(session, &args.consumers)?;
-            change_consumers(session, Method::Post, args)
+            change_consumers(session, Method::Post, args, false)
         }
         SharingCommand::RemoveConsumer { args, force } => remove_consumers(session, args, *force),
         SharingCommand::Unexport { name, force } => {
             if !force {
                 check_dependents(session, name, None)?;
             }
-            save_or_delete(session, "export", name, None)
+            save_or_delete(session, "export", name, None, *force)
         }
         SharingCommand::Link(args) => {
             let link = link_request(args);
             for source in &link.sources {
                 namespace::check_referenced_namespace(session, &source.namespace_id)?;
             }
-            save_or_delete(session, "link", &args.record.name, Some(to_json(&link)))
+            save_or_delete(session, "link", &args.record.name, Some(to_json(&link)), args.force)
         }
-        SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None),
+        SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None, false),
         SharingCommand::Sources(selector) => print_sources(session, selector),
     }
 }
@@ -82,7 +84,7 @@ fn remove_consumers(session: &Session, args: &ConsumerArgs, force: bool) -> Resu
         check_remaining_consumers(old, &remaining)?;
     }
 
-    change_consumers(session, Method::Delete, args)?;
+    change_consumers(session, Method::Delete, args, force)?;
     for consumer in args.consumers.iter().filter(|it| allows(&remaining, it)) {
         note(&format!("warning: a pattern of export {} still matches {consumer}", args.name));
     }
@@ -90,9 +92,19 @@ fn remove_consumers(session: &Session, args: &ConsumerArgs, force: bool) -> Resu
 }
 
 /// Adds the consumers with `Method::Post`, or removes them with `Method::Delete`.
-fn change_consumers(session: &Session, method: Method, args: &ConsumerArgs) -> Result<(), Error> {
+fn change_consumers(
+    session: &Session,
+    method: Method,
+    args: &ConsumerArgs,
+    force: bool,
+) -> Result<(), Error> {
     let (name, consumers) = (&*args.name, args.consumers.join(","));
-    let pairs = [("namespaceId", &*session.namespace), ("name", name), ("consumers", &consumers)];
+    let pairs = [
+        ("namespaceId", &*session.namespace),
+        ("name", name),
+        ("consumers", &consumers),
+        ("force", &force.to_string()),
+    ];
     let path = format!("{PATH}/export/consumers");
     let result = session.client.call(|http| http.json(method, &path, &pairs, &[]));
     result.map_err(|error| error.context(format_args!("failed to save export {name}")))?;
@@ -123,6 +135,7 @@ fn link_request(link: &LinkArgs) -> LinkRequest {
         min_available: link.min_available,
         stable_seconds: link.stable_seconds,
         bypass_approval: link.bypass_approval,
+        dubbo: link.record.dubbo,
     }
 }
 
@@ -134,7 +147,8 @@ fn namespaced_name(link: &DependentLink) -> String {
     format!("{}/{}", link.namespace_id, link.name)
 }
 
-/// Fails if replacing the export `name` with `new` could break the links that use it.
+/// Fails if replacing the export `name` with `new` could break the links that use it. The server
+/// checks this too, except in nacre 0.3.
 fn check_dependents(
     session: &Session,
     name: &str,
@@ -182,9 +196,11 @@ fn save_or_delete(
     side: &str,
     name: &str,
     body: Option<Value>,
+    force: bool,
 ) -> Result<(), Error> {
-    let (path, pairs) =
-        (format!("{PATH}/{side}"), [("namespaceId", &*session.namespace), ("name", name)]);
+    let path = format!("{PATH}/{side}");
+    let pairs =
+        [("namespaceId", &*session.namespace), ("name", name), ("force", &force.to_string())];
     let verb = if body.is_some() { "save" } else { "delete" };
     let result = session.client.call(|http| match &body {
         Some(body) => http.send_json(Method::Put, &path, &pairs, &body.to_string()),
@@ -207,6 +223,7 @@ fn print_sharing_list(session: &Session) -> Result<(), Error> {
     let all = fetch_sharing_records(session)?;
     let row = |side: &str, rule: &SharingRule, mode: &str, namespaces, dependents| {
         let SharingRule { name, kind, group_name, pattern, .. } = rule.clone();
+        let kind = kind + if rule.dubbo { "+dubbo" } else { "" };
         [side.to_owned(), name, kind, group_name, pattern, mode.to_owned(), namespaces, dependents]
     };
 
@@ -216,7 +233,9 @@ fn print_sharing_list(session: &Session) -> Result<(), Error> {
         let roles = export.roles.iter().map(|role| format!("{ROLE_PREFIX}{role}"));
         let consumers = Vec::from_iter(export.consumers.iter().cloned().chain(roles));
         let namespaces = format!("to {}{suffix}", consumers.join(","));
-        let dependents = Vec::from_iter(export.dependents.iter().map(namespaced_name));
+        let sites =
+            BTreeSet::from_iter(export.readers.iter().map(|it| format!("site:{}", it.token)));
+        let dependents = Vec::from_iter(export.dependents.iter().map(namespaced_name).chain(sites));
         row("export", &export.rule, "", namespaces, dependents.join(","))
     });
     let links = all.links.iter().map(|link| {
@@ -228,7 +247,17 @@ fn print_sharing_list(session: &Session) -> Result<(), Error> {
         offers.map(|it| row("offer", it, "", format!("from {}", it.namespace_id), String::new()));
 
     let header = ["TYPE", "NAME", "KIND", "GROUP", "PATTERN", "MODE", "NAMESPACES", "USED BY"];
-    session.output.print(&to_json(&all), || table(header, exports.chain(links).chain(offers)))
+    session.output.print(&to_json(&all), || table(header, exports.chain(links).chain(offers)))?;
+
+    for link in &all.links {
+        for problem in link.sources.iter().filter_map(|it| it.problem.as_ref()) {
+            note(&format!("warning: link {}: {problem}", link.rule.name));
+        }
+    }
+    for node in &all.silent {
+        note(&format!("warning: node {node} did not report which sites read from it"));
+    }
+    Ok(())
 }
 
 fn print_sources(session: &Session, selector: &ResourceSelector) -> Result<(), Error> {

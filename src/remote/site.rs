@@ -1,14 +1,17 @@
 //! `nacre site`: manages other sites, and the mirrors of their exports.
 
-use crate::args::site::{MirrorArgs, SiteArgs, SiteCommand};
+use crate::args::site::{MirrorArgs, MirroredInstance, SiteArgs, SiteCommand};
 use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::http::{Method, Pair};
 use crate::output::{Output, format_time, pluralize, table};
-use nacre_messages::sites::{Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites};
+use nacre_messages::sites::{
+    FailoverCheck, Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites,
+};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
+use nacre_transport::outbound::authority;
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -26,8 +29,16 @@ pub fn run(
     let (noun, name, result) = match command {
         SiteCommand::List => return print_list(client, output),
         SiteCommand::Status { mirror } => return print_status(client, output, mirror.as_deref()),
+        SiteCommand::Check { namespace } => return print_check(client, output, namespace),
+        SiteCommand::Disable(args) => ("instance", put_instance(client, args, false)?, "disabled"),
+        SiteCommand::Enable(args) => ("instance", put_instance(client, args, true)?, "enabled"),
         SiteCommand::Add(args) => {
-            put(client, "site", ("name", &args.name), &to_json(&site_request(args, read_text)?))?;
+            put(
+                client,
+                "site",
+                &[("name", &args.name)],
+                &to_json(&site_request(args, read_text)?),
+            )?;
             ("site", args.name.clone(), "saved")
         }
         SiteCommand::Remove { name } => {
@@ -37,7 +48,8 @@ pub fn run(
         SiteCommand::Mirror(args) => {
             let (site, source) = &args.source;
             let local = args.local.clone().unwrap_or_else(|| format!("{site}-{source}"));
-            put(client, "mirror", ("namespaceId", &local), &to_json(&mirror_request(args)?))?;
+            let pairs = [("namespaceId", &*local), ("force", &args.force.to_string())];
+            put(client, "mirror", &pairs, &to_json(&mirror_request(args)?))?;
             ("mirror", local, "saved")
         }
         SiteCommand::Unmirror { mirror, force } => {
@@ -49,7 +61,12 @@ pub fn run(
             send(client, Method::Post, "mirror/confirm", &[("namespaceId", mirror)])?;
             ("mirror", mirror.clone(), "resumed")
         }
-        SiteCommand::Release { mirror } => {
+        SiteCommand::Release { mirror, data_id: Some(data_id), group } => {
+            let pairs = [("namespaceId", &**mirror), ("groupName", group), ("dataId", data_id)];
+            send(client, Method::Post, "mirror/config/release", &pairs)?;
+            ("config", format!("{group}/{data_id}"), "released")
+        }
+        SiteCommand::Release { mirror, .. } => {
             send(client, Method::Post, "mirror/release", &[("namespaceId", mirror)])?;
             ("the delayed configs of mirror", mirror.clone(), "released")
         }
@@ -59,16 +76,67 @@ pub fn run(
     output.print(&json, || format!("{result} {noun} {name}\n")).map(|()| SUCCESS)
 }
 
-fn put(client: &Client, route: &str, name: Pair<'_>, body: &Value) -> Result<(), Error> {
+/// The first pair names the record.
+fn put(client: &Client, route: &str, pairs: &[Pair<'_>], body: &Value) -> Result<(), Error> {
     let (path, body) = (format!("{PATH}/{route}"), body.to_string());
-    let result = client.call(|http| http.send_json(Method::Put, &path, &[name], &body));
+    let result = client.call(|http| http.send_json(Method::Put, &path, pairs, &body));
     result
         .map(drop)
-        .map_err(|error| error.context(format_args!("failed to save {route} {}", name.1)))
+        .map_err(|error| error.context(format_args!("failed to save {route} {}", pairs[0].1)))
 }
 
 fn send(client: &Client, method: Method, route: &str, pairs: &[Pair<'_>]) -> Result<(), Error> {
     client.call(|http| http.json(method, &format!("{PATH}/{route}"), pairs, &[])).map(drop)
+}
+
+/// Returns the instance's address.
+fn put_instance(client: &Client, args: &MirroredInstance, enabled: bool) -> Result<String, Error> {
+    let (ip, port) = &args.address;
+    let pairs = [
+        ("namespaceId", &*args.mirror),
+        ("groupName", &args.name.group),
+        ("serviceName", &args.name.service),
+        ("ip", ip),
+        ("port", &port.to_string()),
+        ("enabled", &enabled.to_string()),
+    ];
+    send(client, Method::Put, "mirror/instance", &pairs).map(|()| authority(ip, Some(*port)))
+}
+
+fn print_check(client: &Client, output: Output, namespace: &str) -> Result<u8, Error> {
+    let found =
+        client.get_if_supported(&format!("{PATH}/sites/check"), &[("namespaceId", namespace)])?;
+    let unsupported = || Error::Request("the server does not support this check".to_owned());
+    let check: FailoverCheck = found.ok_or_else(unsupported)?;
+
+    output.print(&to_json(&check), || format_check(&check))?;
+    Ok(check.verdict.exit_code())
+}
+
+fn format_check(check: &FailoverCheck) -> String {
+    let subject = format!("the services that clients use in {}", check.namespace_id);
+    let mut text = match check.verdict {
+        Verdict::Yes => format!("Other sites could take over {subject}.\n"),
+        Verdict::No => format!("Other sites could not take over all {subject}.\n"),
+        Verdict::Unknown => {
+            format!("It is unknown whether other sites could take over {subject}.\n")
+        }
+    };
+    text.extend(check.problems.iter().map(|it| format!("  {}\n", escape::one_line(it))));
+
+    let rows = check.services.iter().cloned().map(|it| {
+        let [local, remote] = [it.local_count, it.remote_count].map(|count| count.to_string());
+        [it.group_name, it.name, local, remote, it.verdict.name().to_owned(), it.message]
+    });
+    if !check.services.is_empty() {
+        text += &table(["GROUP", "SERVICE", "LOCAL", "REMOTE", "FAILOVER", "DETAIL"], rows);
+    }
+
+    if check.unused_count > 0 {
+        let services = pluralize(check.unused_count, "service");
+        text += &format!("Not checked: {services} without a known client.\n");
+    }
+    text + "Not checked: whether your network lets clients reach the remote instances.\n"
 }
 
 fn site_request(args: &SiteArgs, read_text: ReadText) -> Result<SiteRequest, Error> {
@@ -204,6 +272,10 @@ fn format_mirror(mirror: &Mirror) -> String {
             let time = format_time(status.last_error_time);
             notes.push(format!("last error{node}, at {time} UTC: {}", status.last_error));
         }
+    }
+    for it in &mirror.disabled_instances {
+        let address = authority(&it.ip, u16::try_from(it.port).ok());
+        notes.push(format!("disabled here: {address} of {}/{}", it.group_name, it.service_name));
     }
     let distinct = notes.iter().enumerate().filter(|(at, note)| !notes[..*at].contains(note));
     text.extend(distinct.map(|(_, note)| format!("{}\n", escape::one_line(note))));

@@ -14,6 +14,7 @@ use nacre_transport::outbound::grpc::{
     CallError, Client, ClientOptions, ConnectionDriver, Responses,
 };
 use nacre_transport::outbound::{Endpoint, Socket, TrustRoots, authority};
+use std::any::Any;
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::rc::Rc;
@@ -73,7 +74,7 @@ impl Server {
             token.set_sensitive(true);
 
             let connected = with_timeout(CONNECT_TIMEOUT, self.connect(&site.ca)).await;
-            let (client, driver) =
+            let ((client, driver), socket) =
                 connected.ok_or_else(|| unavailable("cannot connect: timed out"))??;
 
             let drive = async {
@@ -81,12 +82,15 @@ impl Server {
                 let _ = driver.await;
                 future::pending().await
             };
-            future::or(work(&Connection { client, token }), drive).await
+            future::or(work(&Connection { client, token, socket }), drive).await
         };
         isolate_future("mirror", run).await.unwrap_or_else(|it| Err(unavailable(it.to_string())))
     }
 
-    async fn connect(&self, ca: &str) -> Result<(Client, ConnectionDriver), MirrorError> {
+    async fn connect(
+        &self,
+        ca: &str,
+    ) -> Result<((Client, ConnectionDriver), OpenSocket), MirrorError> {
         let trust = match self.is_tls {
             true => Some(load_trust(ca.to_owned()).await?),
             false => None,
@@ -99,7 +103,9 @@ impl Server {
             stream.get_ref().set_nodelay(true).map(|()| stream)
         };
         let stream = open.await.map_err(|error| unavailable(format!("cannot connect: {error}")))?;
-        let socket = Socket::new(Rc::new(stream));
+        let stream = Rc::new(stream);
+        let socket = Socket::new(Rc::clone(&stream));
+        let handle: OpenSocket = stream;
 
         let options = ClientOptions {
             is_tls: self.is_tls,
@@ -109,7 +115,9 @@ impl Server {
             // h2 sizes its budget for unread small frames by this, and changes come in bursts.
             concurrent_calls: 1_024,
         };
-        let Some(trust) = trust else { return Ok(Client::handshake(socket, options).await?) };
+        let Some(trust) = trust else {
+            return Ok((Client::handshake(socket, options).await?, handle));
+        };
 
         let stream = trust.connect_h2(&self.host, socket).await.map_err(|error| {
             if error.kind() != ErrorKind::InvalidData {
@@ -120,7 +128,7 @@ impl Server {
                  certificate, and that its gRPC port uses TLS"
             ))
         })?;
-        Ok(Client::handshake(stream, options).await?)
+        Ok((Client::handshake(stream, options).await?, handle))
     }
 }
 
@@ -133,7 +141,11 @@ async fn load_trust(ca: String) -> Result<TrustRoots, MirrorError> {
     run_blocking(load).await.map_err(unavailable)
 }
 
+/// Keeps a TCP connection open, also after its [`Connection`] has ended.
+pub type OpenSocket = Rc<dyn Any>;
+
 pub struct Connection {
+    pub socket: OpenSocket,
     client: Client,
     token: HeaderValue,
 }

@@ -5,9 +5,12 @@ use nacre_transport::outbound::grpc::CallError;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MirrorError {
-    /// The server cannot be reached, or cannot serve now.
+    /// The server cannot be reached.
     #[error("{0:.400}")]
     Unavailable(String),
+    /// The node responds that it cannot serve now, for example without a quorum.
+    #[error("{0:.400}")]
+    NotReady(String),
     #[error("the origin rejected the token: {0:.400}")]
     Denied(String),
     /// The exports exceed a limit or a quota.
@@ -35,6 +38,8 @@ impl From<CallError> for MirrorError {
             Self::Denied(message)
         } else if is(Status::ResourceExhausted) {
             Self::TooLarge(message)
+        } else if is(Status::Unavailable) {
+            Self::NotReady(message)
         } else if is(Status::Unimplemented) {
             Self::Unavailable("the server does not support sites: expected nacre 0.3".to_owned())
         } else {

@@ -4,21 +4,23 @@ mod configs;
 mod services;
 
 use crate::error::MirrorError;
-use crate::limits::STALE_MS;
+use crate::limits::{SAVE_INTERVAL_MS, STALE_MS};
 use bytes::Bytes;
 use configs::{ConfigPlan, Listing};
 pub use configs::{ConfigWrite, WriteOutcome};
 use nacre_messages::sites::MirrorStatus;
 use nacre_proto::typed::site::{
-    Checkpoint, ExportedConfig, ExportedService, Exports, WatchExportsResponse,
+    Checkpoint, ExportedConfig, ExportedService, Exports, Name, WatchExportsResponse,
 };
 use nacre_shards::config::rules::Limits;
-use nacre_shards::config::sharing::record::PER_NAMESPACE_MAX;
+use nacre_shards::config::sharing::coverage::OriginExport;
+use nacre_shards::config::sharing::record::{Kind, PER_NAMESPACE_MAX};
 use nacre_shards::config::sharing::sites::{Mirror, SiteEdit};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::sites::edit_command;
+use nacre_shards::naming::sources::SourceCopy;
 use nacre_shards::time::Now;
-use services::ServiceCopies;
+use services::{ServiceCopies, Unsaved};
 use std::sync::Arc;
 
 /// What the current stream has delivered.
@@ -31,6 +33,17 @@ struct Stream {
     has_matched: bool,
 }
 
+fn origin_exports(exports: &Exports) -> Vec<OriginExport> {
+    let convert = |kind: Kind, it: &Name| OriginExport {
+        kind,
+        group: it.group.clone(),
+        pattern: it.name.clone(),
+        includes_dubbo: kind == Kind::Service && exports.dubbo_services.contains(it),
+    };
+    let services = exports.services.iter().map(|it| convert(Kind::Service, it));
+    services.chain(exports.configs.iter().map(|it| convert(Kind::Config, it))).collect()
+}
+
 /// One mirror on one node.
 #[derive(Debug)]
 pub struct Follower {
@@ -41,6 +54,7 @@ pub struct Follower {
     stream: Option<Stream>,
     started_ms: u64,
     matched_ms: Option<u64>,
+    saved_ms: u64,
     /// At the last match, the origin had no export for this mirror.
     is_unexported: bool,
     /// The text and the Unix time of the most recent error.
@@ -49,14 +63,18 @@ pub struct Follower {
 
 impl Follower {
     pub fn new(tables: Arc<Tables>, mirror: Arc<Mirror>, now: Now) -> Self {
+        let mut services = ServiceCopies::new(Arc::clone(&tables));
+        services.set_disabled(&mirror.disabled_instances);
+
         Self {
-            services: ServiceCopies::new(Arc::clone(&tables)),
+            services,
             configs: ConfigPlan::default(),
             tables,
             mirror,
             stream: None,
             started_ms: now.tick_ms,
             matched_ms: None,
+            saved_ms: now.tick_ms,
             is_unexported: false,
             last_error: (String::new(), 0),
         }
@@ -73,8 +91,13 @@ impl Follower {
             self.configs.confirm();
         }
         if new.releases != self.mirror.releases {
-            self.configs.release();
+            self.configs.release(|_| true);
         }
+        for it in new.config_releases.iter().filter(|it| it.revision >= self.mirror.revision) {
+            self.configs.release(|name| name.group == it.group && name.data_id == it.data_id);
+        }
+
+        self.services.set_disabled(&new.disabled_instances);
         if new.cluster_names != self.mirror.cluster_names {
             self.services.forget_fingerprints();
         }
@@ -103,8 +126,44 @@ impl Follower {
         if self.needs_peer_copies() { self.services.adopt(&self.mirror, services) } else { Ok(()) }
     }
 
+    /// Whether this node has a complete copy: of the origin, of a peer, or of its previous run.
+    pub fn is_loaded(&self) -> bool {
+        self.tables.sharing().load().is_mirror_loaded(&self.mirror.namespace)
+    }
+
+    /// Records that a complete copy has been added with [`Self::add_peer_copies`].
+    pub fn finish_loading(&self) {
+        if !self.is_loaded() {
+            self.tables.sharing().set_mirror_loaded(&self.mirror.namespace, None);
+        }
+    }
+
+    /// Whether the copy of the previous run is the only one that this node can get.
+    pub fn needs_saved_copies(&self, now: Now) -> bool {
+        !self.is_loaded() && self.is_stale(now) && self.stream.is_none() && self.tables.is_ready()
+    }
+
+    /// Returns all copies if they should be saved now.
+    pub fn take_unsaved_copies(&mut self, now: Now) -> Option<Vec<Arc<SourceCopy>>> {
+        let is_due = match self.services.unsaved {
+            Unsaved::Nothing => false,
+            Unsaved::Instances => now.tick_ms >= self.saved_ms + SAVE_INTERVAL_MS,
+            Unsaved::Names => true,
+        };
+        (is_due && self.is_loaded()).then(|| {
+            self.services.unsaved = Unsaved::Nothing;
+            self.saved_ms = now.tick_ms;
+            self.services.copies()
+        })
+    }
+
+    pub fn retry_save(&mut self) {
+        self.services.unsaved = self.services.unsaved.max(Unsaved::Instances);
+    }
+
     /// Removes the instances of a mirror that was deleted.
     pub fn clear(&mut self) {
+        self.tables.sharing().set_mirror_unloaded(&self.mirror.namespace);
         self.end_stream();
         self.services.clear();
     }
@@ -125,7 +184,8 @@ impl Follower {
         stream.configs.apply(namespace, &message.configs, &message.removed_configs, now.tick_ms)?;
 
         if let Some(exports) = message.exports {
-            if exports.services.len() + exports.configs.len() > PER_NAMESPACE_MAX {
+            let count = exports.services.len() + exports.configs.len();
+            if count.max(exports.dubbo_services.len()) > PER_NAMESPACE_MAX {
                 return Err(MirrorError::Protocol("too many exports".to_owned()));
             }
             stream.exports = exports;
@@ -140,6 +200,9 @@ impl Follower {
         if stream.configs.digest != checkpoint.configs_digest {
             return Err(MirrorError::Protocol("the digest of the configs differs".to_owned()));
         }
+
+        let exports = origin_exports(&stream.exports);
+        self.tables.sharing().set_mirror_loaded(&self.mirror.namespace, Some(&exports));
 
         stream.has_matched = true;
         self.matched_ms = Some(now.tick_ms);

@@ -1,11 +1,15 @@
 //! Runs a node's mirrors: one task and one connection for each.
 
-use crate::client::{Connection, Server};
+use crate::client::{Connection, OpenSocket, Server};
 use crate::error::MirrorError;
 use crate::follower::{Follower, WriteOutcome};
-use crate::limits::{POLL_INTERVAL, RECONNECT_DELAY_MAX, RELIST_DELAY, SEND_TIMEOUT};
+use crate::limits::{
+    HELD_CONNECTIONS_MAX, MESSAGE_BYTES, PAUSE_FACTOR, POLL_INTERVAL, RECONNECT_DELAY_MAX,
+    RELIST_DELAY, SEND_TIMEOUT,
+};
+use crate::saved::SavedMirrors;
 use crate::state::SiteState;
-use crate::{peers, wire};
+use crate::{checks, peers, wire};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_api::http_api::Api;
@@ -14,11 +18,14 @@ use nacre_node::telemetry::members::{Member, MemberStatus, Members};
 use nacre_proto::code::Code;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::site::{
-    ReadConfigsRequest, ReadConfigsResponse, WatchExportsRequest, WatchExportsResponse,
+    ExportedService, ReadConfigsRequest, ReadConfigsResponse, WatchExportsRequest,
+    WatchExportsResponse,
 };
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::executor::{self, Task, sleep, tick, with_timeout, yield_if_slice_ended};
+use nacre_runtime::executor::{
+    self, Task, run_blocking, sleep, tick, with_timeout, yield_if_slice_ended,
+};
 use nacre_shards::config::rules::Limits;
 use nacre_shards::config::sharing::sites::{Mirror, Site};
 use nacre_shards::config::table::Tables;
@@ -29,6 +36,7 @@ use nacre_shards::time::Now;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +50,7 @@ const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(100);
 pub struct Importer {
     pub state: Arc<SiteState>,
     pub tables: Arc<Tables>,
+    pub saved: SavedMirrors,
     pub shard_client: ShardClient,
     pub members: Members,
     /// Reaches the other nodes of this cluster.
@@ -64,13 +73,25 @@ impl Importer {
     /// Starts and stops mirrors as their records change, and reports their states. Never returns.
     pub async fn run(self) {
         let this = Rc::new(self);
+        let (tables, state) = (Arc::clone(&this.tables), Arc::clone(&this.state));
+        executor::spawn(checks::check_continuously(this.api.clone(), tables, state)).detach();
+
         let mut running = BTreeMap::new();
+        let mut saved_names = None;
         loop {
             tick(POLL_INTERVAL).await;
+            let is_ready = this.tables.is_ready();
             let had_mirrors = !running.is_empty();
             this.follow_records(&mut running);
             if had_mirrors || !running.is_empty() {
                 this.report(&running);
+            }
+
+            let names = Vec::from_iter(running.keys().cloned());
+            if is_ready && saved_names.as_ref() != Some(&names) {
+                saved_names = Some(names.clone());
+                let saved = this.saved.clone();
+                executor::spawn(run_blocking(move || saved.retain(&names))).detach();
             }
         }
     }
@@ -126,8 +147,8 @@ impl Importer {
 
         let (this, shared, own_site) = (Rc::clone(self), Rc::clone(&follower), Arc::clone(site));
         let _task = executor::spawn(async move {
-            future::zip(this.copy_from_peers(&shared), this.stay_connected(&shared, &own_site))
-                .await;
+            let local = future::zip(this.copy_from_peers(&shared), this.maintain_file(&shared));
+            future::zip(local, this.stay_connected(&shared, &own_site)).await;
         });
         RunningMirror { follower, site: Arc::clone(site), _task }
     }
@@ -147,8 +168,9 @@ impl Importer {
     }
 
     fn report(&self, running: &BTreeMap<String, RunningMirror>) {
-        let statuses: Vec<_> =
+        let mut statuses: Vec<_> =
             running.values().map(|it| it.follower.borrow().status(self.now())).collect();
+        checks::report_broken_links(&self.tables.sharing().load(), &mut statuses);
 
         let problems = statuses.iter().filter(|it| it.state != "current");
         let problems =
@@ -159,7 +181,8 @@ impl Importer {
         self.state.set_statuses(statuses);
     }
 
-    /// Until the origin has been read, takes the copies of each other node once.
+    /// Until the origin has been read, takes the copies of each other node once. While no node has
+    /// a complete copy, asks them again.
     async fn copy_from_peers(&self, follower: &RefCell<Follower>) {
         let mut copied = BTreeSet::new();
         let mut positions = BTreeMap::new();
@@ -170,7 +193,7 @@ impl Importer {
                     && !copied.contains(&member.node)
                     && self.copy_from_peer(follower, member, position).await.is_some()
                 {
-                    copied.insert(member.node);
+                    copied.extend(follower.borrow().is_loaded().then_some(member.node));
                     if !self.tables.is_ready() {
                         let follower = follower.borrow();
                         self.state.record_peer_copy(&follower.mirror().namespace, member.node);
@@ -195,7 +218,12 @@ impl Importer {
             let bytes =
                 self.api.fetch_mirror_page(member.clone(), namespace.clone(), after).await?;
             let page = WatchExportsResponse::decode(&*bytes).ok()?;
-            let Some(next) = peers::next_position(&page) else { break };
+            let Some(next) = peers::next_position(&page) else {
+                if page != peers::unloaded_page() {
+                    follower.borrow().finish_loading();
+                }
+                break;
+            };
             *position = next;
             self.state.count_peer_page();
 
@@ -207,15 +235,74 @@ impl Importer {
         Some(())
     }
 
+    /// Saves the instances, and loads those of the previous run if no other copy arrives.
+    async fn maintain_file(&self, follower: &RefCell<Follower>) {
+        let mut has_read = false;
+        loop {
+            tick(POLL_INTERVAL).await;
+            let mirror = Arc::clone(follower.borrow().mirror());
+
+            if !has_read && follower.borrow().needs_saved_copies(self.now()) {
+                has_read = true;
+                if let Err(error) = self.load_file(follower).await {
+                    let mirror = &mirror.namespace;
+                    tracing::warn!(
+                        target: "nacre::sites",
+                        %mirror,
+                        %error,
+                        "failed to load the saved instances of a mirror"
+                    );
+                }
+            }
+
+            let copies = follower.borrow_mut().take_unsaved_copies(self.now());
+            let Some(copies) = copies else { continue };
+            let saved = self.saved.clone();
+            let started_at = executor::now();
+            if let Err(error) = run_blocking(move || saved.write(&mirror, &copies)).await {
+                follower.borrow_mut().retry_save();
+                self.state.count_failed_write();
+                self.record_error(follower, format!("cannot save the instances: {error}"), true);
+            }
+            sleep((executor::now() - started_at) * PAUSE_FACTOR).await;
+        }
+    }
+
+    async fn load_file(&self, follower: &RefCell<Follower>) -> io::Result<()> {
+        let saved = self.saved.clone();
+        let mirror = Arc::clone(follower.borrow().mirror());
+        let mut bytes = run_blocking(move || saved.read(&mirror)).await?;
+
+        while !bytes.is_empty() && !follower.borrow().is_loaded() {
+            let rest = bytes.len().saturating_sub(MESSAGE_BYTES);
+            let mut services = Vec::new();
+            while bytes.len() > rest {
+                let service = ExportedService::decode_length_delimited(&mut bytes);
+                services.push(service.map_err(|error| io::Error::other(error.to_string()))?);
+            }
+
+            self.change(follower, |it, _| it.add_peer_copies(&services))
+                .map_err(io::Error::other)?;
+            yield_if_slice_ended().await;
+        }
+        follower.borrow().finish_loading();
+        Ok(())
+    }
+
     /// Reads from one server after the other. It starts at a random one, to spread the nodes.
     async fn stay_connected(&self, follower: &RefCell<Follower>, site: &Site) {
         let servers = site.servers.iter().cycle().skip(rand::random_range(0..=site.servers.len()));
         let mut failures = 0;
+        // A load balancer that picks the node with the fewest connections would pick an unready one
+        // again and again. So those connections stay open until another node serves.
+        let mut held = Vec::new();
 
         for address in servers {
             let started_ms = self.epoch.elapsed_ms();
             let (name, error) = match Server::parse(address) {
-                Ok(server) => (server.authority(), self.read_server(follower, site, &server).await),
+                Ok(server) => {
+                    (server.authority(), self.read_server(follower, site, &server, &mut held).await)
+                }
                 Err(text) => (site.name.clone(), MirrorError::Unavailable(text)),
             };
             follower.borrow_mut().end_stream();
@@ -225,7 +312,11 @@ impl Importer {
             let lasted = Duration::from_millis(self.epoch.elapsed_ms() - started_ms);
             failures = if lasted > RELIST_DELAY { 0 } else { failures + 1 };
             let rounds = (failures / site.servers.len()).min(8) as u32;
+            if held.len() >= HELD_CONNECTIONS_MAX {
+                held.clear();
+            }
             sleep(match error {
+                MirrorError::NotReady(_) if !held.is_empty() => RECONNECT_DELAY_MIN,
                 MirrorError::TooLarge(_) | MirrorError::Protocol(_) if failures > 1 => RELIST_DELAY,
                 _ => (RECONNECT_DELAY_MIN * 2_u32.pow(rounds)).min(RECONNECT_DELAY_MAX),
             })
@@ -241,15 +332,19 @@ impl Importer {
         }
     }
 
-    /// Follows one server's stream until it fails.
+    /// Follows one server's stream until it fails. Adds the connection to `held` if the node is not
+    /// ready, and clears `held` if it is.
     async fn read_server(
         &self,
         follower: &RefCell<Follower>,
         site: &Site,
         server: &Server,
+        held: &mut Vec<OpenSocket>,
     ) -> MirrorError {
         let namespace = follower.borrow().mirror().source_namespace.clone();
+        let mut socket = None;
         let follow = async |connection: &Connection| {
+            socket = Some(Rc::clone(&connection.socket));
             let request =
                 WatchExportsRequest { namespace: namespace.clone(), accepts_patches: true };
             let mut stream = connection.open(wire::WATCH_EXPORTS, &request).await?;
@@ -258,6 +353,7 @@ impl Importer {
             let receive = async {
                 loop {
                     let message = connection.next(&mut stream).await?;
+                    held.clear();
                     self.change(follower, |follower, now| follower.receive(message, now))?;
                     yield_if_slice_ended().await;
                 }
@@ -266,6 +362,7 @@ impl Importer {
         };
 
         let Err(error) = server.with_connection(site, follow).await;
+        held.extend(socket.filter(|_| matches!(error, MirrorError::NotReady(_))));
         error
     }
 

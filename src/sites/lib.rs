@@ -9,6 +9,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod checks;
 mod client;
 mod error;
 mod follower;
@@ -18,11 +19,13 @@ mod origin;
 mod patches;
 mod peers;
 mod publisher;
+mod saved;
 mod state;
 mod wire;
 
 pub use importer::Importer;
 pub use origin::{FIRST_METHOD_ID, OriginService};
+pub use saved::SavedMirrors;
 pub use state::SiteState;
 
 #[cfg(test)]

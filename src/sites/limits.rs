@@ -25,6 +25,18 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The longest pause after all servers of a site have failed.
 pub const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(4);
 
+/// Maximum connections to unready origin nodes that one mirror keeps open.
+pub const HELD_CONNECTIONS_MAX: usize = 64;
+
+/// The shortest interval between two writes of a mirror's file, unless services came or went.
+pub const SAVE_INTERVAL_MS: u64 = 10_000;
+
+/// The shortest pause between two rounds of failover checks for the metrics.
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The pause after saving a mirror or a round of checks, as a multiple of the time that it took.
+pub const PAUSE_FACTOR: u32 = 20;
+
 /// The pause after an error that a new listing would repeat, such as an exceeded quota.
 pub const RELIST_DELAY: Duration = Duration::from_secs(30);
 

@@ -1,10 +1,10 @@
 //! Passes a mirror's instances to a starting node of the same site. Without them, its clients
-//! would receive empty lists for as long as the origin is unreachable.
+//! would lack them for as long as the origin is unreachable.
 
 use crate::limits::{MESSAGE_BYTES, PEER_SERVICE_BYTES_MAX};
 use crate::wire;
 use nacre_proto::standard::Message;
-use nacre_proto::typed::site::WatchExportsResponse;
+use nacre_proto::typed::site::{Checkpoint, WatchExportsResponse};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::ServiceKey;
 
@@ -36,6 +36,12 @@ pub fn read_page(tables: &Tables, namespace: &str, after: &[String; 2]) -> Watch
         }
     }
     page
+}
+
+/// The response of a node that has no complete copy. nacre 0.3 takes it for the last page.
+pub fn unloaded_page() -> WatchExportsResponse {
+    let checkpoint = Checkpoint { is_settling: true, ..Checkpoint::default() };
+    WatchExportsResponse { checkpoint: Some(checkpoint), ..WatchExportsResponse::default() }
 }
 
 /// The position after a page; `None` if it is the last.

@@ -11,9 +11,9 @@ use nacre_proto::typed::site::{
     Checkpoint, ConfigVersion, ExportedConfig, Exports, Name, WatchExportsResponse,
 };
 use nacre_shards::config::entry::Entry;
-use nacre_shards::config::sharing::Sharing;
-use nacre_shards::config::sharing::record::Kind;
+use nacre_shards::config::sharing::record::{Export, Kind};
 use nacre_shards::config::sharing::rules::RuleSet;
+use nacre_shards::config::sharing::{Sharing, dubbo, pattern};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,8 +32,27 @@ pub struct Grant {
 /// The exported configs at one time, and the patterns that selected them.
 #[derive(Debug, Default)]
 pub struct ConfigListing {
-    patterns: Vec<Name>,
+    patterns: ConfigPatterns,
     versions: BTreeMap<ConfigKey, ListedConfig>,
+}
+
+#[derive(Debug, Default)]
+struct ConfigPatterns {
+    configs: Vec<Name>,
+    /// The services whose Dubbo metadata is exported.
+    dubbo_services: Vec<Name>,
+}
+
+impl ConfigPatterns {
+    fn is_empty(&self) -> bool {
+        self.configs.is_empty() && self.dubbo_services.is_empty()
+    }
+
+    fn is_dubbo_metadata(&self, entry: &Entry) -> bool {
+        let is_exported =
+            |name: &str| self.dubbo_services.iter().any(|it| pattern::matches(&it.name, name));
+        dubbo::describes_application(entry, &is_exported)
+    }
 }
 
 #[derive(Debug)]
@@ -44,30 +63,39 @@ struct ListedConfig {
 }
 
 impl Grant {
-    fn patterns(&self, rules: &RuleSet, kind: Kind) -> Vec<Name> {
+    fn patterns(&self, rules: &RuleSet, selects: fn(&Export) -> bool) -> Vec<Name> {
         let exports = rules.exports_of(&self.namespace).iter();
         exports
-            .filter(|it| it.header.kind == kind && it.roles().any(|role| role == self.role))
+            .filter(|it| selects(it) && it.roles().any(|role| role == self.role))
             .map(|it| wire::name(&it.header.group, &it.header.pattern))
             .collect()
+    }
+
+    fn config_patterns(&self, rules: &RuleSet) -> ConfigPatterns {
+        ConfigPatterns {
+            configs: self.patterns(rules, |it| it.header.kind == Kind::Config),
+            dubbo_services: self.patterns(rules, |it| it.includes_dubbo.0),
+        }
     }
 
     fn find_config(
         &self,
         tables: &Tables,
-        patterns: &[Name],
+        patterns: &ConfigPatterns,
         [group, data_id]: [&str; 2],
     ) -> Option<Arc<Entry>> {
-        if !wire::is_covered(patterns, Kind::Config, group, data_id) {
+        let is_covered = wire::is_covered(&patterns.configs, Kind::Config, group, data_id);
+        if !is_covered && !dubbo::is_metadata_name(group, data_id) {
             return None;
         }
         let entry = tables.get(ConfigName { data_id, group, namespace: &self.namespace })?;
-        entry.class().is_user().then_some(entry)
+        let is_exported = is_covered || patterns.is_dubbo_metadata(&entry);
+        (is_exported && entry.class().is_user()).then_some(entry)
     }
 
     /// Scans the namespace's config names, so do not call it on a core.
     pub fn list_configs(&self, tables: &Tables) -> Result<ConfigListing, String> {
-        let patterns = self.patterns(&tables.sharing().rules(), Kind::Config);
+        let patterns = self.config_patterns(&tables.sharing().rules());
         let names = tables.config_names();
         let range = if patterns.is_empty() { 0..0 } else { names.namespace_range(&self.namespace) };
 
@@ -82,6 +110,7 @@ impl Grant {
                 name: Some(wire::name(group, data_id)),
                 md5: formal.md5.0.to_vec(),
                 attributes_crc: Version::of(formal).attributes_crc,
+                is_dubbo_metadata: entry.as_ref().is_some_and(|it| patterns.is_dubbo_metadata(it)),
                 ..ConfigVersion::default()
             };
             version.fingerprint = wire::fingerprint(&version);
@@ -97,7 +126,7 @@ impl Grant {
 
     /// Returns the configs of the first names, until they fill a response.
     pub fn read_configs(&self, tables: &Tables, names: &[Name]) -> Vec<ExportedConfig> {
-        let patterns = self.patterns(&tables.sharing().rules(), Kind::Config);
+        let patterns = self.config_patterns(&tables.sharing().rules());
         let mut configs = Vec::new();
         let mut bytes = 0;
 
@@ -191,7 +220,7 @@ impl Publisher {
         let changed = changed.map(|(key, _)| key).filter(|key| key.namespace() == namespace);
         self.services.outdated.extend(changed.cloned());
 
-        let patterns = self.grant.patterns(&new.rules, Kind::Service);
+        let patterns = self.grant.patterns(&new.rules, |it| it.header.kind == Kind::Service);
         if patterns != self.service_patterns {
             let all = new.copies.keys_in_namespace(namespace).into_iter();
             self.services.outdated.extend(all.cloned());
@@ -224,7 +253,8 @@ impl Publisher {
 
         let exports = Exports {
             services: self.service_patterns.clone(),
-            configs: self.listing.patterns.clone(),
+            configs: self.listing.patterns.configs.clone(),
+            dubbo_services: self.listing.patterns.dubbo_services.clone(),
         };
         if self.sent_exports.as_ref() != Some(&exports) {
             message.exports = Some(self.sent_exports.insert(exports).clone());

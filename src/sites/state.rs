@@ -1,5 +1,6 @@
 //! The state that the origin's streams and the importer share with the HTTP API and the metrics.
 
+use crate::checks::{self, CheckSummary};
 use crate::client::{Connection, Server};
 use crate::error::MirrorError;
 use crate::limits::{PEER_COPY_TIMEOUT, POLL_INTERVAL, STREAMS_MAX, STREAMS_PER_TOKEN_MAX};
@@ -25,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug)]
 pub struct SiteState {
     statuses: ArcSwap<Vec<MirrorStatus>>,
+    pub(crate) checks: ArcSwap<Vec<CheckSummary>>,
     readers: ArcSwap<Vec<Arc<ExportReader>>>,
     /// The mirrors and the nodes whose copies of them this node has taken while it was starting.
     peer_copies: ArcSwap<BTreeSet<(String, u64)>>,
@@ -65,9 +67,10 @@ impl SiteState {
             SharedCounter::new("nacre_export_errors", help, [("reason", reason)])
         });
 
-        let (statuses, readers, peer_copies, peer_pages) = Default::default();
+        let (statuses, checks, readers, peer_copies, peer_pages) = Default::default();
         Arc::new(Self {
             statuses,
+            checks,
             readers,
             peer_copies,
             peer_pages,
@@ -166,7 +169,7 @@ impl SiteState {
     pub(crate) fn count_mirror_error(&self, error: &MirrorError) {
         let [unavailable, denied, limit, protocol, _] = &self.mirror_errors;
         match error {
-            MirrorError::Unavailable(_) => unavailable.inc(),
+            MirrorError::Unavailable(_) | MirrorError::NotReady(_) => unavailable.inc(),
             MirrorError::Denied(_) => denied.inc(),
             MirrorError::TooLarge(_) => limit.inc(),
             MirrorError::Protocol(_) => protocol.inc(),
@@ -199,7 +202,10 @@ impl SiteReplication for SiteState {
     }
 
     fn read_mirror_page(&self, tables: &Tables, namespace: &str, after: &[String; 2]) -> Vec<u8> {
-        peers::read_page(tables, namespace, after).encode_to_vec()
+        match tables.sharing().load().is_mirror_loaded(namespace) {
+            true => peers::read_page(tables, namespace, after).encode_to_vec(),
+            false => peers::unloaded_page().encode_to_vec(),
+        }
     }
 
     fn probe(
@@ -276,6 +282,7 @@ impl MetricSource for SiteState {
         let help = "Open streams to other sites, by the role of their token";
         families.push(GaugeFamily { name: "nacre_export_streams", help, series });
 
+        families.extend(checks::gauges(&self.checks.load()));
         families
     }
 }

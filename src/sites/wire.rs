@@ -53,7 +53,8 @@ pub fn export_service(copy: &SourceCopy) -> ExportedService {
     };
 
     // Nodes list a service's instances in different orders, so their hashes are summed.
-    let instances: Vec<_> = copy.hosts.iter().map(export_instance).collect();
+    let instances: Vec<_> =
+        copy.origin_hosts.as_ref().unwrap_or(&copy.hosts).iter().map(export_instance).collect();
     service.fingerprint = digest(instances.iter().map(|it| &it.fingerprint));
     service.fingerprint = fingerprint(&service);
 

@@ -75,7 +75,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let protocols = PortProtocols::new(&settings, &tables, time.epoch)?;
     let config = protocols.add_metrics(metrics_config(&settings, (&limits, &key)));
     let config = kubernetes.add_metrics(webhook.add_metrics(config));
-    let sites = Sites::new(&tables);
+    let sites = Sites::new(&tables, &settings.data, key.file_cipher());
     let config = sites.add_metrics(config.with_source(ProblemMetrics::start(&tables)));
     let readiness = config.readiness.clone();
     let (metrics, core_links, health) = start_metrics(&settings, &tables, config)?;

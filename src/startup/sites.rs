@@ -6,34 +6,44 @@ use nacre_api::sites::SiteReplication;
 use nacre_node::reactor::turn::Reactor;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_shards::config::table::Tables;
+use nacre_storage::at_rest::SmallFileCipher;
+use std::path::Path;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
-pub(super) struct Sites(#[cfg(feature = "sites")] Arc<nacre_sites::SiteState>);
+pub(super) struct Sites {
+    #[cfg(feature = "sites")]
+    state: Arc<nacre_sites::SiteState>,
+    #[cfg(feature = "sites")]
+    saved: nacre_sites::SavedMirrors,
+}
 
 #[cfg(feature = "sites")]
 impl Sites {
-    pub fn new(tables: &Tables) -> Self {
-        Self(nacre_sites::SiteState::new(tables))
+    pub fn new(tables: &Tables, data: &Path, cipher: SmallFileCipher) -> Self {
+        Self {
+            state: nacre_sites::SiteState::new(tables),
+            saved: nacre_sites::SavedMirrors::new(data, cipher),
+        }
     }
 
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
-        config.with_source(self.0.clone())
+        config.with_source(self.state.clone())
     }
 
     pub fn replication(&self) -> Option<Arc<dyn SiteReplication>> {
-        Some(self.0.clone())
+        Some(self.state.clone())
     }
 
     pub async fn wait_for_mirrors(&self, shared: &NodeContext) {
-        self.0.wait_for_mirrors(&shared.tables, &shared.info.members).await;
+        self.state.wait_for_mirrors(&shared.tables, &shared.info.members).await;
     }
 
     /// Serves this cluster's exports on a core. The first core also runs the mirrors.
     pub fn serve(&self, reactor: &Reactor, api: &Api, shared: &NodeContext, core: usize) {
         let state = &reactor.core_state;
         let origin = nacre_sites::OriginService {
-            state: Arc::clone(&self.0),
+            state: Arc::clone(&self.state),
             tables: Arc::clone(&shared.tables),
             authenticator: state.authenticator.clone(),
             readiness: shared.readiness.clone(),
@@ -47,8 +57,9 @@ impl Sites {
 
         if core == 0 {
             let importer = nacre_sites::Importer {
-                state: Arc::clone(&self.0),
+                state: Arc::clone(&self.state),
                 tables: Arc::clone(&shared.tables),
+                saved: self.saved.clone(),
                 shard_client: state.shard_client.for_component("mirror"),
                 members: shared.info.members.clone(),
                 api: api.clone(),
@@ -65,8 +76,8 @@ impl Sites {
 /// No-op stubs for builds without the `sites` feature.
 #[cfg(not(feature = "sites"))]
 impl Sites {
-    pub fn new(_: &Tables) -> Self {
-        Self()
+    pub fn new(_: &Tables, _: &Path, _: SmallFileCipher) -> Self {
+        Self {}
     }
 
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {

@@ -189,7 +189,9 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     assert!(empty.len() > 50, "{}", empty.len());
     // This cluster has no certificates, tokens or mirrors; `wire::tls_operations` and `cli::sites`
     // check their series.
-    let is_exported = |it: &String| !it.contains("_expiry_") && !it.starts_with("nacre_mirror_");
+    let is_exported = |it: &String| {
+        ["_expiry_", "nacre_mirror_", "nacre_failover_"].iter().all(|part| !it.contains(part))
+    };
     empty.extend(alerts::series_selectors().into_iter().filter(is_exported));
     // The nodes share the backup directory, but each retains its own backups.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());

@@ -556,7 +556,7 @@ fn linked_services_are_resolved_while_they_are_exported() {
         |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).last_octets();
     until("the source's address", || hosts("lent") == [7]);
     assert!(hosts("kept").is_empty());
-    let export = "/nacos/v3/admin/core/sharing/export?namespaceId=base&name=service";
+    let export = "/nacos/v3/admin/core/sharing/export?namespaceId=base&name=service&force=true";
     send_ok(&node.server, "DELETE", export);
     until("no address", || hosts("lent").is_empty());
 }

@@ -158,7 +158,8 @@ fn only_client_reads_follow_namespace_links_and_only_to_exported_names() {
     assert_eq!(tenants.routes_that_expose("kept"), BTreeSet::new());
 
     for kind in ["service", "config"] {
-        let target = format!("/nacos/v3/admin/core/sharing/export?namespaceId=base&name={kind}");
+        let target =
+            format!("/nacos/v3/admin/core/sharing/export?namespaceId=base&name={kind}&force=true");
         tenants.auth.admin_ok("DELETE", &target, "");
     }
     let emptied =
@@ -245,7 +246,7 @@ fn xds_lists_services_linked_from_another_namespace() {
     until_clusters(1);
     export_and_link(&server, "", ["public", "dev"], "*");
     until_clusters(2);
-    http::send_ok(&server, "DELETE", "/nacos/v3/admin/core/sharing/export?name=service");
+    http::send_ok(&server, "DELETE", "/nacos/v3/admin/core/sharing/export?name=service&force=true");
     until_clusters(1);
 }
 

@@ -237,3 +237,10 @@ groups:
         annotations:
           summary: "The mirror {{ $labels.mirror }} of {{ $labels.job }} lacks exports or cannot store configs."
           runbook: docs/monitoring.md#nacremirrorfailing
+      - alert: NacreFailoverBroken
+        expr: max by (job, namespace) (nacre_failover_services{verdict!="yes"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Other sites may be unable to take over services of {{ $labels.namespace }} in {{ $labels.job }}."
+          runbook: docs/monitoring.md#nacrefailoverbroken

@@ -497,3 +497,19 @@ tests:
             exp_annotations:
               summary: "The mirror m of nacre lacks exports or cannot store configs."
               runbook: docs/monitoring.md#nacremirrorfailing
+  - name: "NacreFailoverBroken: fires only for services that cannot fail over"
+    interval: 1m
+    input_series:
+      - series: 'nacre_failover_services{job="nacre",instance="a",namespace="prod",verdict="no",cause="cluster"}'
+        values: 1x20
+      - series: 'nacre_failover_services{job="nacre",instance="a",namespace="shop",verdict="yes"}'
+        values: 9x20
+    alert_rule_test:
+      - {alertname: NacreFailoverBroken, eval_time: 10m, exp_alerts: []}
+      - alertname: NacreFailoverBroken
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, namespace: prod}
+            exp_annotations:
+              summary: "Other sites may be unable to take over services of prod in nacre."
+              runbook: docs/monitoring.md#nacrefailoverbroken

@@ -80,6 +80,22 @@ impl Encodable for bool {
     }
 }
 
+/// A flag at the very end of a released extension. It takes no bytes while it is false.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TrailingFlag(pub bool);
+
+impl Encodable for TrailingFlag {
+    fn write(&self, writer: &mut Writer) {
+        if self.0 {
+            true.write(writer);
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self(reader.rest() == [1] && bool::read(reader)?))
+    }
+}
+
 impl Encodable for String {
     fn write(&self, writer: &mut Writer) {
         writer.text(self);

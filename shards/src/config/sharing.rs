@@ -1,9 +1,11 @@
 //! Services and configs that are shared between namespaces (`docs/sharing.md`).
 //!
-//! Only [`RuleSet::sources`] decides what is visible in another namespace. Shared data is
-//! never stored under the linked name, so the stored state has only each namespace's own data.
+//! Only [`RuleSet::sources`] and [`dubbo`] decide what is visible in another namespace. Shared data
+//! is never stored under the linked name, so the stored state has only each namespace's own data.
 //! Client reads go through `Tables::resolve` and `ServiceTable::find_with_sources`.
 
+pub mod coverage;
+pub mod dubbo;
 pub mod pattern;
 pub mod record;
 pub mod rules;
@@ -14,9 +16,10 @@ use crate::naming::fuzzy::MatchableName;
 use crate::naming::linked::{Fallback, LinkedSource, SourceSelection};
 use crate::naming::sources::{SourceCopies, SourceCopy};
 use arc_swap::{ArcSwap, Guard};
+use coverage::OriginExport;
 use record::{Kind, Mode};
 use rules::{Parts, RuleSet};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -26,6 +29,10 @@ use std::sync::{Arc, OnceLock};
 pub struct Sharing {
     pub rules: Arc<RuleSet>,
     pub copies: SourceCopies,
+    /// The mirrors of which this node has a complete copy, with their origins' exports if known.
+    loaded_mirrors: Arc<BTreeMap<String, Option<Vec<OriginExport>>>>,
+    /// Derived from the fields above, so that queries need only test this flag.
+    pub(crate) has_unloaded_mirror: bool,
 }
 
 pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
@@ -33,6 +40,15 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 }
 
 impl Sharing {
+    /// Whether a service that this node's copy of the mirror lacks does not exist.
+    pub fn is_mirror_loaded(&self, namespace: &str) -> bool {
+        self.loaded_mirrors.contains_key(namespace)
+    }
+
+    pub(crate) fn is_unloaded_mirror(&self, namespace: &str) -> bool {
+        self.rules.mirror(namespace).is_some() && !self.is_mirror_loaded(namespace)
+    }
+
     /// Creates the state that selects which source serves a linked service. `None` without sources.
     pub fn new_source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
         let link = self.rules.find_link(Kind::Service, key.parts())?;
@@ -132,11 +148,28 @@ impl SharingTable {
         });
     }
 
+    /// Records that a mirror's copies are complete. `exports` is `None` unless they came from its
+    /// origin.
+    pub fn set_mirror_loaded(&self, namespace: &str, exports: Option<&[OriginExport]>) {
+        if self.load().loaded_mirrors.get(namespace).map(Option::as_deref) != Some(exports) {
+            self.update(|sharing| {
+                let all = Arc::make_mut(&mut sharing.loaded_mirrors);
+                all.insert(namespace.to_owned(), exports.map(<[_]>::to_vec));
+            });
+        }
+    }
+
+    pub fn set_mirror_unloaded(&self, namespace: &str) {
+        self.update(|sharing| _ = Arc::make_mut(&mut sharing.loaded_mirrors).remove(namespace));
+    }
+
     /// Applies `change` and swaps in the result. Retries if another core has written concurrently.
     pub(crate) fn update(&self, change: impl Fn(&mut Sharing)) {
         self.current.rcu(|current| {
             let mut next = Sharing::clone(current);
             change(&mut next);
+            next.has_unloaded_mirror =
+                next.rules.sites.mirrors.keys().any(|it| !next.is_mirror_loaded(it));
             next
         });
         self.version.fetch_add(1, Ordering::Release);

@@ -7,7 +7,7 @@
 pub mod examples;
 mod guard;
 
-use crate::codec::fields::Encodable;
+use crate::codec::fields::write_extended;
 use crate::codec::{DecodeError, Writer};
 use crate::config::rules::Limits;
 use crate::config::sharing::record::decode;
@@ -30,7 +30,7 @@ const MIRROR_KEY: u8 = 2;
 /// there is none.
 pub fn edit_command(edit: &SiteEdit) -> Bytes {
     let mut writer = Writer::default();
-    edit.write(&mut writer);
+    write_extended(edit, &mut writer);
     Command::Site { edit: &writer.finish() }.encode()
 }
 
@@ -54,7 +54,7 @@ pub(super) fn apply(rules: &mut RuleSet, encoded: &[u8], cx: &mut ApplyContext) 
     let key = Bytes::from([&[prefix], name.as_bytes()].concat());
     cx.records.push(if is_put {
         let mut value = record::value_writer(encoded.len());
-        edit.write(&mut value);
+        write_extended(&edit, &mut value);
         record::put(Table::Site, key, value)
     } else {
         record::delete_record(Table::Site, key)

@@ -44,6 +44,10 @@ pub const CONSUMER_PATTERNS: u16 = 7;
 /// The first cluster version with sites, mirrors, and exports to roles.
 pub const SITES: u16 = 7;
 
+/// The first cluster version that shares Dubbo metadata, and in which a mirror can disable one
+/// instance or release one config.
+pub const FAILOVER_OPTIONS: u16 = 8;
+
 /// The first cluster version in which deleting a namespace also deletes its dependent records.
 pub const NAMESPACE_CLEANUP: u16 = 8;
 

@@ -129,6 +129,7 @@ impl Fixture {
             filter,
             view,
             may_be_outdated: false,
+            awaits_mirror: false,
         })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
+use crate::config::sharing::dubbo::MAPPING_GROUP;
 use crate::config::table::Tables;
 use crate::containers::slab::END;
 use crate::home::HomeState;
@@ -14,7 +15,7 @@ use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::Topic;
 use crate::message::inspection::diagnosis::{
-    DiagnosisQuery, DiagnosisReply, SuspectConfig, Watcher,
+    DiagnosisQuery, DiagnosisReply, SuspectConfig, UsedNamesPage, Watcher,
 };
 use crate::owner::OwnerState;
 use crate::problems::Client;
@@ -56,6 +57,9 @@ pub(crate) fn respond(
             let rows = addresses.flatten().filter(|address| among.contains(address)).collect();
             DiagnosisReply::Connected { rows, next: (last < end).then_some(last) }
         }
+        DiagnosisQuery::UsedNames { namespace, from } => {
+            list_used_names(home, owner, namespace, *from)
+        }
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();
@@ -80,6 +84,45 @@ pub(crate) fn list_listened_at(home: &HomeState, address: &str, from: u32) -> Di
         polls.for_each_polled_config(address, |key, md5| rows.push((key.clone(), md5)));
     }
     DiagnosisReply::ListenedAt { rows, next: (last < end).then_some(last) }
+}
+
+fn list_used_names(
+    home: &HomeState,
+    owner: &OwnerState,
+    namespace: &str,
+    from: u32,
+) -> DiagnosisReply {
+    let mut page = Box::<UsedNamesPage>::default();
+    if from == 0 {
+        let queries = owner.recent_queries();
+        page.services.extend(queries.iter().filter(|it| it.0.namespace() == namespace).cloned());
+        page.is_truncated = queries.is_full();
+    }
+
+    let services = &home.subscriptions;
+    let configs = home.listeners.subscriptions().topics();
+    let end = services.topics().index_bound().max(configs.index_bound());
+
+    let (mut index, mut visits) = (from, 0);
+    while index < end && visits < INSPECTION_VISITS_MAX {
+        let topic = services.topics().get(index);
+        if let Some(topic) = topic.filter(|it| it.key.namespace() == namespace) {
+            let filters = topic.subscribers.iter().map(|it| services.records()[*it].client);
+            for filter in BTreeSet::from_iter(filters) {
+                let clusters = services.filters().get(filter).clusters.clone();
+                page.services.push((topic.key.clone(), clusters.unwrap_or_default()));
+            }
+            visits += topic.subscribers.len();
+        }
+
+        let config = configs.get(index).map(|topic| topic.key.name());
+        let mapping = config.filter(|it| it.namespace == namespace && it.group == MAPPING_GROUP);
+        page.interfaces.extend(mapping.map(|it| it.data_id.to_owned()));
+
+        index += 1;
+        visits += 1;
+    }
+    DiagnosisReply::UsedNames { page, next: (index < end).then_some(index) }
 }
 
 fn list_suspect_configs(

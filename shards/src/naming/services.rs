@@ -261,6 +261,10 @@ impl Service {
         Some(ViewLease::new(view, self.lease_token.get_or_insert_default()))
     }
 
+    pub fn end_leases(&mut self) {
+        self.lease_token = None;
+    }
+
     /// Returns the service's own instances, without those of linked sources, for operator tools.
     pub fn view_without_sources(&mut self, context: ViewContext<'_>) -> Arc<View> {
         let Some(mut part) = self.linked.take_if(|part| part.selection.uses_sources()) else {

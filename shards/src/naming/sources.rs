@@ -25,6 +25,8 @@ pub enum Provenance {
 pub struct SourceCopy {
     pub key: ServiceKey,
     pub hosts: Arc<[Host]>,
+    /// A mirror's instances as its origin has them, if an operator has disabled some in `hosts`.
+    pub origin_hosts: Option<Arc<[Host]>>,
     pub metadata: Option<ServiceMetadata>,
     /// The monotonic time before which this copy is not rebuilt; this paces large services.
     pub paced_until_ms: u64,

@@ -2,6 +2,8 @@
 
 use crate::auth::private::HiddenItems;
 use crate::config::sharing::Sharing;
+use crate::config::sharing::pattern;
+use crate::config::sharing::record::Kind;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
@@ -15,6 +17,7 @@ use crate::owner::directory::Directory;
 use crate::owner::requests::empty_view;
 use crate::owner::table::ServiceTable;
 use crate::owner::{OwnerState, edit, settings};
+use crate::response::naming::UNLOADED_MIRROR;
 use crate::time::Now;
 use nacre_proto::code::Code;
 
@@ -163,12 +166,19 @@ fn api_list_instances(
 ) -> ApiResult {
     let mut has_cluster_settings = false;
     let is_client = must_exist == ExistenceCheck::Nothing;
+    if is_client && cx.services.awaits_mirror(key) {
+        return Err(CallError::busy(UNLOADED_MIRROR));
+    }
+
     let found = match is_client {
         true => cx.services.find_with_sources(cx.now, cx.env, key),
         false => cx.services.find(key),
     };
     let view = match found {
         Some(id) => {
+            if is_client {
+                cx.services.record_query(cx.now, key, &filter);
+            }
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
             has_cluster_settings = must_exist == ExistenceCheck::Cluster
@@ -217,7 +227,24 @@ fn api_find_by_labels(
         let linked = linked.into_iter().filter(|key| selects(&name.group, key.group()));
         services.extend(linked.take(MATCHES_MAX));
     }
+    if services.is_empty() && label_awaits_mirror(sharing, namespace, &name.service) {
+        return CallResult::Rejected(CallError::busy(UNLOADED_MIRROR));
+    }
     CallResult::Services { count: services.len(), services }
+}
+
+/// Whether an unloaded mirror may supply a service with this DNS label, in any group.
+fn label_awaits_mirror(sharing: &Sharing, namespace: &str, label: &str) -> bool {
+    let normalize = |text: &str| {
+        text.to_ascii_lowercase().replace(|it: char| it != '*' && !it.is_ascii_alphanumeric(), "-")
+    };
+
+    sharing.is_unloaded_mirror(namespace)
+        || sharing.rules.links_of(namespace).iter().any(|link| {
+            link.header.kind == Kind::Service
+                && link.sources.iter().any(|it| sharing.is_unloaded_mirror(&it.namespace))
+                && pattern::matches(&normalize(&link.header.pattern), &normalize(label))
+        })
 }
 
 fn list_names(

@@ -63,16 +63,16 @@ pub fn deregister_instances(
     success_reply(waiter, response::naming::deregister_response)
 }
 
-/// Subscribes the core `from` to a service. Returns the service's view, and whether the client may
-/// already have a newer list from another node. `age_ms` is the age of the client's connection.
+/// Subscribes the core `from` to a service. `age_ms` is the age of the client's connection.
 pub fn subscribe_core(
     cx: &mut Context<'_>,
-    from: Core,
-    key: &ServiceKey,
+    (from, waiter): (Core, Waiter),
+    key: ServiceKey,
+    filter: Box<Filter>,
     age_ms: Option<u32>,
-) -> (Arc<View>, bool) {
-    debug_assert_eq!(cx.env.map.owner(key).0, cx.env.core, "another core's service");
-    let (id, _) = cx.services.get_or_create(key, cx.now.unix_ms);
+) -> CoreReply {
+    debug_assert_eq!(cx.env.map.owner(&key).0, cx.env.core, "another core's service");
+    let (id, _) = cx.services.get_or_create(&key, cx.now.unix_ms);
     cx.services.attach_sources(cx.now, id);
     let may_be_outdated = age_ms.is_some() && cx.services.defer_revision(cx.now, cx.env, id);
     if let Some(age_ms) = age_ms.filter(|_| !may_be_outdated) {
@@ -80,7 +80,10 @@ pub fn subscribe_core(
     }
     let service = cx.services.get(id).expect("indexed services exist");
     service.subscribed_cores.insert(from);
-    (service.view(cx.env.view_context()), may_be_outdated)
+    let view = service.view(cx.env.view_context());
+
+    let awaits_mirror = cx.services.withhold_if_incomplete(id);
+    CoreReply::Subscribed { waiter, service: key, filter, view, may_be_outdated, awaits_mirror }
 }
 
 pub fn query_service(
@@ -99,8 +102,15 @@ pub fn query_service(
         body,
         lease,
     };
+    if purpose == QueryPurpose::Query && cx.services.awaits_mirror(key) {
+        return reply(response::naming::unloaded_mirror_response(Kind::ServiceQuery), 0, None);
+    }
+
     let info = match cx.services.find_with_sources(cx.now, cx.env, key) {
         Some(id) => {
+            if purpose == QueryPurpose::Query {
+                cx.services.record_query(cx.now, key, filter);
+            }
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);
             if service.subscribed_cores.contains(from) {

@@ -6,6 +6,7 @@
 mod exports;
 mod links;
 mod mirrors;
+pub(super) mod queries;
 mod revisions;
 
 use crate::auth::private::may_be_private;
@@ -48,6 +49,7 @@ pub struct ServiceTable {
     changes: ChangeQueues,
     listing: ListingTracker,
     links: links::LinkedServices,
+    pub(super) queries: queries::RecentQueries,
     revisions: revisions::RevisionState,
     publications: usize,
     instances: usize,
@@ -155,6 +157,7 @@ impl ServiceTable {
             },
             listing: ListingTracker::new(env.map, &env.rules),
             links: links::LinkedServices::default(),
+            queries: queries::RecentQueries::default(),
             revisions: revisions::RevisionState::default(),
             publications: 0,
             instances: 0,
@@ -554,8 +557,9 @@ impl ServiceTable {
         for _ in 0..CHANGES_PER_TURN_MAX.min(*credit).min(self.changes.dirty[core].len()) {
             let Some(id) = self.changes.dirty[core].pop_front() else { break };
             self.changes.dirty_count -= 1;
+            let is_withheld = self.withhold_if_incomplete(id);
             let Some(service) = self.services.get_mut(id) else { continue };
-            if !service.subscribed_cores.contains(home) {
+            if is_withheld || !service.subscribed_cores.contains(home) {
                 service.dirty.remove(home);
                 continue;
             }
@@ -588,6 +592,8 @@ impl ServiceTable {
     pub fn tick(&mut self, now: Now) {
         self.ledger.flush();
         self.sweep_linked_services(now);
+        self.push_completed_lists(now);
+        self.expire_queries(now);
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }

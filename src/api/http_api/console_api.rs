@@ -87,6 +87,9 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
         }
         NodeQuery::Admin(request) => admin::run_forwarded(api, request).await?,
         NodeQuery::Sites => to_json(&sites::local_report(api)?),
+        NodeQuery::ServiceUsage { namespace } => {
+            to_large_json(sites::failover::usage::local_usage(api, namespace).await?).await
+        }
         NodeQuery::MirrorPage { namespace, after } => sites::local_page(api, namespace, after),
         NodeQuery::NodeHealth { key } => to_json(&verdict::local_health(api, key).await),
         NodeQuery::Rules => to_json(&rules::local_rules(api)),

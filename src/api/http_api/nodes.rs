@@ -81,6 +81,10 @@ pub enum NodeQuery {
     Admin(nacre_messages::admin::Request),
     /// The states of the node's mirrors, and the readers of its exports.
     Sites,
+    /// The services that the node's clients use.
+    ServiceUsage {
+        namespace: String,
+    },
     /// A page of a mirror's services, in hexadecimal; see [`Api::fetch_mirror_page`].
     MirrorPage {
         namespace: String,

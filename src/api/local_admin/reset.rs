@@ -15,8 +15,15 @@ use std::{fmt, io};
 /// The entries of a data directory that hold node state, which a reset moves aside. Other entries
 /// stay, because an operator may keep secrets or certificates there. The store moves last, so a
 /// node that starts after an interruption still has its data.
-const STATE_ENTRIES: [&str; 6] =
-    ["token.key", "first-administrator.token", "instances", "webhook.events", "database", DIR];
+const STATE_ENTRIES: [&str; 7] = [
+    "token.key",
+    "first-administrator.token",
+    "instances",
+    "instances.mirrors",
+    "webhook.events",
+    "database",
+    DIR,
+];
 
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED_PREFIX: &str = "replaced-";

@@ -24,12 +24,14 @@ pub fn linked_resources<'a>(
     let is_exact = |part: &str| {
         !part.is_empty() && part == part.trim() && !part.contains('*') && !part.contains("@@")
     };
+    let is_config = shared == Kind::Config;
     if is_exact(group) && is_exact(name) {
-        return rules.sources(shared, [namespace, group, name]).map(resource).collect();
+        let parts = [namespace, group, name];
+        let dubbo = rules.dubbo_candidates(parts).filter(|_| is_config).map(|(_, source)| source);
+        return rules.sources(shared, parts).chain(dubbo).map(resource).collect();
     }
-    rules
-        .source_namespaces(shared, namespace)
-        .into_iter()
-        .map(|id| resource([id, "", ""]))
-        .collect()
+
+    let mut sources = rules.source_namespaces(shared, namespace);
+    sources.extend(rules.dubbo_links(namespace).filter(|_| is_config).map(|(_, source)| source));
+    sources.into_iter().map(|id| resource([id, "", ""])).collect()
 }

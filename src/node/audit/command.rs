@@ -181,21 +181,23 @@ fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> ChangeDescrip
             detail(
                 &export.header,
                 format!(
-                    "consumers={} count_in_rollouts={}",
+                    "consumers={} count_in_rollouts={} dubbo={}",
                     export.consumers.join(","),
-                    !export.rollouts_ignore_consumers
+                    !export.rollouts_ignore_consumers,
+                    export.includes_dubbo.0
                 ),
             ),
         ),
         Edit::PutLink { link } => {
             let sources = link.sources.iter().map(|it| format!("{}/{}", it.namespace, it.group));
             let rest = format!(
-                "bypass_approval={} sources={} mode={} min_available={} stable_seconds={}",
+                "bypass_approval={} sources={} mode={} min_available={} stable_seconds={} dubbo={}",
                 link.bypasses_approval,
                 sources.collect::<Vec<_>>().join(","),
                 link.mode.name(),
                 link.min_available,
-                link.stable_seconds
+                link.stable_seconds,
+                link.includes_dubbo
             );
             ("link.set", detail(&link.header, rest))
         }
@@ -218,9 +220,13 @@ fn describe_site_edit(edit: SiteEdit) -> ChangeDescription {
         ),
         SiteEdit::DeleteSite { name } => ("site.delete", format!("site/{name}"), String::new()),
         SiteEdit::PutMirror { mirror } => {
+            let released =
+                mirror.config_releases.last().filter(|it| it.revision == mirror.revision);
+            let disabled = mirror.disabled_instances.iter().rev();
+            let disabled = disabled.map(|it| format!("{}/{}:{}", it.service, it.ip, it.port));
             let detail = format!(
                 "origin={}/{} origin_cluster={} consumers={} delay_seconds={} holds_deletions={} \
-                 confirmations={} releases={}",
+                 confirmations={} releases={} released={} disabled={}",
                 mirror.site,
                 mirror.source_namespace,
                 mirror.origin_cluster_id,
@@ -228,7 +234,9 @@ fn describe_site_edit(edit: SiteEdit) -> ChangeDescription {
                 mirror.delay_seconds,
                 mirror.holds_deletions,
                 mirror.confirmations,
-                mirror.releases
+                mirror.releases,
+                released.map(|it| format!("{}/{}", it.group, it.data_id)).unwrap_or_default(),
+                Vec::from_iter(disabled).join(",")
             );
             ("mirror.set", format!("mirror/{}", mirror.namespace), detail)
         }

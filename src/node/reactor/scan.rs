@@ -11,7 +11,7 @@ use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
 use nacre_shards::message::inspection::diagnosis::{
-    DiagnosisQuery, DiagnosisReply, SuspectConfig, Watcher,
+    DiagnosisQuery, DiagnosisReply, SuspectConfig, UsedNamesPage, Watcher,
 };
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
@@ -238,6 +238,10 @@ queries! {
     ConnectedAddresses { among: Arc<BTreeSet<IpAddr>> } -> Vec<IpAddr>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::Connected { among, from }),
     Reply::Diagnosis(DiagnosisReply::Connected { rows, next }) => (rows, next);
+
+    UsedNames { namespace: Box<str> } -> Box<UsedNamesPage>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::UsedNames { namespace, from }),
+    Reply::Diagnosis(DiagnosisReply::UsedNames { page, next }) => (page, next);
 
     Listeners { config: ConfigKey } -> Vec<Listener>,
     |from: u32| Query::Rollout(RolloutQuery::Listeners { config, from }),

@@ -82,6 +82,9 @@ pub struct SharingRecordArgs {
     pub name: String,
     #[command(flatten)]
     pub selector: ResourceSelector,
+    /// Include the mappings and metadata that Dubbo needs to call these services
+    #[arg(long, conflicts_with = "config")]
+    pub dubbo: bool,
     /// Comment
     #[arg(long, short = 'm', value_name = "TEXT")]
     pub comment: Option<String>,
@@ -106,4 +109,7 @@ pub struct LinkArgs {
     /// Supply configs even if an approval policy of this namespace covers them
     #[arg(long, requires = "comment", conflicts_with = "service")]
     pub bypass_approval: bool,
+    /// Proceed even if a mirror's origin has no matching export yet
+    #[arg(long)]
+    pub force: bool,
 }

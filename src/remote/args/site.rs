@@ -1,7 +1,10 @@
 //! The command line of `nacre site`.
 
+use super::{ServiceName, parse_address};
 use crate::change::args::parse_duration_seconds;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
+use nacre_shards::key::DEFAULT_GROUP;
 use std::path::PathBuf;
 
 pub const EXAMPLE: &str = "\
@@ -11,7 +14,8 @@ Example, at the origin (Shanghai):
 and at the site that mirrors it (Beijing):
   nacre site add shanghai --origin https://sh1:8848 --origin-ca-file ca.pem --origin-token-file token
   nacre site mirror shanghai/prod --as shanghai-prod --to prod
-  nacre sharing link failover -n prod --service '*' --from shanghai-prod";
+  nacre sharing link failover -n prod --service '*' --from shanghai-prod
+  nacre site check prod";
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum SiteCommand {
@@ -22,6 +26,12 @@ pub enum SiteCommand {
     Status {
         /// Only this mirror
         mirror: Option<String>,
+    },
+    /// Check that other sites could take over each service that a namespace's clients use; exit
+    /// code 1 if not, and 2 if that is unknown
+    Check {
+        /// ID of the namespace that links to mirrors
+        namespace: String,
     },
     /// Add another site, or change its servers, CA or token. The site must respond
     Add(SiteArgs),
@@ -45,11 +55,32 @@ pub enum SiteCommand {
         /// Namespace of the mirror
         mirror: String,
     },
-    /// End the delay of all config changes that a mirror is holding back
+    /// End the delay of one config change that a mirror is holding back, or of all
     Release {
         /// Namespace of the mirror
         mirror: String,
+        /// Only this config
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
+        data_id: Option<String>,
+        /// Group of the config
+        #[arg(long, short, default_value = DEFAULT_GROUP, requires = "data_id")]
+        group: String,
     },
+    /// Stop using a mirrored instance at this site. The origin still uses it
+    Disable(MirroredInstance),
+    /// Use a mirrored instance again that was disabled at this site
+    Enable(MirroredInstance),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct MirroredInstance {
+    /// Namespace of the mirror
+    pub mirror: String,
+    #[command(flatten)]
+    pub name: ServiceName,
+    /// Address of the instance
+    #[arg(value_name = "IP:PORT", value_parser = parse_address)]
+    pub address: (String, u16),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -75,7 +106,7 @@ pub struct MirrorArgs {
     /// ID of the local namespace [default: SITE-NAMESPACE]
     #[arg(long = "as", value_name = "ID")]
     pub local: Option<String>,
-    /// IDs or patterns of the namespaces that may link to the mirror, separated by commas
+    /// IDs or patterns of all namespaces that may link to the mirror, separated by commas
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub to: Option<Vec<String>>,
     /// Copy a config change only after it has been in effect at the origin for this long, such as
@@ -88,6 +119,9 @@ pub struct MirrorArgs {
     /// Maximum size of the mirror's instances, and again of its configs [default: 256]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     pub quota_mib: Option<u32>,
+    /// Proceed even if --to omits a namespace whose links use the mirror
+    #[arg(long)]
+    pub force: bool,
 }
 
 fn parse_source(text: &str) -> Result<(String, String), String> {

@@ -14,6 +14,7 @@ use nacre_proto::typed::site::{ConfigVersion, ExportedConfig, Name};
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::rules::Limits;
+use nacre_shards::config::sharing::dubbo;
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::is_ai_registry_name;
 use nacre_shards::config::sharing::sites::{MIRROR_SOURCE, Mirror};
@@ -33,6 +34,7 @@ struct RemoteConfig {
     bytes: u64,
     published_ms: TickMs,
     fingerprint: u64,
+    is_dubbo_metadata: bool,
 }
 
 /// The origin's exported configs, under their local names.
@@ -65,13 +67,16 @@ impl Listing {
         for config in changed {
             let invalid = || MirrorError::Protocol("a config has an invalid MD5".to_owned());
             let md5 = wire::parse_md5(&config.md5).ok_or_else(invalid)?;
+            let key = config_key(namespace, config.name.as_ref())?;
             let remote = RemoteConfig {
                 version: Version { md5, attributes_crc: config.attributes_crc },
                 bytes: config.content_bytes,
                 published_ms: TickMs::from(now_ms) - TickMs::from(config.age_ms),
                 fingerprint: config.fingerprint,
+                is_dubbo_metadata: config.is_dubbo_metadata
+                    && dubbo::is_metadata_name(key.name().group, key.name().data_id),
             };
-            self.set(config_key(namespace, config.name.as_ref())?, Some(remote));
+            self.set(key, Some(remote));
         }
 
         // New names may arrive before the removals that make room for them.
@@ -103,6 +108,8 @@ struct Pending {
     /// This node has seen the config go in a mass deletion.
     is_held: bool,
     is_released: bool,
+    /// Like the instances that need it, it waits for no delay or confirmation.
+    is_dubbo_metadata: bool,
     retry_ms: u64,
     /// A batch with this config was rejected, so it is written alone.
     is_suspect: bool,
@@ -204,8 +211,12 @@ impl ConfigPlan {
             let target = Some(remote.version);
             if local_version(tables, key) != target {
                 let same = earlier.remove(key).filter(|it| it.target == target);
-                let pending =
-                    Pending { target, changed_ms: remote.published_ms, ..same.unwrap_or_default() };
+                let pending = Pending {
+                    target,
+                    changed_ms: remote.published_ms,
+                    is_dubbo_metadata: remote.is_dubbo_metadata,
+                    ..same.unwrap_or_default()
+                };
                 self.pending.insert(key.clone(), pending);
             }
         }
@@ -247,8 +258,8 @@ impl ConfigPlan {
         self.pending.values_mut().for_each(|it| it.is_held = false);
     }
 
-    pub fn release(&mut self) {
-        self.pending.values_mut().for_each(|it| it.is_released = true);
+    pub fn release(&mut self, selects: impl Fn(ConfigName<'_>) -> bool) {
+        self.pending.iter_mut().for_each(|(key, it)| it.is_released |= selects(key.name()));
     }
 
     fn has_other_origin(&self, mirror: &Mirror) -> bool {
@@ -260,6 +271,7 @@ impl ConfigPlan {
         let remaining_ms = u64::try_from(pending.changed_ms + delay_ms - TickMs::from(now_ms));
 
         match remaining_ms {
+            _ if pending.is_dubbo_metadata => Wait::Write,
             _ if pending.is_held_in(mirror) || self.has_other_origin(mirror) => Wait::Confirmation,
             _ if pending.is_withdrawn || pending.is_released => Wait::Write,
             Ok(remaining_ms @ 1..) => Wait::Delay { remaining_ms },

@@ -7,9 +7,10 @@ use nacre_proto::typed::site::{Checkpoint, ExportedService, Name};
 use nacre_shards::budget::usage::{Amount, Ledger};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::is_ai_registry_name;
-use nacre_shards::config::sharing::sites::Mirror;
+use nacre_shards::config::sharing::sites::{DisabledInstance, Mirror};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::ServiceKey;
+use nacre_shards::naming::host::{Edit, Host};
 use nacre_shards::naming::sources::{Provenance, SourceCopy};
 use nacre_shards::naming::view::ServiceMetadata;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +44,40 @@ pub struct ServiceCopies {
     /// The copies that are not yet in the table.
     changes: Vec<(ServiceKey, Option<Arc<SourceCopy>>)>,
     is_changed: bool,
+    /// Applies to the copies in the table; `held` has the origin's state.
+    disabled: Vec<DisabledInstance>,
+    pub unsaved: Unsaved,
+}
+
+/// What has changed since the copies were last saved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unsaved {
+    Nothing,
+    Instances,
+    /// A service was added or removed.
+    Names,
+}
+
+fn is_of_service(instance: &DisabledInstance, key: &ServiceKey) -> bool {
+    instance.service == key.service() && instance.group == key.group()
+}
+
+fn apply_disabled(disabled: &[DisabledInstance], copy: &mut Arc<SourceCopy>) {
+    let disabled = Vec::from_iter(disabled.iter().filter(|it| is_of_service(it, &copy.key)));
+    if disabled.is_empty() {
+        return;
+    }
+
+    let edit = Edit { enabled: Some(false), ..Edit::default() };
+    let apply = |host: &Host| match disabled.iter().any(|it| host.has_addr(&it.ip, it.port as i32))
+    {
+        true => host.with_edit(&edit),
+        false => host.clone(),
+    };
+    let hosts = copy.hosts.iter().map(apply).collect();
+
+    let copy = Arc::make_mut(copy);
+    copy.origin_hosts = Some(std::mem::replace(&mut copy.hosts, hosts));
 }
 
 fn footprint(copy: &SourceCopy) -> Amount {
@@ -69,6 +104,8 @@ impl ServiceCopies {
             provenance: Provenance::StaleMirror,
             changes: Vec::new(),
             is_changed: false,
+            disabled: Vec::new(),
+            unsaved: Unsaved::Names,
         }
     }
 
@@ -185,6 +222,7 @@ impl ServiceCopies {
         let copy = Arc::new(SourceCopy {
             hosts: hosts.into(),
             metadata: service.protect_threshold.map(|it| ServiceMetadata { protect_threshold: it }),
+            origin_hosts: None,
             paced_until_ms: 0,
             provenance: self.provenance,
             key,
@@ -206,6 +244,7 @@ impl ServiceCopies {
         self.account(&key, growth);
         self.changes.push((key.clone(), Some(Arc::clone(&new.copy))));
         self.held.insert(key, new);
+        self.unsaved = self.unsaved.max(old.map_or(Unsaved::Names, |_| Unsaved::Instances));
         Ok(())
     }
 
@@ -230,6 +269,7 @@ impl ServiceCopies {
         if let Some(old) = self.held.remove(key) {
             self.account(key, -footprint(&old.copy));
             self.changes.push((key.clone(), None));
+            self.unsaved = Unsaved::Names;
         }
     }
 
@@ -267,7 +307,28 @@ impl ServiceCopies {
         self.publish();
     }
 
+    pub fn set_disabled(&mut self, new: &[DisabledInstance]) {
+        if self.disabled == new {
+            return;
+        }
+
+        let old = std::mem::replace(&mut self.disabled, new.to_vec());
+        for (key, held) in &self.held {
+            if old.iter().chain(new).any(|it| is_of_service(it, key)) {
+                self.changes.push((key.clone(), Some(Arc::clone(&held.copy))));
+            }
+        }
+        self.publish();
+    }
+
+    pub fn copies(&self) -> Vec<Arc<SourceCopy>> {
+        self.held.values().map(|held| Arc::clone(&held.copy)).collect()
+    }
+
     fn publish(&mut self) {
+        for copy in self.changes.iter_mut().filter_map(|(_, copy)| copy.as_mut()) {
+            apply_disabled(&self.disabled, copy);
+        }
         if !self.changes.is_empty() {
             self.tables.sharing().set_copies(&std::mem::take(&mut self.changes));
             self.ledger.flush();

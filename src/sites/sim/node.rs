@@ -90,6 +90,10 @@ impl Node {
         });
         let waiter = Waiter::for_ticket(Home(Core(0)), 1);
         let reply = self.owner.handle(now, Core(0), CoreRequest::ApiCall { waiter, call });
+        if let CoreReply::ApiReply { result: CallResult::Rejected(_), .. } = reply {
+            assert!(!self.tables.sharing().load().is_mirror_loaded(MIRROR), "{reply:?}");
+            return BTreeSet::new();
+        }
         let CoreReply::ApiReply { result: CallResult::Instances { view, .. }, .. } = reply else {
             panic!("{reply:?}")
         };

@@ -26,6 +26,12 @@ pub fn intersects(left: &str, right: &str) -> bool {
     }
 }
 
+/// Whether `outer` matches every string that `inner` matches.
+pub fn contains(outer: &str, inner: &str) -> bool {
+    // Only the `*` of `outer` can match that of `inner`.
+    matches(outer, inner)
+}
+
 fn prefix_and_suffix(pattern: &str) -> Option<(&str, &str)> {
     Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
 }

@@ -1,5 +1,6 @@
 //! The stored form of namespace exports and sharing links (`docs/formats.md`), and their limits.
 
+pub use crate::codec::fields::TrailingFlag;
 use crate::codec::fields::{Encodable, encoded, named, read_extended};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
@@ -70,6 +71,8 @@ encoded! {
     added {
         /// Whether rollouts of the exported configs neither select nor judge the consumers.
         pub rollouts_ignore_consumers: bool,
+        /// Whether the Dubbo metadata of the services is exported too.
+        pub includes_dubbo: TrailingFlag,
     }
 }
 
@@ -92,6 +95,10 @@ encoded! {
         pub stable_seconds: u32,
         /// Whether the link may serve configs that would require approval in the link's namespace.
         pub bypasses_approval: bool,
+    }
+    added {
+        /// Whether the Dubbo metadata of the services is linked too.
+        pub includes_dubbo: bool,
     }
 }
 
@@ -189,7 +196,8 @@ impl Header {
         (self.kind, &self.group, &self.pattern) == (other.kind, &other.group, &other.pattern)
     }
 
-    fn validate(&self) -> Result<(), String> {
+    fn validate(&self, includes_dubbo: bool) -> Result<(), String> {
+        ensure(!includes_dubbo || self.kind == Kind::Service, "dubbo applies only to services")?;
         validate_pattern("groupName", &self.group, 1)?;
         validate_pattern("pattern", &self.pattern, 1)?;
         ensure(
@@ -220,7 +228,7 @@ impl Export {
     }
 
     /// Returns the export as `change` leaves it.
-    pub(crate) fn with_consumer_change(&self, change: &ConsumerChange) -> Self {
+    pub fn with_consumer_change(&self, change: &ConsumerChange) -> Self {
         let mut consumers: BTreeSet<_> = self.consumers.iter().chain(&change.added).collect();
         change.removed.iter().for_each(|consumer| _ = consumers.remove(consumer));
 
@@ -230,7 +238,14 @@ impl Export {
     }
 
     pub(crate) fn validate(&self) -> Result<(), String> {
-        self.header.validate()?;
+        self.header.validate(self.includes_dubbo.0)?;
+        ensure(
+            !self.includes_dubbo.0
+                || self.header.group == "*"
+                || !self.header.pattern.contains('*'),
+            "Dubbo metadata names no service group, so it would be exported for other groups too: \
+             use the group *, or name one application",
+        )?;
         ensure(
             !self.rollouts_ignore_consumers || self.header.kind == Kind::Config,
             "countInRollouts applies only to configs",
@@ -251,7 +266,7 @@ impl LinkSource {
 impl Link {
     fn validate(&self) -> Result<(), String> {
         let Header { namespace, group, kind, comment, .. } = &self.header;
-        self.header.validate()?;
+        self.header.validate(self.includes_dubbo)?;
         ensure(
             (1..=SOURCES_MAX).contains(&self.sources.len()),
             format!("invalid sources: expected 1 to {SOURCES_MAX}"),

@@ -231,19 +231,23 @@ impl RuleSet {
     pub(crate) fn with_next_epoch(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
         for (one, other) in [(self, previous), (previous, self)] {
-            for link in
-                one.sharing_links.values().flatten().filter(|it| it.header.kind == Kind::Config)
-            {
+            let links = one.sharing_links.values().flatten();
+            for link in links.filter(|it| it.header.kind == Kind::Config || it.includes_dubbo) {
                 if !other.links_of(&link.header.namespace).contains(link) {
                     config_epochs.insert(slot_of(&link.header.namespace), epoch);
                 }
             }
-            for export in one.exports().filter(|it| it.header.kind == Kind::Config) {
+            for export in
+                one.exports().filter(|it| it.header.kind == Kind::Config || it.includes_dubbo.0)
+            {
                 let others = other.exports_of(&export.header.namespace);
                 if others.contains(export) {
                     continue;
                 }
-                let same = others.iter().find(|it| it.header.has_same_patterns(&export.header));
+                let same = others.iter().find(|it| {
+                    it.header.has_same_patterns(&export.header)
+                        && it.includes_dubbo == export.includes_dubbo
+                });
                 let consumers = one.consumers_of(export).into_iter();
                 let changed = consumers.filter(|it| same.is_none_or(|same| !same.allows(it)));
                 config_epochs.extend(changed.map(|consumer| (slot_of(consumer), epoch)));
@@ -256,7 +260,7 @@ impl RuleSet {
     }
 }
 
-fn covers_source(export: &Export, link: &Link, source: &LinkSource) -> bool {
+pub(super) fn covers_source(export: &Export, link: &Link, source: &LinkSource) -> bool {
     export.header.namespace == source.namespace
         && export.header.kind == link.header.kind
         && export.allows(&link.header.namespace)

@@ -2,7 +2,7 @@
 
 use crate::codec::fields::{Encodable, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::config::sharing::record::{Export, Header, Kind};
+use crate::config::sharing::record::{Export, Header, Kind, TrailingFlag};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -14,6 +14,9 @@ pub const SERVERS_MAX: usize = 16;
 pub const DEFAULT_QUOTA_BYTES: u64 = 256 << 20;
 const DELAY_SECONDS_MAX: u32 = 7 * 86_400;
 const CLUSTER_NAMES_MAX: usize = 64;
+const DISABLED_INSTANCES_MAX: usize = 256;
+/// A mirror's record keeps this many releases of single configs, so that no node misses one.
+pub const CONFIG_RELEASES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 64;
 
 /// The source of the config batches that fill a mirror. Clients cannot send it, because the
@@ -64,6 +67,24 @@ encoded! {
 }
 
 encoded! {
+    pub struct DisabledInstance {
+        pub group: String,
+        pub service: String,
+        pub ip: String,
+        pub port: u32,
+    }
+}
+
+encoded! {
+    pub struct ConfigRelease {
+        pub group: String,
+        pub data_id: String,
+        /// The mirror's revision before the release, which distinguishes repeated ones.
+        pub revision: u64,
+    }
+}
+
+encoded! {
     pub struct Mirror {
         /// The local, read-only namespace.
         pub namespace: String,
@@ -85,6 +106,12 @@ encoded! {
         pub user: String,
         pub modified_ms: u64,
         pub revision: u64,
+    }
+    added {
+        /// The origin's instances that this site does not use.
+        pub disabled_instances: Vec<DisabledInstance>,
+        /// The latest releases of single configs, oldest first.
+        pub config_releases: Vec<ConfigRelease>,
     }
 }
 
@@ -136,6 +163,9 @@ impl Mirror {
         if self.delay_seconds > DELAY_SECONDS_MAX {
             return Err(format!("invalid delay: expected at most {DELAY_SECONDS_MAX} seconds"));
         }
+        if self.disabled_instances.len() > DISABLED_INSTANCES_MAX {
+            return Err(format!("the limit is {DISABLED_INSTANCES_MAX} disabled instances"));
+        }
         if self.quota_bytes == 0 {
             return Err("invalid quota: expected a number of bytes above 0".to_owned());
         }
@@ -167,6 +197,7 @@ impl Mirror {
             },
             consumers: self.consumers.clone(),
             rollouts_ignore_consumers: false,
+            includes_dubbo: TrailingFlag(kind == Kind::Service),
         };
 
         match self.consumers.is_empty() {

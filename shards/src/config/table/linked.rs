@@ -36,6 +36,19 @@ impl ServedConfig {
 }
 
 impl Tables {
+    /// The sources of a config by priority: those of its link, and then shared Dubbo metadata.
+    pub fn config_sources<'a>(
+        &'a self,
+        rules: &'a RuleSet,
+        name: Parts<'a>,
+    ) -> impl Iterator<Item = Parts<'a>> {
+        let dubbo = rules.dubbo_candidates(name).filter_map(move |(link, source)| {
+            let entry = self.get(config_name(source))?;
+            rules.shares_dubbo_config(link, &entry).then_some(source)
+        });
+        rules.sources(Kind::Config, name).chain(dubbo)
+    }
+
     /// Returns the named config if it has content for the client, else the first linked config that
     /// does. `has_gray` tells whether a config without formal content has a matching gray release.
     pub fn resolve(
@@ -54,7 +67,7 @@ impl Tables {
         find(name, true).or_else(|| {
             let (sharing, parts) =
                 (self.sharing.load(), [name.namespace, name.group, name.data_id]);
-            sharing.rules.sources(Kind::Config, parts).find_map(|it| find(config_name(it), false))
+            self.config_sources(&sharing.rules, parts).find_map(|it| find(config_name(it), false))
         })
     }
 
@@ -70,7 +83,7 @@ impl Tables {
     /// The configs that may be served for `name`, depending on the client's labels, by precedence.
     pub fn candidate_configs(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
         let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
-        let names = std::iter::once(parts).chain(sharing.rules.sources(Kind::Config, parts));
+        let names = std::iter::once(parts).chain(self.config_sources(&sharing.rules, parts));
         let mut found: Vec<_> = names.filter_map(|name| self.get(config_name(name))).collect();
         if let Some(last) = found.iter().position(|entry| entry.formal.is_some()) {
             found.truncate(last + 1);
@@ -92,7 +105,7 @@ impl Tables {
 
         let sharing = self.sharing.load();
         let mut previous = key.name();
-        for source in sharing.rules.sources(Kind::Config, key.parts()).map(config_name) {
+        for source in self.config_sources(&sharing.rules, key.parts()).map(config_name) {
             if self.has_formal_content(std::mem::replace(&mut previous, source)) {
                 break;
             }

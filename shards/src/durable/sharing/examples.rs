@@ -1,7 +1,7 @@
 //! Example sharing rules (exports and links between namespaces) for tests.
 
 use crate::config::sharing::record::{
-    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,
+    DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side, TrailingFlag,
 };
 use crate::key::PUBLIC;
 
@@ -13,7 +13,14 @@ pub fn header(kind: Kind, texts: [&str; 4]) -> Header {
 
 pub fn put_export_edit(header: Header, consumers: &[&str]) -> Edit {
     let consumers = consumers.iter().map(|it| (*it).to_owned()).collect();
-    Edit::PutExport { export: Export { header, consumers, rollouts_ignore_consumers: false } }
+    Edit::PutExport {
+        export: Export {
+            header,
+            consumers,
+            rollouts_ignore_consumers: false,
+            includes_dubbo: TrailingFlag(false),
+        },
+    }
 }
 
 /// A link with default options. Each source is a namespace and a group.
@@ -29,6 +36,7 @@ pub fn link(header: Header, sources: &[[&str; 2]]) -> Link {
         min_available: 1,
         stable_seconds: DEFAULT_STABLE_SECONDS,
         bypasses_approval: false,
+        includes_dubbo: false,
     }
 }
 

@@ -32,6 +32,8 @@ pub fn mirror(namespace: &str, site: &str, consumers: &[&str]) -> Mirror {
         holds_deletions: false,
         confirmations: 0,
         releases: 0,
+        disabled_instances: Vec::new(),
+        config_releases: Vec::new(),
         user: "ann".to_owned(),
         modified_ms: 7,
         revision: 0,

@@ -179,3 +179,36 @@ fn commands_and_records_keep_their_encoding_and_need_version_7() {
     let command = sharing::edit_command(None, export);
     assert_eq!(Command::decode(&command).unwrap().required_version(), 7);
 }
+
+#[test]
+fn failover_options_extend_the_released_encoding_and_need_version_8() {
+    use crate::config::sharing::record::{Edit, TrailingFlag};
+    use crate::config::sharing::sites::{ConfigRelease, DisabledInstance};
+
+    let commands = |is_set: bool| {
+        let mut mirror = mirror("m", "s", &[]);
+        if is_set {
+            let [group, service, ip, data_id] = ["g", "s", "i", "d"].map(str::to_owned);
+            mirror.config_releases =
+                vec![ConfigRelease { group: group.clone(), data_id, revision: 3 }];
+            mirror.disabled_instances = vec![DisabledInstance { group, service, ip, port: 2 }];
+        }
+
+        let edits = sharing::examples::edits().into_iter().take(2).map(|mut edit| {
+            match &mut edit {
+                Edit::PutExport { export } => export.includes_dubbo = TrailingFlag(is_set),
+                Edit::PutLink { link } => link.includes_dubbo = is_set,
+                other => panic!("{other:?}"),
+            }
+            sharing::edit_command(None, edit)
+        });
+        Vec::from_iter(edits.chain([edit_command(&SiteEdit::PutMirror { mirror })]))
+    };
+
+    let extensions: [&[u8]; 3] =
+        [b"\x00\x01", b"\x01", b"\x01\x01g\x01s\x01i\x02\x01\x01g\x01d\x03"];
+    for ((old, new), extension) in commands(false).iter().zip(commands(true)).zip(extensions) {
+        assert_eq!(new[3..], [&old[3..], extension].concat());
+        assert_eq!(Command::decode(&new).unwrap().required_version(), 8);
+    }
+}

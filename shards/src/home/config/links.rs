@@ -7,6 +7,7 @@
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::rules::RuleSet;
 use crate::config::table::Tables;
+use crate::config::table::linked::config_name;
 use crate::durable::state::ConfigChange;
 use crate::home::HomeState;
 use crate::key::ConfigKey;
@@ -63,7 +64,10 @@ impl LinkNotifier {
         let current = tables.sharing().rules();
         for change in changes.iter() {
             let name = change.key.parts();
-            if [&current, &self.rules].iter().any(|it| it.is_exported(Kind::Config, name)) {
+            let exports = |rules: &RuleSet| {
+                rules.is_exported(Kind::Config, name) || rules.may_export_dubbo_config(name)
+            };
+            if exports(&current) || exports(&self.rules) {
                 *self.sources.entry(change.key.clone()).or_insert_with(|| {
                     self.jobs.push_back(NotifyJob::Source(change.key.clone()));
                     false
@@ -128,7 +132,16 @@ impl LinkNotifier {
         };
         let (rules, source) = (&*self.rules, source.parts());
         let names = consumers.iter().flat_map(|it| rules.dependents_in(Kind::Config, source, it));
-        tables.names_resolving_to(rules, source, names.collect()).into_iter().map(change).collect()
+        let linked = tables.names_resolving_to(rules, source, names.collect());
+
+        // Fuzzy watches omit shared Dubbo metadata, so its changes have no presence.
+        let dubbo = consumers.iter().filter_map(|consumer| {
+            let name = [consumer.as_str(), source[1], source[2]];
+            rules.dubbo_candidates(name).find(|(_, candidate)| *candidate == source)?;
+            let key = ConfigKey::from_valid(config_name(name));
+            Some(ConfigChange { key, notifies: true, presence: None })
+        });
+        linked.into_iter().map(change).chain(dubbo).collect()
     }
 
     fn watched_name_changes(&self, home: &HomeState, namespace: &str) -> Vec<ConfigChange> {

@@ -22,6 +22,7 @@ use crate::response;
 use crate::response::naming::{GrpcRejection, over_limit_rejection};
 use crate::settings::PlantedBug;
 use nacre_proto::quirks::ReceiveLimit;
+use nacre_proto::request::Kind;
 use std::sync::Arc;
 
 impl Subscriptions<Services> {
@@ -175,6 +176,33 @@ impl Subscriptions<Services> {
                 self.queue_push_check(index);
             }
             Stage::Requested | Stage::InFlight => {}
+        }
+    }
+
+    /// Responds to a subscribe request with an error, but keeps the subscription, because some SDKs
+    /// do not repeat the request. A watch call keeps waiting instead.
+    pub(crate) fn on_list_withheld(
+        &mut self,
+        cx: &mut Context,
+        waiter: Waiter,
+        key: &ServiceKey,
+        view: &View,
+        turn: &mut Turn<'_>,
+    ) {
+        if waiter.conn.ticket().is_some() {
+            return;
+        }
+        let error = response::naming::unloaded_mirror_response(Kind::SubscribeService);
+        cx.conns.respond(waiter, error, turn);
+
+        let index = cx.conns.get(waiter.conn).and_then(|_| self.find(waiter.conn.slot, key));
+        if let Some(subscription) = index.and_then(|index| self.records.get_mut(index))
+            && subscription.stage == Stage::Requested
+            && subscription.deadline == waiter.stream
+        {
+            subscription.stage = Stage::Idle;
+            subscription.must_push = false;
+            subscription.revision = view.revision;
         }
     }
 

@@ -3,7 +3,7 @@
 use super::Topic;
 use crate::config::entry::Entry;
 use crate::config::md5::Md5;
-use crate::key::{ConfigKey, ConnKey};
+use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::problems::Client;
 use crate::problems::names::Relation;
 use std::collections::BTreeSet;
@@ -23,6 +23,8 @@ pub enum DiagnosisQuery {
     Clients { conns: Vec<ConnKey> },
     /// A page of those addresses that a connection comes from or reports as its own.
     Connected { among: Arc<BTreeSet<IpAddr>>, from: u32 },
+    /// A page of what the clients of a namespace discover.
+    UsedNames { namespace: Box<str>, from: u32 },
 }
 
 /// The response to the [`DiagnosisQuery`] with the same name.
@@ -47,6 +49,20 @@ pub enum DiagnosisReply {
         rows: Vec<IpAddr>,
         next: Option<u32>,
     },
+    UsedNames {
+        page: Box<UsedNamesPage>,
+        next: Option<u32>,
+    },
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct UsedNamesPage {
+    /// The subscribed and recently queried services, with each list of clusters that is selected.
+    pub services: Vec<(ServiceKey, Box<str>)>,
+    /// The interfaces to whose mappings Dubbo consumers listen.
+    pub interfaces: Vec<String>,
+    /// Some queries were not recorded.
+    pub is_truncated: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

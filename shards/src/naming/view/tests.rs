@@ -273,6 +273,7 @@ fn linked_view(origins: &[(Option<f32>, &'static str)]) -> View {
             key: service(),
             hosts: ips.split(' ').map(spec).map(host).collect(),
             metadata: threshold.map(|protect_threshold| ServiceMetadata { protect_threshold }),
+            origin_hosts: None,
             paced_until_ms: 0,
             provenance: crate::naming::sources::Provenance::Local,
         }

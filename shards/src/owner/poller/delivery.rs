@@ -87,6 +87,9 @@ impl Pollers {
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
             let Some(ready) = self.next_ready() else { return is_throttled };
             let ReadyPoller { at, service: id, to, filter, user, sharing_epoch } = ready;
+            if cx.services.withhold_if_incomplete(id) {
+                continue;
+            }
             let Some(service) = cx.services.get(id) else { continue };
             if tables.sharing().needs_reauthorization(service.key.namespace(), sharing_epoch) {
                 continue;

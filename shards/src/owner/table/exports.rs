@@ -91,6 +91,7 @@ fn build_export_copy(now: Now, service: &Service) -> Arc<SourceCopy> {
     Arc::new(SourceCopy {
         key: service.key.clone(),
         hosts,
+        origin_hosts: None,
         metadata: service.view_metadata(),
         paced_until_ms: now.tick_ms + pause_ms,
         provenance: Provenance::Local,

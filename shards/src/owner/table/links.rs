@@ -46,6 +46,8 @@ pub(super) struct LinkedServices {
     names_changed: bool,
     /// The number of services that were falling back to a source at their last sweep.
     pub fallbacks: usize,
+    /// The services whose subscribers wait for a mirror to load.
+    pub withheld: BTreeSet<ServiceId>,
 }
 
 impl LinkedServices {

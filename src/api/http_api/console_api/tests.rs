@@ -33,6 +33,7 @@ fn node_queries_and_replies_keep_their_json() {
             NodeQuery::ServiceClients { .. } => round_trip::<Vec<ServiceClient>>,
             NodeQuery::Admin { .. } => round_trip::<String>,
             NodeQuery::MirrorPage { .. } => round_trip::<String>,
+            NodeQuery::ServiceUsage { .. } => round_trip::<sites::failover::usage::Usage>,
             NodeQuery::Sites => round_trip::<sites::NodeReport>,
             NodeQuery::NodeHealth { .. } => round_trip::<crate::health::NodeHealth>,
             NodeQuery::Rules => round_trip::<rules::NodeRules>,

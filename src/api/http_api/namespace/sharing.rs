@@ -1,5 +1,6 @@
 //! The routes of shared services and configs (`docs/sharing-api.md`).
 
+pub(super) mod coverage;
 mod records;
 mod sources;
 
@@ -9,6 +10,7 @@ use nacre_shards::config::sharing::record::{Kind, Side};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::result::CallError;
 pub(super) use records::{commit_sharing_command, user_name};
+pub(super) use sources::service_sources;
 
 /// The permission resource of these routes. Its prefix restricts them to administrators.
 const RESOURCE: &str = "console/sharing";
@@ -27,13 +29,13 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .accepts("ExportRequest")
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&["{}", RECORD_PARAMS])
+        .takes(&["{}", RECORD_PARAMS, "force:b"])
         .route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(|api, input| records::delete_export_or_link(api, input, Side::Export).await)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD_PARAMS])
+        .takes(&[RECORD_PARAMS, "force:b"])
         .route(Delete, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/export", WRITE_CONSOLE),
     handler!(records::add_consumers)
@@ -45,14 +47,14 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
     handler!(records::remove_consumers)
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&[RECORD_PARAMS, "consumers!"])
+        .takes(&[RECORD_PARAMS, "consumers! force:b"])
         .route(Delete, "/v3/admin/core/sharing/export/consumers", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/export/consumers", WRITE_CONSOLE),
     handler!(records::put_link)
         .accepts("LinkRequest")
         .on(RESOURCE)
         .exceeds_target()
-        .takes(&["{}", RECORD_PARAMS])
+        .takes(&["{}", RECORD_PARAMS, "force:b"])
         .route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     handler!(|api, input| records::delete_export_or_link(api, input, Side::Link).await)

@@ -1,6 +1,7 @@
 //! The routes of other sites and their mirrors (`docs/sites.md`).
 
 mod edits;
+pub(in crate::http_api) mod failover;
 
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, gather, query_node};
@@ -48,7 +49,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/console/core/site", WRITE_CONSOLE),
     for_site_admins(handler!(edits::put_mirror))
         .accepts("MirrorRequest")
-        .takes(&["{}", "namespaceId!"])
+        .takes(&["{}", "namespaceId! force:b"])
         .route(Put, "/v3/admin/core/mirror", WRITE_ADMIN)
         .route(Put, "/v3/console/core/mirror", WRITE_CONSOLE),
     for_site_admins(handler!(edits::delete_mirror))
@@ -63,6 +64,19 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .takes(&["namespaceId! listing"])
         .route(Post, "/v3/admin/core/mirror/release", WRITE_ADMIN)
         .route(Post, "/v3/console/core/mirror/release", WRITE_CONSOLE),
+    for_site_admins(handler!(|api, input| edits::decide(api, input, Decision::ReleaseOne).await))
+        .takes(&["namespaceId! listing groupName dataId!"])
+        .route(Post, "/v3/admin/core/mirror/config/release", WRITE_ADMIN)
+        .route(Post, "/v3/console/core/mirror/config/release", WRITE_CONSOLE),
+    for_site_admins(handler!(edits::put_instance))
+        .takes(&["namespaceId! groupName serviceName! ip! port!:i enabled!:b"])
+        .route(Put, "/v3/admin/core/mirror/instance", WRITE_ADMIN)
+        .route(Put, "/v3/console/core/mirror/instance", WRITE_CONSOLE),
+    for_sites(handler!(failover::get_check))
+        .returns("FailoverCheck")
+        .takes(&["namespaceId!"])
+        .route(Get, "/v3/admin/core/sites/check", READ_ADMIN)
+        .route(Get, "/v3/console/core/sites/check", READ_CONSOLE),
 ];
 
 /// One node's reply to [`NodeQuery::Sites`].
@@ -104,6 +118,11 @@ pub(in crate::http_api) fn local_status(api: &Api, namespace: &str) -> Option<Mi
 }
 
 async fn list(api: &Api, _: &Input<'_>) -> Result<Value, CallError> {
+    Ok(to_json(&gather_sites(api).await?))
+}
+
+/// The sites and mirrors, with the states and readers of all nodes.
+pub(super) async fn gather_sites(api: &Api) -> Result<message::Sites, CallError> {
     check_ready(&api.tables)?;
     let (reports, silent) =
         gather(api, &NodeQuery::Sites, async { local_report(api) }).await?.into_parts();
@@ -125,7 +144,7 @@ async fn list(api: &Api, _: &Input<'_>) -> Result<Value, CallError> {
             }
         }
     }
-    Ok(to_json(&all))
+    Ok(all)
 }
 
 fn site_message(site: &Site) -> message::Site {
@@ -147,6 +166,12 @@ fn dependent_links(rules: &RuleSet, namespace: &str) -> Vec<String> {
 
 fn mirror_message(rules: &RuleSet, mirror: &Mirror) -> message::Mirror {
     let cluster_names = mirror.cluster_names.iter().map(|it| (it.remote.clone(), it.local.clone()));
+    let disabled = mirror.disabled_instances.iter().cloned().map(|it| message::DisabledInstance {
+        group_name: it.group,
+        service_name: it.service,
+        ip: it.ip,
+        port: it.port,
+    });
     message::Mirror {
         namespace_id: mirror.namespace.clone(),
         site: mirror.site.clone(),
@@ -156,6 +181,7 @@ fn mirror_message(rules: &RuleSet, mirror: &Mirror) -> message::Mirror {
         cluster_names: cluster_names.collect(),
         quota_bytes: mirror.quota_bytes,
         links: dependent_links(rules, &mirror.namespace),
+        disabled_instances: disabled.collect(),
         user: mirror.user.clone(),
         modify_time: mirror.modified_ms,
         nodes: Vec::new(),

@@ -36,6 +36,7 @@ fn an_outdated_list_is_not_pushed_to_a_client_that_would_cache_it() {
         filter: Box::new(Filter::all()),
         view: view(&service(0), 5),
         may_be_outdated: true,
+        awaits_mirror: false,
     }));
     assert_eq!(bench.advance(5_000), []);
     bench.notify_service_changed(&service(0), 6);
@@ -83,6 +84,7 @@ fn resubscribe_replaces_filter_without_a_push() {
         filter: Box::new(filter),
         view: view_2,
         may_be_outdated: false,
+        awaits_mirror: false,
     });
     single_reply(&effects);
     assert_eq!(bench.drain(), [], "what was just answered is not pushed");
@@ -153,6 +155,7 @@ fn subscribe_reply_activates_only_the_subscription_that_requested_it() {
         filter,
         view,
         may_be_outdated: false,
+        awaits_mirror: false,
     }));
     assert_eq!(pushes(&bench.advance(2_000)).len(), 1);
 }

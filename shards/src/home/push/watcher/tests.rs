@@ -31,6 +31,7 @@ fn deliver_subscribed_reply(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
         filter,
         view,
         may_be_outdated: false,
+        awaits_mirror: false,
     })
 }
 

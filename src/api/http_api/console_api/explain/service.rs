@@ -4,6 +4,7 @@ use super::{CLIENTS_MAX, Subject, client_param, watching_client};
 use crate::http_api::console_api::problems::catalog;
 use crate::http_api::console_api::watchers;
 use crate::http_api::input::Input;
+use crate::http_api::namespace::sites::failover::dubbo;
 use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::{Api, CallError, unexpected_result};
 use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
@@ -11,6 +12,7 @@ use nacre_messages::sharing::Source;
 use nacre_messages::to_json;
 use nacre_node::jobs;
 use nacre_shards::auth::ResourceKind;
+use nacre_shards::config::sharing::dubbo::Revision;
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::ServiceKey;
@@ -23,6 +25,7 @@ use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::naming::view::{Filter, Protection};
 use nacre_shards::validate;
 use serde_json::Value;
+use std::cell::OnceCell;
 
 const INSTANCES_MAX: usize = 200;
 
@@ -63,7 +66,8 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 
     let job = move || {
         let protection = view.protection(&filter);
-        let (instance_count, instances) = instances(&tables, &key, &sources, (&filter, protection));
+        let (instance_count, instances) =
+            instances(&tables, &key, &sources, (&filter, protection), !clients.is_empty());
         let protect_threshold = view.protect_threshold(protection);
         to_json(&ServiceExplanation {
             context,
@@ -100,14 +104,32 @@ fn instances(
     key: &ServiceKey,
     ServiceSources { own, selection }: &ServiceSources,
     client: (&Filter, Protection),
+    has_subscribers: bool,
 ) -> (usize, Vec<ExplainedInstance>) {
+    // A Dubbo consumer that subscribes to the application has found it, with or without a mapping.
+    let is_mapped = OnceCell::new();
+    let find_mapping = || {
+        let mut sources = selection.sources.iter();
+        has_subscribers || sources.any(|it| dubbo::is_mapped(tables, key, it.key.namespace()))
+    };
+    let lacks_metadata = |host: &Host| {
+        Revision::from_host(host).is_some_and(|revision| {
+            revision.is_config && dubbo::metadata(tables, key, &revision.id).is_none()
+                || !*is_mapped.get_or_init(find_mapping)
+        })
+    };
+    let status = |source: Option<usize>, host: &Host| match status(source, host, client) {
+        "available" | "protected" if source.is_some() && lacks_metadata(host) => "no-metadata",
+        status => status,
+    };
+
     let mut hosts = selection.merge(own);
-    hosts.sort_by_key(|(source, host)| {
-        (status(*source, host, client) == "available", host.ip(), host.port())
+    hosts.sort_by_cached_key(|(source, host)| {
+        (status(*source, host) == "available", host.ip(), host.port())
     });
 
     let explain = |(source, host): &(Option<usize>, &Host)| {
-        let status = status(*source, host, client).to_owned();
+        let status = status(*source, host).to_owned();
         let source = source.map(|index| &selection.sources[index].key);
         let entry = tables.services().get(source.unwrap_or(key));
         ExplainedInstance {

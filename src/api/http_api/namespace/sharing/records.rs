@@ -1,19 +1,22 @@
 //! Lists, writes and deletes exports and links, the rules for sharing between namespaces.
 
-use super::namespace_param;
+use super::{coverage, namespace_param};
 use crate::http_api::input::Input;
+use crate::http_api::namespace::sites::gather_sites;
 use crate::http_api::{Api, CallError, identity, unexpected_result};
 use crate::names;
 use bytes::Bytes;
 use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
+use nacre_messages::sites::ExportReader;
 use nacre_messages::to_json;
 use nacre_node::jobs;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::config::sharing::Sharing;
 use nacre_shards::config::sharing::record::{
     ConsumerChange, DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode,
-    ROLE_PREFIX, Side,
+    ROLE_PREFIX, Side, TrailingFlag,
 };
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::durable::answer::CommandReply;
@@ -57,6 +60,7 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
         header,
         consumers: consumers.into_iter().collect(),
         rollouts_ignore_consumers: body.count_in_rollouts == Some(false),
+        includes_dubbo: TrailingFlag(body.dubbo),
     };
     commit_edit(api, input, Edit::PutExport { export }).await
 }
@@ -96,6 +100,7 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
         min_available: body.min_available.unwrap_or(1),
         stable_seconds: body.stable_seconds.unwrap_or(DEFAULT_STABLE_SECONDS),
         bypasses_approval: body.bypass_approval,
+        includes_dubbo: body.dubbo,
     };
     commit_edit(api, input, Edit::PutLink { link }).await
 }
@@ -127,6 +132,15 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     let revision = input.get("revision").map(str::parse).transpose();
     let revision =
         revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
+
+    // A request to create an export replaces none. The command-line client of nacre 0.3 checks
+    // exports itself, and does not send its `--force`.
+    let force = input.flag("force")?;
+    let is_exempt = edit.target_record().0 == Side::Export
+        && (revision == Some(0) || force.is_none() && input.agent == "nacre-cli");
+    if force != Some(true) && !is_exempt {
+        coverage::check_edit(api, &edit).await?;
+    }
     commit_sharing_command(api, sharing::edit_command(revision, edit)).await
 }
 
@@ -154,20 +168,34 @@ pub async fn commit_sharing_command(api: &Api, command: Bytes) -> JsonResult {
 
 pub async fn list_exports_and_links(api: &Api, input: &Input<'_>) -> JsonResult {
     check_ready(&api.tables)?;
-    let (rules, namespace) = (api.tables.sharing().rules(), namespace_param(input)?.to_owned());
+    let sharing = api.tables.sharing().load_full();
+    let namespace = namespace_param(input)?.to_owned();
+
+    let has_roles = sharing.rules.exports_of(&namespace).iter().any(|it| it.roles().count() > 0);
+    let sites = match has_roles && api.info.sites.is_some() {
+        true => gather_sites(api).await?,
+        false => Default::default(),
+    };
+
     let render = move || {
+        let rules = &sharing.rules;
         let mut offers: Vec<_> = rules.exports().filter(|it| it.allows(&namespace)).collect();
         offers.sort_by_key(|it| (&it.header.namespace, &it.header.name));
         to_json(&message::Sharing {
-            exports: rules.exports_of(&namespace).iter().map(|it| export(&rules, it)).collect(),
-            links: rules.links_of(&namespace).iter().map(|it| link(&rules, it)).collect(),
-            offers: offers.iter().map(|it| rule(&it.header)).collect(),
+            exports: rules
+                .exports_of(&namespace)
+                .iter()
+                .map(|it| export(rules, it, &sites.readers))
+                .collect(),
+            links: rules.links_of(&namespace).iter().map(|it| link(&sharing, it)).collect(),
+            offers: offers.iter().map(|it| rule(&it.header, it.includes_dubbo.0)).collect(),
+            silent: sites.silent,
         })
     };
     Ok(jobs::run("search", render).await?)
 }
 
-fn rule(header: &Header) -> SharingRule {
+fn rule(header: &Header, dubbo: bool) -> SharingRule {
     let Header { namespace, name, kind, group, pattern, comment, user, modified_ms, revision } =
         header.clone();
     SharingRule {
@@ -180,16 +208,20 @@ fn rule(header: &Header) -> SharingRule {
         user,
         modify_time: modified_ms,
         revision,
+        dubbo,
     }
 }
 
-fn export(rules: &RuleSet, export: &Export) -> message::Export {
+fn export(rules: &RuleSet, export: &Export, readers: &[ExportReader]) -> message::Export {
+    let readers = readers.iter().filter(|it| {
+        it.namespace_id == export.header.namespace && export.roles().any(|role| role == it.role)
+    });
     let dependents = rules.dependent_links(export).map(|link| {
-        let SharingRule { namespace_id, name, group_name, pattern, .. } = rule(&link.header);
+        let SharingRule { namespace_id, name, group_name, pattern, .. } = rule(&link.header, false);
         message::DependentLink { namespace_id, name, group_name, pattern }
     });
     message::Export {
-        rule: rule(&export.header),
+        rule: rule(&export.header, export.includes_dubbo.0),
         consumers: export
             .consumers
             .iter()
@@ -199,19 +231,24 @@ fn export(rules: &RuleSet, export: &Export) -> message::Export {
         roles: export.roles().map(str::to_owned).collect(),
         count_in_rollouts: Some(!export.rollouts_ignore_consumers),
         dependents: dependents.collect(),
+        readers: readers.cloned().collect(),
     }
 }
 
-fn link(rules: &RuleSet, link: &Link) -> message::Link {
-    let sources = link.sources.iter().map(|source| message::LinkSource {
-        source: message::Source {
-            namespace_id: source.namespace.clone(),
-            group_name: source.group.clone(),
-        },
-        exported: rules.is_exported_for_link(link, source),
+fn link(sharing: &Sharing, link: &Link) -> message::Link {
+    let sources = link.sources.iter().map(|source| {
+        let problem = sharing.link_problem(link, source);
+        message::LinkSource {
+            source: message::Source {
+                namespace_id: source.namespace.clone(),
+                group_name: source.group.clone(),
+            },
+            exported: problem.is_none(),
+            problem,
+        }
     });
     message::Link {
-        rule: rule(&link.header),
+        rule: rule(&link.header, link.includes_dubbo),
         sources: sources.collect(),
         mode: link.mode.name().to_owned(),
         min_available: link.min_available,

@@ -34,7 +34,7 @@ fn has_config(tables: &Tables, name: Parts<'_>) -> bool {
     tables.get(config_name(name)).is_some_and(|entry| entry.formal.is_some())
 }
 
-async fn service_sources(api: &Api, name: Parts<'_>) -> Result<Box<ServiceSources>, CallError> {
+pub async fn service_sources(api: &Api, name: Parts<'_>) -> Result<Box<ServiceSources>, CallError> {
     let [namespace, group, service] = name.map(str::to_owned);
     match api.call_shard(Call::Sources { name: RawName { namespace, group, service } }).await? {
         CallResult::Sources(sources) => Ok(sources),
@@ -158,7 +158,8 @@ pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
     let formal = |name: Parts<'_>| api.tables.get(config_name(name))?.formal.clone();
-    let sources: Vec<_> = rules.sources(Kind::Config, parts).map(|it| (it, formal(it))).collect();
+    let sources: Vec<_> =
+        api.tables.config_sources(&rules, parts).map(|it| (it, formal(it))).collect();
     let first = sources.iter().find_map(|(source, variant)| Some((*source, variant.as_ref()?)));
     let active = first.filter(|_| !has_config(&api.tables, parts));
     let _reservation = memory::reserve(active.map_or(0, |(_, variant)| 3 * variant.escaped.len()))?;

@@ -3,19 +3,22 @@
 
 use super::{dependent_links, local_status};
 use crate::http_api::input::Input;
-use crate::http_api::namespace::sharing::{commit_sharing_command, user_name};
+use crate::http_api::namespace::sharing::{commit_sharing_command, coverage, user_name};
 use crate::http_api::{Api, CallError};
 use crate::names;
 use crate::sites::Origin;
-use nacre_messages::sites::{MirrorRequest, SiteRequest};
+use nacre_messages::sites::{MirrorRequest, MirrorStatus, SiteRequest};
 use nacre_proto::code::Code;
 use nacre_runtime::executor;
 use nacre_shards::auth::api_token::TEXT_PREFIX;
 use nacre_shards::config::sharing::sites::{
-    ClusterName, DEFAULT_QUOTA_BYTES, Mirror, Site, SiteEdit, SiteToken,
+    CONFIG_RELEASES_MAX, ClusterName, ConfigRelease, DEFAULT_QUOTA_BYTES, DisabledInstance, Mirror,
+    Site, SiteEdit, SiteToken,
 };
 use nacre_shards::durable::sites::edit_command;
+use nacre_shards::key::DEFAULT_GROUP;
 use nacre_shards::message::result::ErrorKind;
+use nacre_shards::validate;
 use nacre_shards::validate::read::check_ready;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -29,6 +32,8 @@ pub enum Decision {
     Confirm,
     /// Ends the delay of the pending config changes.
     Release,
+    /// Ends the delay of the config that the request names.
+    ReleaseOne,
 }
 
 fn not_found(text: String) -> CallError {
@@ -188,6 +193,8 @@ async fn new_mirror(api: &Api, namespace: &str, body: &MirrorRequest) -> Result<
         holds_deletions: false,
         confirmations: 0,
         releases: 0,
+        disabled_instances: Vec::new(),
+        config_releases: Vec::new(),
         user: String::new(),
         modified_ms: 0,
         revision: 0,
@@ -225,6 +232,41 @@ pub async fn put_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
         mirror.cluster_names = names.collect();
     }
 
+    if input.flag("force")? != Some(true) && mirror.revision > 0 {
+        let rules = api.tables.sharing().rules();
+        coverage::check_dependents(&rules, namespace, &Vec::from_iter(&mirror.exports()))?;
+    }
+    commit_mirror(api, input, mirror).await
+}
+
+/// Disables an instance of the origin at this site only, or ends that.
+pub async fn put_instance(api: &Api, input: &Input<'_>) -> JsonResult {
+    let mut mirror = Mirror::clone(&*find_mirror(api, input.required("namespaceId")?.trim())?);
+    let key = validate::call::validated_key(&input.service_name()?, api.info.config.param_check)?;
+    let ip = input.required("ip")?;
+    let port = u16::try_from(input.required_int("port")?);
+    let port = port.map_err(|_| CallError::invalid("invalid port: expected 0 to 65535"))?;
+    let is_enabled = input.flag("enabled")?;
+    let is_enabled = is_enabled.ok_or_else(|| CallError::invalid("enabled is required"))?;
+
+    let instance = DisabledInstance {
+        group: key.group().to_owned(),
+        service: key.service().to_owned(),
+        ip: ip.to_owned(),
+        port: port.into(),
+    };
+    let copy = api.tables.sharing().load().copies.get(&key).cloned();
+    let exists = copy.is_some_and(|it| it.hosts.iter().any(|host| host.has_addr(ip, port.into())));
+    if !mirror.disabled_instances.contains(&instance) && (is_enabled || !exists) {
+        let what = if is_enabled { "locally disabled instance" } else { "instance" };
+        return Err(not_found(format!(
+            "service {}/{} of mirror {} has no {what} {ip:.128}:{port}",
+            instance.group, instance.service, mirror.namespace
+        )));
+    }
+
+    mirror.disabled_instances.retain(|it| *it != instance);
+    mirror.disabled_instances.extend((!is_enabled).then_some(instance));
     commit_mirror(api, input, mirror).await
 }
 
@@ -265,7 +307,37 @@ pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonRes
             mirror.origin_cluster_id = status.origin_cluster_id;
         }
         Decision::Confirm => return Err(conflict(format!("mirror {namespace} is not paused"))),
+        Decision::ReleaseOne => release_config(api, input, &status, &mut mirror)?,
         Decision::Release => mirror.releases += 1,
     }
     commit_mirror(api, input, mirror).await
+}
+
+fn release_config(
+    api: &Api,
+    input: &Input<'_>,
+    status: &MirrorStatus,
+    mirror: &mut Mirror,
+) -> Result<(), CallError> {
+    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
+    let data_id = input.required("dataId")?;
+    validate::config::check_name([data_id, group, &mirror.namespace].map(Some), &api.info.config)?;
+
+    // The status lists only the first pending configs.
+    let is_truncated = status.pending_count > status.pending.len();
+    let pending = status.pending.iter().find(|it| it.group_name == group && it.data_id == data_id);
+    if !pending.map_or(is_truncated, |it| it.waits_for == "delay") {
+        let text = format!("mirror {} delays no change of {group}/{data_id}", mirror.namespace);
+        return Err(not_found(text));
+    }
+
+    if mirror.config_releases.len() >= CONFIG_RELEASES_MAX {
+        mirror.config_releases.remove(0);
+    }
+    mirror.config_releases.push(ConfigRelease {
+        group: group.to_owned(),
+        data_id: data_id.to_owned(),
+        revision: mirror.revision,
+    });
+    Ok(())
 }

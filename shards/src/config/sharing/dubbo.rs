@@ -1,0 +1,107 @@
+//! The configs that Dubbo's application-level discovery needs besides a service's instances.
+//!
+//! | Config | Group | Data ID | Content |
+//! |---|---|---|---|
+//! | mapping | `mapping` | an interface | the applications that provide it, separated by commas |
+//! | metadata | a revision | the application | JSON with that revision and its interfaces |
+//!
+//! An application's name is that of its service. Both the name and the content of a config must
+//! have these forms for it to be shared.
+
+use super::pattern::matches;
+use super::record::Link;
+use super::rules::{Parts, RuleSet, covers_source};
+use crate::config::entry::Entry;
+use crate::naming::host::Host;
+
+pub const MAPPING_GROUP: &str = "mapping";
+
+/// Dubbo does not start unless a query for this service succeeds. It never has instances.
+pub const PROBE_SERVICE: &str = "Dubbo-Nacos-Test";
+
+/// Whether a config has the name of a mapping, or of an application's metadata.
+pub fn is_metadata_name(group: &str, data_id: &str) -> bool {
+    if group == MAPPING_GROUP {
+        let class = data_id.rsplit('.').next().unwrap_or_default();
+        // Dubbo writes the `$` of a nested interface as `___`.
+        return class.starts_with(|it: char| it.is_ascii_uppercase())
+            && class.contains(|it: char| it.is_ascii_lowercase())
+            && class.split("___").all(|part| part.bytes().all(|it| it.is_ascii_alphanumeric()));
+    }
+    group.len() == 32 && group.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// Whether `entry` is a mapping or the metadata of an application that `selects` accepts.
+pub fn describes_application(entry: &Entry, selects: &dyn Fn(&str) -> bool) -> bool {
+    let name = entry.key.name();
+    let formal = entry.formal.as_ref().filter(|_| is_metadata_name(name.group, name.data_id));
+    let Some(formal) = formal else { return false };
+
+    if name.group != MAPPING_GROUP {
+        return selects(name.data_id)
+            && formal.content().contains(&format!(r#""revision":"{}""#, name.group));
+    }
+
+    let is_name = |text: &str| text.chars().all(|it| it.is_alphanumeric() || "-_.".contains(it));
+    let content = formal.content();
+    let mut applications = content.split(',').map(str::trim);
+    applications.clone().all(is_name) && applications.any(selects)
+}
+
+/// What an instance of a Dubbo application says about its metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Revision {
+    pub id: String,
+    /// Whether the metadata is a config. Otherwise consumers request it from the instance.
+    pub is_config: bool,
+}
+
+impl Revision {
+    /// `None` unless the instance is a Dubbo application that provides an interface.
+    pub fn from_host(host: &Host) -> Option<Self> {
+        let pairs = host.metadata_pairs();
+        let get = |name| pairs.iter().find(|(key, _)| *key == name).map(|(_, value)| value);
+
+        let id = get("dubbo.metadata.revision").filter(|id| *id != "0")?.to_owned();
+        let is_config = get("dubbo.metadata.storage-type") == Some("remote");
+        Some(Self { id, is_config })
+    }
+}
+
+impl RuleSet {
+    /// The links of `consumer` that include Dubbo metadata, with each source's namespace.
+    pub fn dubbo_links<'a>(
+        &'a self,
+        consumer: &'a str,
+    ) -> impl Iterator<Item = (&'a Link, &'a str)> {
+        let links = self.links_of(consumer).iter().filter(|link| link.includes_dubbo);
+        links.flat_map(|link| link.sources.iter().map(move |it| (&**link, &*it.namespace)))
+    }
+
+    /// The configs that may be served for `name`, if [`Self::shares_dubbo_config`] accepts them.
+    pub fn dubbo_candidates<'a>(
+        &'a self,
+        [consumer, group, data_id]: Parts<'a>,
+    ) -> impl Iterator<Item = (&'a Link, Parts<'a>)> {
+        let links = is_metadata_name(group, data_id).then(|| self.dubbo_links(consumer));
+        links.into_iter().flatten().map(move |(link, source)| (link, [source, group, data_id]))
+    }
+
+    /// Whether `entry` describes an application that `link` and one of its exports both cover.
+    pub fn shares_dubbo_config(&self, link: &Link, entry: &Entry) -> bool {
+        let is_shared = |application: &str| {
+            matches(&link.header.pattern, application)
+                && self.exports_of(entry.key.name().namespace).iter().any(|export| {
+                    export.includes_dubbo.0
+                        && matches(&export.header.pattern, application)
+                        && link.sources.iter().any(|it| covers_source(export, link, it))
+                })
+        };
+        describes_application(entry, &is_shared)
+    }
+
+    pub(crate) fn may_export_dubbo_config(&self, [namespace, group, data_id]: Parts<'_>) -> bool {
+        is_metadata_name(group, data_id)
+            && self.exports_of(namespace).iter().any(|export| export.includes_dubbo.0)
+    }
+}
