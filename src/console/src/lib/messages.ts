@@ -587,7 +587,7 @@ export interface MirrorStatus {
   sourceNamespaceId: string;
   /**
    * `paused`: configs wait for a confirmation. `failing`: some configs cannot be stored, or
-   * the origin exports nothing. Services are current in both states.
+   * an export is missing. Services are current in both states.
    */
   state: "connecting" | "current" | "stale" | "paused" | "failing";
 }
@@ -650,6 +650,12 @@ export interface DependentLink {
   namespaceId: string;
   pattern: string;
 }
+export interface DisabledInstance {
+  groupName: string;
+  ip: string;
+  port: number;
+  serviceName: string;
+}
 export interface DraftRequest {
   apply?: ApplyLogEntry | null;
   comment?: string | null;
@@ -691,9 +697,17 @@ export interface ExplainedInstance {
    */
   source: Source | null;
   /**
-   * `protected` is an unhealthy instance that clients are told is healthy.
+   * `protected` is an unhealthy instance that clients are told is healthy. `no-metadata` is a
+   * linked Dubbo application whose mapping or metadata is not linked.
    */
-  status: "available" | "protected" | "unhealthy" | "zero-weight" | "disabled" | "other-cluster";
+  status:
+    | "available"
+    | "protected"
+    | "unhealthy"
+    | "zero-weight"
+    | "disabled"
+    | "other-cluster"
+    | "no-metadata";
   weight: number;
 }
 /**
@@ -707,12 +721,20 @@ export interface Export {
    */
   countInRollouts?: boolean | null;
   dependents: DependentLink[];
+  /**
+   * Includes the Dubbo metadata of the services.
+   */
+  dubbo?: boolean;
   groupName: string;
   kind: "service" | "config";
   modifyTime: number;
   name: string;
   namespaceId: string;
   pattern: string;
+  /**
+   * The nodes of other sites that read it now.
+   */
+  readers: ExportReader[];
   revision: number;
   roles: string[];
   user: string;
@@ -741,6 +763,10 @@ export interface ExportRequest {
    * True by default.
    */
   countInRollouts?: boolean | null;
+  /**
+   * Includes the Dubbo metadata of the services.
+   */
+  dubbo?: boolean;
   groupName: string;
   kind: "service" | "config";
   pattern: string;
@@ -748,6 +774,62 @@ export interface ExportRequest {
    * The roles whose API tokens other sites may read the export with.
    */
   roles?: string[];
+}
+/**
+ * Whether other sites could take over the services that a namespace's clients use.
+ */
+export interface FailoverCheck {
+  namespaceId: string;
+  /**
+   * The links that cannot work, and why the check is incomplete.
+   */
+  problems: string[];
+  /**
+   * Those that cannot fail over are first.
+   */
+  services: ServiceFailover[];
+  /**
+   * The number of local services that were not checked, because they have no known client.
+   */
+  unusedCount: number;
+  verdict: Verdict;
+}
+export interface ServiceFailover {
+  /**
+   * Empty if the verdict is `yes`.
+   */
+  cause:
+    | ""
+    | "no-link"
+    | "not-exported"
+    | "stale-mirror"
+    | "no-instances"
+    | "unavailable"
+    | "same-instances"
+    | "cluster"
+    | "dubbo-mapping"
+    | "dubbo-metadata"
+    | "dubbo-interface"
+    | "protection"
+    | "unchecked";
+  groupName: string;
+  /**
+   * The namespace's own available instances.
+   */
+  localCount: number;
+  /**
+   * What is wrong and how to repair it, or which mirrors would take over.
+   */
+  message: string;
+  /**
+   * The service, or the interface if the cause is `dubbo-mapping`.
+   */
+  name: string;
+  /**
+   * The available instances in the linked mirrors.
+   */
+  remoteCount: number;
+  verdict: Verdict;
 }
 /**
  * A config before and after a change; null where it does not exist.
@@ -774,6 +856,10 @@ export interface ItemVersion {
 export interface Link {
   bypassApproval: boolean;
   comment: string;
+  /**
+   * Includes the Dubbo metadata of the services.
+   */
+  dubbo?: boolean;
   groupName: string;
   kind: "service" | "config";
   minAvailable: number;
@@ -797,10 +883,18 @@ export interface LinkSource {
    */
   groupName: string;
   namespaceId: string;
+  /**
+   * What the source, or a mirror's origin, does not export.
+   */
+  problem?: string | null;
 }
 export interface LinkRequest {
   bypassApproval?: boolean;
   comment?: string;
+  /**
+   * Includes the Dubbo metadata of the services.
+   */
+  dubbo?: boolean;
   groupName: string;
   kind: "service" | "config";
   minAvailable?: number | null;
@@ -839,6 +933,10 @@ export interface Mirror {
   };
   consumers: string[];
   delaySeconds: number;
+  /**
+   * The origin's instances that this site does not use.
+   */
+  disabledInstances: DisabledInstance[];
   /**
    * The links that use the mirror, as `namespace/name`.
    */
@@ -1066,12 +1164,20 @@ export interface Sharing {
    * The exports of other namespaces that this one may use.
    */
   offers: SharingRule[];
+  /**
+   * The nodes that did not report their readers.
+   */
+  silent?: string[];
 }
 /**
  * The fields that exports and links have in common.
  */
 export interface SharingRule {
   comment: string;
+  /**
+   * Includes the Dubbo metadata of the services.
+   */
+  dubbo?: boolean;
   groupName: string;
   kind: "service" | "config";
   modifyTime: number;

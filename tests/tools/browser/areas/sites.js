@@ -127,6 +127,29 @@ async function applyDelayedChange(tab, origin, client) {
   await until(() => client.contents["app.yaml"] === "version: 2");
 }
 
+async function applyOneChange({ see, click, submit }, origin) {
+  for (const dataId of ["a.txt", "b.txt"])
+    await origin.publish({ tenant: "prod", dataId, content: "new" });
+  await see("2 pending configuration changes");
+  await click("Apply only this a.txt");
+  await submit("Apply now");
+  await see("1 pending configuration change");
+}
+
+async function checkFailover({ server, dialog, see, click, fill, submit, checkPage }) {
+  await server.api("GET", "v1/ns/instance/list", { namespaceId: "prod", serviceName: "orders" });
+  await click("Disable an instance");
+  await dialog.waitFor();
+  await fill("Service", "orders");
+  await fill("IP", "127.0.1.1");
+  await fill("Port", "8080");
+  await submit("Disable");
+  await checkPage("Remote instances unavailable", "sites-failover");
+
+  await click("Enable 127.0.1.1:8080");
+  await see("Other sites could take over the services that clients use.");
+}
+
 async function checkReadOnly({ page, open, see, show }) {
   const writes = /^(Create|Edit|Delete|Disable|Import)/;
   for (const [path, text] of [
@@ -190,6 +213,8 @@ async function mirror(tab, originTab) {
   await open("#/sites");
   await confirmMassDeletion(tab, origin);
   await applyDelayedChange(tab, origin, client);
+  await applyOneChange(tab, origin);
+  await checkFailover(tab);
   await checkReadOnly(tab);
   await loseOrigin(tab, origin);
   await removeAll(tab);

@@ -26,7 +26,15 @@ const ruleColumns: Column<Rule>[] = [
       </>
     ),
   },
-  { header: t.kind, width: "130px", cell: ({ kind }) => <Badge>{t.kinds[kind]}</Badge> },
+  {
+    header: t.kind,
+    width: "130px",
+    cell: ({ kind, dubbo }) => (
+      <>
+        <Badge>{t.kinds[kind]}</Badge> {dubbo && <Badge>Dubbo</Badge>}
+      </>
+    ),
+  },
   { header: t.pattern, width: "14%", cell: (rule) => <Pattern {...rule} /> },
 ];
 
@@ -82,9 +90,20 @@ function LinkSources({ sources }: Link) {
       {sources.map((source, index) => (
         <li key={index}>
           {nameOf(source)} {!source.exported && <Badge tone="danger">{t.notExported}</Badge>}
+          {source.problem && <div class="muted small name">{source.problem}</div>}
         </li>
       ))}
     </ol>
+  );
+}
+
+function OtherSites({ roles, readers }: Export) {
+  const tokens = [...new Set(readers?.map(({ token }) => token))];
+  return (
+    <>
+      <span class="name">{roles?.join(", ") || "—"}</span>
+      {tokens.length > 0 && <div class="muted small name">{t.readBy(tokens.join(", "))}</div>}
+    </>
   );
 }
 
@@ -151,7 +170,7 @@ function Records({ namespace, exports, links, offers }: Sharing & { namespace: s
             { header: t.consumers, cell: (row) => <Namespaces ids={row.consumers} /> },
             exports.some(({ roles }) => roles?.length) && {
               header: t.otherSites,
-              cell: ({ roles }) => <span class="name">{roles?.join(", ") || "—"}</span>,
+              cell: (row) => <OtherSites {...row} />,
             },
             {
               header: t.usedBy,

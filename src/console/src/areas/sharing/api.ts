@@ -52,17 +52,24 @@ export const saveRule = (
   type: "export" | "link",
   rule: Rule,
   fields: Partial<ExportRequest | LinkRequest>,
+  force = false,
 ) =>
-  api.json("PUT", `${PATH}/${type}`, keyOf(rule), {
-    kind: rule.kind,
-    groupName: rule.groupName.trim(),
-    pattern: rule.pattern.trim(),
-    comment: rule.comment.trim(),
-    ...fields,
-  });
+  api.json(
+    "PUT",
+    `${PATH}/${type}`,
+    { ...keyOf(rule), force },
+    {
+      kind: rule.kind,
+      groupName: rule.groupName.trim(),
+      pattern: rule.pattern.trim(),
+      comment: rule.comment.trim(),
+      dubbo: (rule.kind === "service" && rule.dubbo) || undefined,
+      ...fields,
+    },
+  );
 
-export const deleteRule = (type: "export" | "link", rule: Rule) =>
-  api.delete(`${PATH}/${type}`, keyOf(rule));
+export const deleteRule = (type: "export" | "link", rule: Rule, force = false) =>
+  api.delete(`${PATH}/${type}`, { ...keyOf(rule), force });
 
 /** `null` from a node of an earlier release, which lacks these routes. */
 const read = <T>(path: string, query: Values, signal: AbortSignal) =>

@@ -4,6 +4,7 @@ import Plus from "~icons/plus";
 import X from "~icons/x";
 import { splitList } from "@/lib/format";
 import type { Export, Link, Source } from "@/lib/messages";
+import { matchesPattern } from "@/lib/pattern";
 import { refreshAll } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
@@ -85,6 +86,14 @@ function RuleFields({
         <TextField label={common.group} {...wildcard} {...bind("groupName")} />
         <TextField label={t.names[rule.kind]} {...wildcard} {...bind("pattern")} />
       </div>
+      {rule.kind === "service" && (
+        <Checkbox
+          label={t.dubbo}
+          hint={t.dubboHint}
+          checked={rule.dubbo ?? false}
+          onChange={(dubbo) => onChange({ ...rule, dubbo })}
+        />
+      )}
       <TextField label={t.comment} required={needsComment} {...bind("comment")} />
     </>
   );
@@ -147,6 +156,11 @@ export function useConsumers(opened: Pick<Export, "namespaceId" | "consumers">, 
   return [consumers, fields] as const;
 }
 
+const isNarrower = (rule: Rule, old: Rule) =>
+  !matchesPattern(rule.groupName.trim(), old.groupName) ||
+  !matchesPattern(rule.pattern.trim(), old.pattern) ||
+  (!!old.dubbo && !rule.dubbo);
+
 function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void }) {
   const [rule, setRule] = useState<Rule>(opened);
   const [consumers, consumerFields] = useConsumers(opened, t.consumersHint);
@@ -155,18 +169,26 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
   const roles = splitList(roleText);
   const lostRoles = opened.roles?.filter((role) => !roles.includes(role)) ?? [];
   const isLinkLost = opened.dependents.some((link) => !allows(consumers, link.namespaceId));
+  const isUsed = opened.dependents.length > 0 || !!opened.roles?.length;
+  const isNarrowed = isUsed && isNarrower(rule, opened);
+  const isWarned = isLinkLost || lostRoles.length > 0 || isNarrowed;
   // Defaults are omitted, because nodes of an earlier release reject these fields.
   const submit = () =>
-    save("export", rule, {
-      consumers,
-      roles: roles.length > 0 ? roles : undefined,
-      countInRollouts: counts ? undefined : false,
-    });
+    save(
+      "export",
+      rule,
+      {
+        consumers,
+        roles: roles.length > 0 ? roles : undefined,
+        countInRollouts: counts ? undefined : false,
+      },
+      isWarned,
+    );
   return (
     <FormDialog
       wide
       title={opened.revision ? t.editExport : t.createExport}
-      danger={isLinkLost || lostRoles.length > 0}
+      danger={isWarned}
       submitDisabled={consumers.length + roles.length === 0}
       onSubmit={submit}
       onClose={close}
@@ -176,6 +198,7 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
       <Checkbox label={t.countInRollouts} checked={counts} onChange={setCounts} />
       <TextField mono label={t.roles} hint={t.rolesHint} value={roleText} onChange={setRoleText} />
       <LostRoles roles={lostRoles} />
+      {isNarrowed && <Alert tone="warning">{t.narrowed}</Alert>}
       {opened.revision > 0 && <Dependents dependents={opened.dependents} consumers={consumers} />}
     </FormDialog>
   );
@@ -353,6 +376,7 @@ export async function editExport(record: ExportForm): Promise<void> {
 
 export async function deleteExport(record: Export): Promise<void> {
   const { name, dependents, roles = [] } = await reread(record);
+  const isUsed = dependents.length + roles.length > 0;
   void confirm({
     title: t.deleteExport(name),
     reach: (
@@ -363,8 +387,8 @@ export async function deleteExport(record: Export): Promise<void> {
     ),
     action: common.delete,
     danger: true,
-    typeToConfirm: dependents.length + roles.length > 0 ? name : undefined,
-    run: () => deleteRule("export", record).finally(refreshAll),
+    typeToConfirm: isUsed ? name : undefined,
+    run: () => deleteRule("export", record, isUsed).finally(refreshAll),
   });
 }
 

@@ -68,6 +68,10 @@ export const t = defineTexts(
     moveUp: (name: string) => `Move up: ${name}`,
     remove: (name: string) => `Remove ${name}`,
     notExported: "Not exported",
+    dubbo: "Include Dubbo metadata",
+    dubboHint: "Application-level discovery needs this on both the export and the link.",
+    narrowed: "The links and sites that use this export lose what it no longer covers.",
+    readBy: (tokens: string) => `Read by ${tokens}`,
     mode: "Mode",
     modes: {
       fallback: "Fall back",
@@ -171,6 +175,10 @@ export const t = defineTexts(
     moveUp: (name) => `上移${name}`,
     remove: (name) => `移除${name}`,
     notExported: "未开放",
+    dubbo: "包含 Dubbo 元数据",
+    dubboHint: "应用级服务发现要求开放规则和引用都启用此项。",
+    narrowed: "使用此开放规则的引用和站点将失去它不再涵盖的内容。",
+    readBy: (tokens: string) => `读取方：${tokens}`,
     mode: "模式",
     modes: {
       fallback: "回退",

@@ -7,7 +7,13 @@ import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Facts, Table, Time } from "@/ui";
 import { Namespaces } from "../sharing/SharingPage";
 import { type PendingAction, namespaceOfLink, originOf } from "./api";
-import { editMirror, removeMirror, reviewPending } from "./dialogs";
+import {
+  disableInstance,
+  editMirror,
+  enableInstance,
+  removeMirror,
+  reviewPending,
+} from "./dialogs";
 import { PendingTable, StateBadge, TONES, formatAge } from "./status";
 import { t } from "./texts";
 
@@ -85,6 +91,42 @@ function Pending({ status }: { status: MirrorStatus }) {
   );
 }
 
+function DisabledInstances({ namespaceId, disabledInstances }: Mirror) {
+  return (
+    <div class="sites-section">
+      <Table
+        label={t.disabledHere}
+        rows={disabledInstances}
+        rowKey={(instance) => JSON.stringify(instance)}
+        columns={[
+          { header: t.disabledHere, kind: "name", cell: ({ ip, port }) => `${ip}:${port}` },
+          {
+            header: t.service,
+            cell: (row) => (
+              <span class="name">
+                {row.groupName}/{row.serviceName}
+              </span>
+            ),
+          },
+          {
+            header: common.actions,
+            kind: "actions",
+            cell: (row) => (
+              <Button
+                small
+                label={`${t.enable} ${row.ip}:${row.port}`}
+                onClick={() => enableInstance(namespaceId, row)}
+              >
+                {t.enable}
+              </Button>
+            ),
+          },
+        ]}
+      />
+    </div>
+  );
+}
+
 function Nodes({ namespaceId, nodes }: Mirror) {
   const count = (header: string, field: "instanceCount" | "configCount") => ({
     header,
@@ -133,6 +175,9 @@ export function MirrorCard({ mirror, sites }: { mirror: Mirror; sites: Site[] })
   );
   const actions = (
     <>
+      <Button small onClick={() => disableInstance(namespaceId)}>
+        {t.disableInstance}
+      </Button>
       <Button small label={t.editMirror(namespaceId)} onClick={() => editMirror(sites, mirror)}>
         {common.edit}
       </Button>
@@ -151,6 +196,7 @@ export function MirrorCard({ mirror, sites }: { mirror: Mirror; sites: Site[] })
       {status && (status.pendingCount > 0 || status.state === "paused") && (
         <Pending status={status} />
       )}
+      {mirror.disabledInstances?.length > 0 && <DisabledInstances {...mirror} />}
       {nodes.length > 1 && <Nodes {...mirror} />}
     </Card>
   );

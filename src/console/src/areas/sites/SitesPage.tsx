@@ -11,6 +11,7 @@ import { UnreachableNodes } from "../naming/status";
 import { Namespaces } from "../sharing/SharingPage";
 import { getSites } from "./api";
 import { editMirror, editSite, removeSite } from "./dialogs";
+import { FailoverCard } from "./FailoverCard";
 import { MirrorCard } from "./MirrorCard";
 import { t } from "./texts";
 import "./sites.css";
@@ -99,6 +100,7 @@ function Records({ all, namespace }: { all: Sites; namespace: string }) {
       {mirrors.map((mirror) => (
         <MirrorCard key={mirror.namespaceId} mirror={mirror} sites={sites} />
       ))}
+      {mirrors.length > 0 && <FailoverCard mirrors={mirrors} />}
       {sites.length > 0 && mirrors.length === 0 && (
         <Card>
           <Empty icon={Copy} title={t.noMirrors}>

@@ -1,7 +1,15 @@
 // The routes of sites and mirrors.
 
 import { api } from "@/lib/api";
-import type { MirrorRequest, MirrorStatus, SiteRequest, Sites } from "@/lib/messages";
+import type {
+  DisabledInstance,
+  FailoverCheck,
+  MirrorRequest,
+  MirrorStatus,
+  PendingConfig,
+  SiteRequest,
+  Sites,
+} from "@/lib/messages";
 import { nullIfNotFound } from "../configs/api";
 
 const PATH = "console/core";
@@ -15,8 +23,8 @@ export const putSite = (name: string, request: Partial<SiteRequest>) =>
 
 export const deleteSite = (name: string) => api.delete(`${PATH}/site`, { name });
 
-export const putMirror = (namespaceId: string, request: Partial<MirrorRequest>) =>
-  api.json("PUT", `${PATH}/mirror`, { namespaceId }, request);
+export const putMirror = (namespaceId: string, request: Partial<MirrorRequest>, force: boolean) =>
+  api.json("PUT", `${PATH}/mirror`, { namespaceId, force }, request);
 
 export const deleteMirror = (namespaceId: string, force: boolean) =>
   api.delete(`${PATH}/mirror`, { namespaceId, force });
@@ -27,6 +35,24 @@ export type PendingAction = "confirm" | "release";
 /** Fails if the origin's configurations have changed since `status` was read. */
 export const applyPending = (action: PendingAction, { namespaceId, listing }: MirrorStatus) =>
   api.post(`${PATH}/mirror/${action}`, undefined, { query: { namespaceId, listing } });
+
+export const releaseConfig = (
+  { namespaceId, listing }: MirrorStatus,
+  { groupName, dataId }: PendingConfig,
+) =>
+  api.post(`${PATH}/mirror/config/release`, undefined, {
+    query: { namespaceId, listing, groupName, dataId },
+  });
+
+export const setInstanceEnabled = (
+  namespaceId: string,
+  instance: DisabledInstance,
+  enabled: boolean,
+) =>
+  api.put(`${PATH}/mirror/instance`, undefined, { query: { namespaceId, ...instance, enabled } });
+
+export const checkFailover = (namespaceId: string, signal: AbortSignal) =>
+  api.get<FailoverCheck>(`${PATH}/sites/check`, { namespaceId }, { signal });
 
 export const originOf = (mirror: Pick<MirrorStatus, "site" | "sourceNamespaceId">) =>
   `${mirror.site}/${mirror.sourceNamespaceId}`;

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { splitList } from "@/lib/format";
-import type { Mirror, MirrorStatus, Site } from "@/lib/messages";
+import type { DisabledInstance, Mirror, MirrorStatus, Site } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
@@ -26,6 +26,7 @@ import {
   originOf,
   putMirror,
   putSite,
+  setInstanceEnabled,
 } from "./api";
 import { PendingTable } from "./status";
 import { t } from "./texts";
@@ -219,14 +220,18 @@ function MirrorDialog({ sites, existing, close }: DialogProps<Mirror>) {
   const isTaken = !existing && me.namespaces.some(({ namespace }) => namespace === id);
   const submit = () =>
     save(
-      putMirror(id, {
-        site: form.site,
-        sourceNamespaceId: source,
-        consumers,
-        delaySeconds: Number(form.delay),
-        clusterNames,
-        quotaBytes: form.quota ? Math.round(Number(form.quota) * MIB) : undefined,
-      }),
+      putMirror(
+        id,
+        {
+          site: form.site,
+          sourceNamespaceId: source,
+          consumers,
+          delaySeconds: Number(form.delay),
+          clusterNames,
+          quotaBytes: form.quota ? Math.round(Number(form.quota) * MIB) : undefined,
+        },
+        lostLinks.length > 0,
+      ),
     );
   return (
     <FormDialog
@@ -247,6 +252,38 @@ function MirrorDialog({ sites, existing, close }: DialogProps<Mirror>) {
     </FormDialog>
   );
 }
+
+function DisableDialog({ mirror, close }: { mirror: string; close: () => void }) {
+  const [form, bind] = useFields({ group: "DEFAULT_GROUP", service: "", ip: "", port: "" });
+  const instance = {
+    groupName: form.group.trim(),
+    serviceName: form.service.trim(),
+    ip: form.ip.trim(),
+    port: Number(form.port),
+  };
+  return (
+    <FormDialog
+      danger
+      title={t.disableInstance}
+      namespaces={[mirror]}
+      submitLabel={t.disable}
+      onSubmit={() => save(setInstanceEnabled(mirror, instance, false))}
+      onClose={close}
+    >
+      <p>{t.disableReach}</p>
+      <TextField required mono label={common.group} {...bind("group")} />
+      <TextField required mono label={t.service} {...bind("service")} />
+      <TextField required mono label="IP" {...bind("ip")} />
+      <TextField required type="number" min={0} max={65_535} label={t.port} {...bind("port")} />
+    </FormDialog>
+  );
+}
+
+export const disableInstance = (mirror: string): void =>
+  void openDialog((close) => <DisableDialog mirror={mirror} close={close} />);
+
+export const enableInstance = (mirror: string, instance: DisabledInstance) =>
+  save(setInstanceEnabled(mirror, instance, true));
 
 export const editSite = (sites: Site[], existing?: Site): void =>
   void openDialog((close) => <SiteDialog sites={sites} existing={existing} close={close} />);

@@ -1,11 +1,12 @@
 // The state of a mirror on one node.
 
 import { formatDuration } from "@/lib/format";
-import type { MirrorStatus } from "@/lib/messages";
+import type { MirrorStatus, PendingConfig } from "@/lib/messages";
+import { refreshAll } from "@/lib/query";
 import { common } from "@/lib/texts";
-import { Alert, Badge, Name, Table, type Tone } from "@/ui";
+import { Alert, Badge, Button, Name, Table, type Tone, confirm } from "@/ui";
 import { t as configTexts } from "../configs/texts";
-import { originOf } from "./api";
+import { originOf, releaseConfig } from "./api";
 import { t } from "./texts";
 
 export const TONES: Record<MirrorStatus["state"], Tone> = {
@@ -37,7 +38,17 @@ export function MirrorLine({ status }: { status: MirrorStatus }) {
   );
 }
 
-export function PendingTable({ namespaceId, pending, pendingCount }: MirrorStatus) {
+const releaseOne = (status: MirrorStatus, config: PendingConfig): void =>
+  void confirm({
+    title: t.releaseTitle(config.dataId),
+    reach: t.releaseReach,
+    action: t.apply.release,
+    danger: config.action === "delete",
+    run: () => releaseConfig(status, config).finally(refreshAll),
+  });
+
+export function PendingTable(status: MirrorStatus) {
+  const { namespaceId, pending, pendingCount } = status;
   return (
     <>
       <Table
@@ -57,6 +68,20 @@ export function PendingTable({ namespaceId, pending, pendingCount }: MirrorStatu
             header: t.waitsFor,
             cell: ({ waitsFor, remainingMs }) =>
               waitsFor === "delay" ? t.delayLeft(formatDuration(remainingMs)) : t.waits[waitsFor],
+          },
+          pendingCount > 1 && {
+            header: common.actions,
+            kind: "actions",
+            cell: (config) =>
+              config.waitsFor === "delay" && (
+                <Button
+                  small
+                  label={`${t.releaseOne} ${config.dataId}`}
+                  onClick={() => releaseOne(status, config)}
+                >
+                  {t.releaseOne}
+                </Button>
+              ),
           },
         ]}
       />

@@ -19,6 +19,7 @@ const TONES: Record<ExplainedInstance["status"], Tone> = {
   unhealthy: "danger",
   "zero-weight": "warning",
   disabled: "warning",
+  "no-metadata": "danger",
   "other-cluster": "neutral",
 };
 
