@@ -10,7 +10,7 @@ const GUIDE_WORDS_MAX: usize = 1_500;
 const OTHER_TRANSLATED_PAGES: [&str; 2] = ["differences.md", "glossary.md"];
 
 /// The blocks in which a line that starts with `# ` is a comment, and may be translated.
-const LANGUAGES_WITH_COMMENTS: [&str; 3] = ["sh", "properties", "yaml"];
+const LANGUAGES_WITH_COMMENTS: [&str; 4] = ["sh", "shell", "properties", "yaml"];
 
 fn read_page(path: &str) -> Option<String> {
     fs::read_to_string(repo_root().join("docs").join(path)).ok()
