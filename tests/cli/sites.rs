@@ -1,5 +1,9 @@
 //! Tests of `nacre site` between two standalone nodes. `tests/sites` has clusters and faults.
 
+mod dubbo;
+mod failover;
+mod restarts;
+
 use super::support::{Cli, assert_contains};
 use nacre_client::{ServiceName, instance};
 use nacre_proto::standard::Message;
@@ -114,6 +118,24 @@ impl Site {
         self.wait_for_status(state, |it| it["state"] == state)
     }
 
+    /// Waits until the failover check of `prod` has this verdict, and its first service this cause.
+    fn wait_for_check(&self, verdict: &str, cause: &str) -> Value {
+        until_some(&format!("the verdict {verdict} {cause}"), || {
+            let check = self.send_ok("GET", "/v3/admin/core/sites/check?namespaceId=prod").data();
+            (check["verdict"] == verdict && check["services"][0]["cause"] == cause).then_some(check)
+        })
+    }
+
+    /// Sets a delay of an hour, and waits until it applies.
+    fn delay_configs(&self, origin: &Self) {
+        self.cli.ok("site mirror shanghai/prod --delay 1h");
+        self.cli.ok("site mirror shanghai/prod --rename-cluster sh=bj");
+        origin.register("orders", 2, "&clusterName=sh");
+        until("the new options apply, and do not delay instances", || {
+            self.cli.ok("service get orders -n shanghai-prod").contains(" bj ")
+        });
+    }
+
     /// Exports all services, and the configs of the group `COMMON`. Returns a token for them.
     fn export(&self) -> String {
         self.cli.ok("sharing export failover -n prod -g * --service * --to-role site-beijing");
@@ -133,6 +155,10 @@ impl Site {
             it["state"] == "current" && it["pendingCount"] == 0
         });
     }
+}
+
+fn prod_service(name: &str) -> ServiceName {
+    ServiceName { namespace: "prod".into(), ..ServiceName::public(name) }
 }
 
 fn instance_target(namespace: &str, service: &str, port: u16) -> String {
@@ -173,6 +199,10 @@ fn follow_guide(shanghai: &Site, beijing: &Site) -> String {
 
             if command == "site status" {
                 beijing.wait_for_state("current");
+            }
+            if command == "site check prod" {
+                assert_eq!(beijing.ports("prod", "orders"), [2]);
+                beijing.wait_for_check("yes", "");
             }
             let output = site.cli.exits(0, command);
             printed.extend([output.stdout, output.stderr]);
@@ -486,12 +516,7 @@ fn an_importer_restarts_and_serves_configs_without_its_origin() {
 #[test]
 fn a_delay_holds_configs_until_it_ends_or_is_released() {
     let (shanghai, beijing) = start_pair();
-    beijing.cli.ok("site mirror shanghai/prod --delay 1h");
-    beijing.cli.ok("site mirror shanghai/prod --rename-cluster sh=bj");
-    shanghai.register("orders", 2, "&clusterName=sh");
-    until("the new options apply, and do not delay instances", || {
-        beijing.cli.ok("service get orders -n shanghai-prod").contains(" bj ")
-    });
+    beijing.delay_configs(&shanghai);
 
     shanghai.publish("a.txt", "bad");
     shanghai.publish("a.txt", "corrected");
