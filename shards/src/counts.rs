@@ -169,6 +169,8 @@ pub struct ShardMetrics {
     pub polls: usize,
     /// Long-poll delivery records evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
+    /// Signals evicted because of [`crate::limits::SIGNALS_PER_CORE_MAX`].
+    pub signals_evicted: u64,
     pub config_patterns: usize,
     /// Pending notifications to single listeners, plus configs whose listeners are being notified.
     pub notifications_waiting: usize,

@@ -26,6 +26,7 @@ pub mod push;
 mod query_cache;
 pub mod queues;
 pub mod requests;
+mod signals;
 pub mod turn;
 mod unnumbered_acks;
 
@@ -77,6 +78,7 @@ pub struct HomeState {
     scans: WatchScans,
     client_queries: PendingMetricsQueries,
     pub(crate) origins: origins::Origins,
+    pub(crate) signals: signals::Signals,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
@@ -109,6 +111,7 @@ impl HomeState {
             scans: WatchScans::default(),
             client_queries: PendingMetricsQueries::default(),
             origins: origins::Origins::default(),
+            signals: signals::Signals::default(),
             ids: IdGenerator::new(core),
             hasher,
         }

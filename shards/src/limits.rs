@@ -368,6 +368,10 @@ pub const INSPECTION_ROWS_MAX: usize = 256;
 /// Maximum HTTP instances whose origin a core remembers. A rollout's heartbeats refresh them.
 pub const ORIGINS_PER_CORE_MAX: usize = 20_000;
 
+/// Maximum signals of clients that a core keeps for rollouts, and for how long it reports each.
+pub const SIGNALS_PER_CORE_MAX: usize = 4_096;
+pub const SIGNAL_MS: u64 = 15_000;
+
 /// Maximum records visited per response to an inspection query, whether they match or not.
 pub const INSPECTION_VISITS_MAX: usize = 2_048;
 

@@ -467,6 +467,7 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
         listened_configs: home.listeners.subscriptions().topics().len(),
         polls: home.listeners.polls().len(),
         poll_receipts_evicted: home.listeners.polls().receipts.evicted,
+        signals_evicted: home.signals.evicted,
         config_patterns: home.config_watches.patterns().len(),
         notifications_waiting: home.listeners.subscriptions().queue_len(),
         pushes_waiting: home.subscriptions.queue_len(),

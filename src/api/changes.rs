@@ -24,11 +24,13 @@ use nacre_reconcile::ClusterId;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::change::limits::{COMMENT_UNITS_MAX, ITEMS_MAX, closed_bytes_max};
+use nacre_shards::config::change::observation::SignalKind;
 use nacre_shards::config::change::plan::Plan;
 use nacre_shards::config::change::policy::Review;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, ChangeAction, ChangeItem, Digest, EventKind};
 use nacre_shards::config::details::Details;
+use nacre_shards::config::entry::Entry;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::{CommandReply, CommitError};
@@ -109,14 +111,42 @@ pub fn published_content<'b>(
     let Some(publish) = contents::publish_commands(batch).find(|it| it.name == name) else {
         return Ok(None);
     };
-    let _reservation = encryption::reserve_decoding_memory(publish.content.len())?;
-    let mut details = publish.details;
-    let key = details.encrypted_data_key;
-    let content = encryption::decrypt(name.data_id, key, publish.content.into());
-    if content != publish.content {
+    decrypt(name, publish.content, publish.details).map(Some)
+}
+
+/// What an item replaces. `linked` is the result of [`ChangeSession::overridden_config`].
+pub fn replaced_content<'b>(
+    stored: &'b StoredChange,
+    name: ConfigName<'_>,
+    linked: Option<&'b Entry>,
+) -> Result<Option<(String, Details<'b>)>, CallError> {
+    let Some(variant) = linked.and_then(|entry| entry.formal.as_ref()) else {
+        return published_content(&stored.undo, name);
+    };
+    // An export shares no other attributes.
+    let Details { config_type, encrypted_data_key, .. } = variant.details();
+    let details = Details { config_type, encrypted_data_key, ..Details::default() };
+    decrypt(name, &variant.content(), details).map(Some)
+}
+
+fn decrypt<'b>(
+    name: ConfigName<'_>,
+    stored: &str,
+    mut details: Details<'b>,
+) -> Result<(String, Details<'b>), CallError> {
+    let _reservation = encryption::reserve_decoding_memory(stored.len())?;
+    let content = encryption::decrypt(name.data_id, details.encrypted_data_key, stored.into());
+    if content != stored {
         details.encrypted_data_key = "";
     }
-    Ok(Some((content.into_owned(), details)))
+    Ok((content.into_owned(), details))
+}
+
+/// Tells the running rollouts what a client has done with its instance at `ip`.
+pub async fn record_signal(tables: &Tables, shards: &ShardClient, kind: SignalKind, ip: &str) {
+    if tables.changes().has_rollouts() {
+        shards.call(Call::RecordSignal { kind, ip: ip.to_owned() }).await;
+    }
 }
 
 /// Proposes a command on config changes, policies or tokens. Returns the resulting revision.
@@ -142,15 +172,14 @@ pub fn needs_upgrade(error: &CallError) -> bool {
 pub async fn propose_request(
     shard_client: &ShardClient,
     metrics: &metrics::CoreMetricsHandle,
-    request: ChangeRequest,
+    mut request: ChangeRequest,
     batch: &[u8],
 ) -> Result<u64, CallError> {
-    match propose(shard_client, metrics, request.encode(batch)).await {
-        Err(error) if needs_upgrade(&error) => {
-            let request = request.into_version_5().ok_or(error)?;
-            propose(shard_client, metrics, request.encode(batch)).await
+    loop {
+        match propose(shard_client, metrics, request.encode(batch)).await {
+            Err(error) if needs_upgrade(&error) => request = request.downgrade().ok_or(error)?,
+            result => return result,
         }
-        result => result,
     }
 }
 
@@ -341,6 +370,27 @@ impl ChangeSession<'_> {
         Ok(stored)
     }
 
+    /// The linked config that clients receive until the item `name` of `change` creates their own.
+    /// The caller must be allowed to read the change.
+    pub async fn overridden_config(
+        &self,
+        change: &Change,
+        name: ConfigName<'_>,
+    ) -> Result<Option<Arc<Entry>>, CallError> {
+        let creates =
+            change.items.iter().any(|it| it.base.is_none() && change.config_name(it) == name);
+        let served = self.tables.config_for_default_client(name);
+        let Some(linked) = served.filter(|it| creates && it.key.name() != name) else {
+            return Ok(None);
+        };
+
+        let source = &config_resource(linked.key.name());
+        let claims = self.claims.as_deref();
+        let checked = self.authenticator.check_policy(claims, (Action::Read, source), self.origin);
+        checked.await.map_err(denial_to_error)?;
+        Ok(Some(linked))
+    }
+
     async fn find(&self, id: u64, digest: Option<Digest>) -> Result<Arc<StoredChange>, CallError> {
         let lookup = || match self.tables.changes().get(self.namespace, id) {
             Some(it) if digest.is_none_or(|digest| digest == it.change.digest) => Ok(it.clone()),
@@ -461,6 +511,7 @@ impl ChangeSession<'_> {
             operation,
             cluster: self.cluster,
             finding: None,
+            extras: Default::default(),
         })
     }
 }

@@ -133,6 +133,9 @@ pub struct Change {
     /// Counts from 1; 0 before the first stage.
     pub stage: u32,
     pub reverts: Option<u64>,
+    /// The selected applications that have failed in the rollout. Absent if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_applications: Option<u32>,
     /// The actions that the caller may take.
     pub actions: Vec<String>,
     /// Absent in lists.
@@ -269,6 +272,18 @@ pub struct ChangeClients {
     pub warnings: Vec<Finding>,
     /// Null unless the leader has reported it.
     pub gate: Option<GateStatus>,
+    /// Only for a draft with metric conditions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<ConditionCoverage>,
+}
+
+/// The services for which a metric condition has data.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ConditionCoverage {
+    pub condition: String,
+    pub services: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -149,6 +149,10 @@ fn show_change(session: &Session, id: u64) -> Result<(), Error> {
             ("author", &change.author),
             ("comment", &change.comment),
             ("digest", &change.digest),
+            (
+                "failed applications",
+                &change.failed_applications.map(|it| it.to_string()).unwrap_or_default(),
+            ),
             ("plan", &to_cell(&to_json(&change.plan))),
         ] {
             text.extend(
@@ -206,6 +210,13 @@ pub fn print_outcome(
 ) -> Result<(), Error> {
     let result =
         wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
+    // The error of a rollback already has the number.
+    if let Some(count) =
+        change.failed_applications.filter(|_| !change.has_rollout() && result.is_ok())
+    {
+        note(&format!("failed applications: {count}"));
+    }
+
     let line = || format!("change {}: {}\n", change.id, status_text(&change));
     session.output.print(&to_json(&change), line)?;
     result

@@ -59,22 +59,42 @@ pub fn note_write(session: &Session, key: &Key, is_deletion: bool) {
     }
 }
 
+fn linked_configs(session: &Session) -> Vec<LinkedName> {
+    let (path, pairs) = ("/v3/console/cs/config/linked", [("namespaceId", &*session.namespace)]);
+    session.client.get_paged(path, &pairs, usize::MAX).unwrap_or_else(|error| {
+        // Otherwise the server has no links, or the user may read only a part of the namespace.
+        if let Error::Unavailable(cause) = error {
+            note(&format!("failed to list the links: {cause}"));
+        }
+        Vec::new()
+    })
+}
+
+/// The contents that clients receive through links for those of `created` that override one.
+pub fn overridden_contents(
+    session: &Session,
+    created: &[&Key],
+) -> Result<BTreeMap<Key, String>, Error> {
+    let mut contents = BTreeMap::new();
+    if created.is_empty() {
+        return Ok(contents);
+    }
+
+    for LinkedName { group_name, name, .. } in linked_configs(session) {
+        let key = Key { group: group_name, data_id: name };
+        if created.contains(&&key) {
+            contents.extend(config_sources(session, &key)?.content.map(|content| (key, content)));
+        }
+    }
+    Ok(contents)
+}
+
 /// Says which of these configs override a linked one, or uncover it.
 pub fn note_writes(session: &Session, created: &[&Key], deleted: &[&Key]) {
     if created.is_empty() && deleted.is_empty() {
         return;
     }
-    let (path, pairs) = ("/v3/console/cs/config/linked", [("namespaceId", &*session.namespace)]);
-    let linked: Vec<LinkedName> = match session.client.get_paged(path, &pairs, usize::MAX) {
-        Ok(linked) => linked,
-        Err(Error::Unavailable(cause)) => {
-            return note(&format!("failed to list the links: {cause}"));
-        }
-        // The server has no links, or the user may read only a part of the namespace.
-        Err(_) => return,
-    };
-
-    for LinkedName { group_name, name, source, .. } in linked {
+    for LinkedName { group_name, name, source, .. } in linked_configs(session) {
         let key = Key { group: group_name, data_id: name };
         if created.contains(&&key) {
             note_override(&key, &source);

@@ -96,8 +96,13 @@ pub fn diff(session: &Session, diff: &DiffArgs, check_format: FormatCheck) -> Re
     let (mut changes, mut text) = (Vec::new(), String::new());
     let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
     let mut items: Vec<_> = workspace.items.iter_mut().filter(differs).collect();
+    let created = items.iter().filter(|it| it.versions.server.is_none()).map(|it| &it.key);
+    let linked = links::overridden_contents(session, &created.collect::<Vec<_>>())?;
+
     download_configs(session, &mut items, |item, config| {
-        let (old, new) = (config.map(|config| &*config.content), item.content.as_deref());
+        let old = config.map(|it| &it.content).or(linked.get(&item.key)).map(String::as_str);
+        let new = item.content.as_deref();
+        let origin = if config.is_some() { "server" } else { "linked" };
         let versions = &mut item.versions;
         let has_changed = versions.has_changed_on_server();
         if has_changed && item.action.is_write() {
@@ -114,8 +119,7 @@ pub fn diff(session: &Session, diff: &DiffArgs, check_format: FormatCheck) -> Re
         let mut unified =
             nacre_reconcile::diff::unified_diff(old.unwrap_or_default(), new.unwrap_or_default());
         if !unified.is_empty() {
-            unified =
-                format!("--- {}\n+++ {}\n{unified}", label("server", old), label("local", new));
+            unified = format!("--- {}\n+++ {}\n{unified}", label(origin, old), label("local", new));
         }
         text += &unified;
         let mut change = report::change_json(item);

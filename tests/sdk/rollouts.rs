@@ -12,7 +12,9 @@ use serde_json::json;
 use std::sync::{Arc, Mutex};
 
 const SDK: &str = "java-3.2.1";
-const CONDITION: &str = r#"max(error_ratio{address=~"$addresses"}) < 0.1"#;
+/// The manual's recipe for metrics that have the name of a pod instead of its address.
+const CONDITION: &str =
+    r#"max(error_ratio and on (namespace, pod) kube_pod_info{pod_ip=~"$addresses"}) < 0.1"#;
 
 /// Java applications, whose error ratios one exporter serves.
 struct Fleet {
@@ -70,7 +72,9 @@ impl Fleet {
         for (number, driver) in &mut self.applications {
             let content = driver.call_ok("get", json!({ "data_id": "a", "group": rollout::GROUP }));
             let ratio = if content == "new" { new_ratio } else { 0.0 };
-            page += &format!("error_ratio{{address=\"192.0.2.{number}\"}} {ratio}\n");
+            let pod = format!("namespace=\"shop\",pod=\"orders-{number}\"");
+            page += &format!("error_ratio{{{pod}}} {ratio}\n");
+            page += &format!("kube_pod_info{{{pod},pod_ip=\"192.0.2.{number}\"}} 1\n");
             updated += usize::from(content == "new");
         }
         *self.page.lock().unwrap() = page;
@@ -91,7 +95,7 @@ fn metric_conditions_roll_back_pause_and_pass() {
 
     let rollout = Rollout::start(server, &plan);
     let event = rollout.wait_for(server, "rolled-back", || assert!(fleet.export(0.5) <= 1));
-    assert_eq!(event["finding"]["arguments"], json!([CONDITION, "0.5"]));
+    assert_eq!(event["finding"]["arguments"], json!([CONDITION, "0.5 (orders)"]));
     assert_eq!(event["stage"], 1);
 
     drop(prometheus);
@@ -102,7 +106,7 @@ fn metric_conditions_roll_back_pause_and_pass() {
     for number in 4..=6 {
         fleet.start_application(number);
         until("the successor listens", || rollout.clients(server)["addresses"] == 4);
-        fleet.applications.remove(0);
+        fleet.applications.remove(0).1.deregister("orders", &Instance::new(number - 3, "orders"));
         until("the predecessor is gone", || rollout.clients(server)["addresses"] == 3);
     }
     let _prometheus = fleet.start_prometheus();

@@ -73,13 +73,13 @@ fn one_of_several_containers_with_the_same_address_is_selected() {
         let host = container_host(server.grpc_address(), ip.parse().unwrap());
         Application::connect(host, "public", ["172.17.0.2", &ip], "orders")
     };
-    let containers: Vec<_> = (1..=4).map(start).collect();
+    let mut containers: Vec<_> = (1..=4).map(start).collect();
 
     let rollout = Rollout::start(&server, &plan(&[("1", 600)]));
     until("the first stage", || count_updated(&containers) > 0);
     assert_eq!(count_updated(&containers), 1);
 
-    containers.iter().filter(|it| it.has("new")).for_each(Application::deregister);
+    containers.retain(|it| !it.has("new"));
     let event = rollout.wait_for(&server, "rolled-back", || {});
     assert!(text(&event).contains("orders (1/1)"), "{event}");
 }
@@ -124,7 +124,7 @@ fn good_change_completes_although_all_applications_are_replaced() {
     for number in 5..=8 {
         orders.push(Application::start(&server, number, "orders"));
         count_updated(&orders);
-        orders.remove(0);
+        orders.remove(0).deregister();
     }
     rollout.wait_for(&server, "completed", || assert!(count_updated(&orders) <= 4));
 }

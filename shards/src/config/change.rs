@@ -3,24 +3,28 @@
 //! [`policy`] decides who must approve, [`plan`] describes the stages, and [`gate`] decides which
 //! clients they select and when a rollout proceeds. `durable::changes` applies the transitions.
 
+mod application;
 mod choice;
 pub mod condition;
 pub mod finding;
 pub mod gate;
+mod group;
 pub mod limits;
-pub mod losses;
+pub mod metrics;
 pub mod observation;
 pub mod plan;
 pub mod policy;
+pub mod record;
 pub mod selection;
 pub mod table;
 
-use crate::codec::fields::{encoded, named};
+use crate::codec::fields::{Encodable, encoded, named};
+use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::md5::Md5;
 use crate::key::ConfigName;
 use finding::Finding;
-use losses::Baseline;
 use plan::{AddressBaseline, Plan, ServiceName, Stage};
+use record::{Baseline, GateRecord};
 use selection::{ClientId, Selection, rollout_position};
 
 /// The SHA-256 of a config change's writes, the contents that they replace, and its rollout plan.
@@ -171,8 +175,8 @@ encoded! {
 }
 
 impl ChangeItem {
-    /// Whether the item is rolled out in stages. Creations and deletions apply at completion.
-    pub fn is_staged(&self) -> bool {
+    /// Whether the item gives an existing config another content.
+    pub fn is_update(&self) -> bool {
         self.base.is_some() && self.md5.is_some() && self.base != self.md5
     }
 
@@ -211,6 +215,31 @@ impl RolloutProgress {
     }
 }
 
+/// The fields that cluster version 8 adds to a change and to its commands. Their defaults are
+/// encoded as nothing, so they must be the last field of a whole value.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Extras {
+    /// The indexes of the items that create a config whose clients receive a linked one.
+    pub overrides: Vec<u32>,
+    pub gate: Option<GateRecord>,
+}
+
+impl Encodable for Extras {
+    fn write(&self, writer: &mut Writer) {
+        if *self != Self::default() {
+            self.overrides.write(writer);
+            self.gate.write(writer);
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        if reader.rest().iter().all(|byte| *byte == 0) {
+            return Ok(Self::default());
+        }
+        Ok(Self { overrides: Encodable::read(reader)?, gate: Encodable::read(reader)? })
+    }
+}
+
 encoded! {
     /// The metadata of a config change. The config contents are stored separately.
     #[derive(Default)]
@@ -239,6 +268,7 @@ encoded! {
         /// Whether a retry keeps the approvals. It is set when a rollout starts in cluster version
         /// 6, from which on a removed approver also loses approvals of changes that are no drafts.
         pub has_current_approvals: bool,
+        pub extras: Extras,
     }
 }
 
@@ -249,6 +279,13 @@ impl Change {
 
     pub fn configs(&self) -> impl Iterator<Item = ConfigName<'_>> {
         self.items.iter().map(|item| self.config_name(item))
+    }
+
+    /// The items that are rolled out in stages, with their indexes: updates and overrides. Other
+    /// creations, and deletions, apply at completion.
+    pub fn staged_items(&self) -> impl Iterator<Item = (usize, &ChangeItem)> {
+        let all = self.items.iter().enumerate();
+        all.filter(|(index, it)| it.is_update() || self.extras.overrides.contains(&(*index as u32)))
     }
 
     pub fn revision(&self) -> u64 {

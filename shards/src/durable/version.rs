@@ -44,6 +44,9 @@ pub const CONSUMER_PATTERNS: u16 = 7;
 /// The first cluster version with sites, mirrors, and exports to roles.
 pub const SITES: u16 = 7;
 
+/// The first cluster version in which overrides are staged, and a gate's counts are replicated.
+pub const GATE_RECORDS: u16 = 8;
+
 /// The first cluster version in which deleting a namespace also deletes its dependent records.
 pub const NAMESPACE_CLEANUP: u16 = 8;
 

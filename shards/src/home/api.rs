@@ -1,5 +1,6 @@
 //! Handles calls from the HTTP API. They have no connection record; a ticket identifies each call.
 
+use crate::config::change::selection::ClientId;
 use crate::home::HomeState;
 use crate::home::push::watcher::WatchCall;
 use crate::home::turn::{Phase, Turn};
@@ -35,18 +36,20 @@ impl HomeState {
         let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
         // The calls in this match are served even while the node is starting or stopping.
         let call = match call {
-            Call::Inspection { core, query: inspection } => {
-                return self.try_send_to_core(
-                    core,
-                    CoreRequest::Inspection { waiter, query: inspection },
-                    turn,
-                );
+            Call::Inspection { core, query } => {
+                let request = CoreRequest::Inspection { waiter, query };
+                return self.try_send_to_core(core, request, turn);
             }
             Call::Distro { core, request } => {
                 return self.try_send_to_core(core, CoreRequest::Distro { waiter, request }, turn);
             }
             Call::RecordOrigin { instance, source } => {
                 self.origins.record(instance, (source, turn.now.unix_ms));
+                turn.reply(ticket, CallResult::Done);
+                return Ok(());
+            }
+            Call::RecordSignal { kind, ip } => {
+                self.signals.record(kind, ClientId { address: ip, source: None }, turn.now.unix_ms);
                 turn.reply(ticket, CallResult::Done);
                 return Ok(());
             }

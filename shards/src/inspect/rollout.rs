@@ -19,17 +19,16 @@ pub(crate) fn respond(home: &HomeState, owner: &OwnerState, query: &RolloutQuery
         }
         RolloutQuery::Clients { conns } => {
             let conns = conns.iter().take(INSPECTION_ROWS_MAX);
-            RolloutReply::Clients(conns.map(|it| home.cx.conns.get(*it).map(client_id)).collect())
+            RolloutReply::Clients(
+                conns.map(|it| home.cx.conns.get(*it).map(Connection::client_id)).collect(),
+            )
         }
+        RolloutQuery::Signals { unix_ms } => RolloutReply::Signals(home.signals.list(*unix_ms)),
         RolloutQuery::Origins { instances } => {
             let instances = instances.iter().take(INSPECTION_ROWS_MAX);
             RolloutReply::Origins(instances.map(|it| home.origins.get(it)).collect())
         }
     }
-}
-
-fn client_id(connection: &Connection) -> ClientId {
-    ClientId { address: connection.client_ip_text(), source: connection.distinct_source_ip() }
 }
 
 fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutReply {
@@ -41,7 +40,12 @@ fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutRepl
         let record = &listeners.records()[*index];
         let connection = home.cx.conns.at(record.conn)?;
         let connected_ms = Some(connection.id_ms);
-        Some(Listener { client: client_id(connection), md5: record.client.md5, connected_ms })
+        Some(Listener {
+            client: connection.client_id(),
+            md5: record.client.md5,
+            connected_ms,
+            is_resumed: !connection.resources.as_ref()?.has_read_config,
+        })
     };
     let mut rows: Vec<_> =
         all.iter().skip(from).take(INSPECTION_VISITS_MAX).filter_map(row).collect();
@@ -52,7 +56,7 @@ fn list_listeners(home: &HomeState, key: &ConfigKey, from: usize) -> RolloutRepl
     }
     rows.extend(home.listeners.polls().pollers(key).map(|(labels, md5)| {
         let client = ClientId { address: labels.client_ip.to_owned(), source: None };
-        Listener { client, md5, connected_ms: None }
+        Listener { client, md5, connected_ms: None, is_resumed: false }
     }));
     RolloutReply::Listeners { rows, next: None }
 }

@@ -217,6 +217,11 @@ pub enum Call {
         instance: message::inspection::clients::Address,
         source: std::net::IpAddr,
     },
+    /// Notes for the running rollouts what a client has done with the instance at this address.
+    RecordSignal {
+        kind: crate::config::change::observation::SignalKind,
+        ip: String,
+    },
     /// Makes clients that are connected to `core` reconnect to another server.
     Reset {
         core: Core,

@@ -1,6 +1,6 @@
 //! Validates and saves the draft of a change.
 
-use super::{ChangeSession, over_limit_error};
+use super::{ChangeSession, needs_upgrade, over_limit_error, propose_request};
 use bytes::Bytes;
 use nacre_node::jobs;
 use nacre_proto::code::Code;
@@ -8,10 +8,10 @@ use nacre_runtime::heap;
 use nacre_shards::auth::Action;
 use nacre_shards::config::change::plan::Plan;
 use nacre_shards::config::change::table::StoredChange;
-use nacre_shards::config::change::{Change, ChangeAction};
+use nacre_shards::config::change::{Change, ChangeAction, Digest};
 use nacre_shards::durable::admission;
 use nacre_shards::durable::changes::contents;
-use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRef};
+use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRef, ChangeRequest};
 use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::validate;
@@ -24,19 +24,47 @@ pub struct ChangeDraft {
     pub batch: ConfigBatchRequest,
 }
 
+async fn digest(batch: &Bytes, plan: Option<Plan>) -> Result<Digest, CallError> {
+    let is_small = batch.len() <= heap::UNCHECKED_BYTES;
+    let batch = batch.clone();
+    let hash = move || contents::change_digest(&batch, &plan);
+    Ok(if is_small { hash() } else { jobs::run("review", hash).await? })
+}
+
 impl ChangeSession<'_> {
     /// Saves a draft, or returns the caller's identical open change, which keeps its approvals.
     pub async fn save_draft(&self, draft: ChangeDraft) -> Result<Arc<StoredChange>, CallError> {
         let replaces = draft.replaces;
-        let (change, batch) = self.prepare_draft(draft).await?;
+        let (mut change, batch) = self.prepare_draft(draft).await?;
 
-        if let (Some(same), None) = (self.find_identical(&change), replaces) {
+        match self.submit_draft(&change, replaces, &batch).await {
+            // Before cluster version 8, an override is a creation like any other.
+            Err(error) if needs_upgrade(&error) && !change.extras.overrides.is_empty() => {
+                change.extras.overrides.clear();
+                if change.staged_items().next().is_none() {
+                    change.plan = None;
+                    change.digest = digest(&batch, None).await?;
+                }
+                self.submit_draft(&change, replaces, &batch).await
+            }
+            result => result,
+        }
+    }
+
+    async fn submit_draft(
+        &self,
+        change: &Change,
+        replaces: Option<ChangeRef>,
+        batch: &[u8],
+    ) -> Result<Arc<StoredChange>, CallError> {
+        if let (Some(same), None) = (self.find_identical(change), replaces) {
             return Ok(same);
         }
 
-        let Change { digest, plan, comment, .. } = change;
+        let Change { digest, plan, comment, extras, .. } = change.clone();
         let save = ChangeOperation::Save { replaces, digest, plan };
-        let revision = self.submit(save, &comment, &batch).await?;
+        let request = ChangeRequest { extras, ..self.request(save, &comment)? };
+        let revision = propose_request(self.shard_client, self.metrics, request, batch).await?;
         match replaces {
             Some(ChangeRef { id, .. }) => self.find(id, None).await,
             None => self.find_by_creation_revision(revision),
@@ -80,15 +108,18 @@ impl ChangeSession<'_> {
             source,
             ..Change::default()
         };
+        let overrides = (0..).zip(&change.items).filter(|(_, item)| {
+            let served = self.tables.config_for_default_client(change.config_name(item));
+            item.base.is_none() && item.md5.is_some() && served.is_some()
+        });
+        change.extras.overrides = overrides.map(|(index, _)| index).collect();
+
         if let Some(plan) = plan {
             change.plan = self.resolve_plan(&change, plan).await?;
         }
         self.check_publishable(&change)?;
 
-        let inputs = (encoded.clone(), change.plan.clone());
-        let hash = move || contents::change_digest(&inputs.0, &inputs.1);
-        let is_small = encoded.len() <= heap::UNCHECKED_BYTES;
-        change.digest = if is_small { hash() } else { jobs::run("review", hash).await? };
+        change.digest = digest(&encoded, change.plan.clone()).await?;
         Ok((change, encoded))
     }
 

@@ -31,13 +31,13 @@ pub fn counted_names(tables: &Tables, name: ConfigName<'_>) -> Result<Vec<Config
 }
 
 /// The namespaces whose services a rollout of these items watches.
-pub fn counted_namespaces(
+pub fn counted_namespaces<'a>(
     tables: &Tables,
     namespace: &str,
-    items: &[ChangeItem],
+    staged: impl Iterator<Item = &'a ChangeItem>,
 ) -> Result<BTreeSet<String>, CallError> {
     let mut namespaces = BTreeSet::from([namespace.to_owned()]);
-    for item in items.iter().filter(|item| item.is_staged()) {
+    for item in staged {
         let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace };
         let keys = counted_names(tables, name)?;
         namespaces.extend(keys.iter().map(|key| key.name().namespace.to_owned()));
@@ -59,12 +59,13 @@ impl ChangeSession<'_> {
         mut plan: Plan,
     ) -> Result<Option<Plan>, CallError> {
         plan.validate().map_err(CallError::invalid)?;
-        if !change.items.iter().any(ChangeItem::is_staged) {
+        if change.staged_items().next().is_none() {
             return Ok(None);
         }
 
         if !plan.services.is_empty() {
-            let namespaces = counted_namespaces(self.tables, self.namespace, &change.items)?;
+            let staged = change.staged_items().map(|(_, item)| item);
+            let namespaces = counted_namespaces(self.tables, self.namespace, staged)?;
             plan.services = self.resolve_services(&plan.services, &namespaces).await?;
         }
         self.check_conditions(&plan.conditions).await?;

@@ -20,7 +20,7 @@ use nacre_node::jobs;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
-use nacre_shards::config::change::Change;
+use nacre_shards::config::change::{Change, ChangeState};
 use nacre_shards::durable::changes::request::ChangeRef;
 use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_shards::message::result::ErrorKind;
@@ -228,7 +228,8 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
     let name = name.ok_or_else(|| {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
     })?;
-    let before = changes::published_content(&stored.undo, name)?;
+    let linked = session.overridden_config(&stored.change, name).await?;
+    let before = changes::replaced_content(&stored, name, linked.as_deref())?;
     let after = changes::published_content(&stored.batch, name)?;
     let bytes = before.iter().chain(&after).map(|(content, _)| content.len()).sum();
     let item = ItemContents {
@@ -247,7 +248,15 @@ async fn list_change_clients(api: &Api, input: &Input<'_>) -> Result<Value, Call
 async fn survey_clients(api: &Api, change: Change) -> Result<ChangeClients, CallError> {
     let (observed, gate) = survey::observe(api, &change).await;
     memory::check_memory_for_rows(observed.clients.len())?;
-    Ok(jobs::run("review", move || json::clients(&change, &observed, gate)).await?)
+    let has_preview = change.state == ChangeState::Draft && !change.conditions().is_empty();
+    let (conditions, warnings) = match has_preview {
+        true => conditions::preview(api, &change, &observed).await,
+        false => Default::default(),
+    };
+
+    let mut clients = jobs::run("review", move || json::clients(&change, &observed, gate)).await?;
+    clients.warnings.extend(warnings.iter().map(json::finding));
+    Ok(ChangeClients { conditions, ..clients })
 }
 
 async fn apply_change_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {

@@ -9,12 +9,14 @@ use super::input::Input;
 use super::response;
 use super::route::Version;
 use super::{Api, Reply};
+use crate::changes::record_signal;
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, HeartbeatParam};
 use nacre_proto::quirks::Quirks;
 use nacre_shards::auth::resource::for_service;
+use nacre_shards::config::change::observation::SignalKind;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::limits;
 use nacre_shards::message::call::{Call, ExistenceCheck, Poller, RawAddress, RawName};
@@ -33,7 +35,10 @@ type Outcome = Result<Reply, CallError>;
 pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, instance) = (input.service_name()?, instance_from_params(api, input)?);
     api.call_write(Call::Register { name, instance }).await?;
-    record_origin(api, input, input.instance_address()?).await;
+
+    let address = input.instance_address()?;
+    record_signal(&api.tables, &api.shard_client, SignalKind::Registered, &address.ip).await;
+    record_origin(api, input, address).await;
     Ok(response::ok_reply(input.version))
 }
 
@@ -84,11 +89,13 @@ fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static
 pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let ephemeral = ephemeral_param_or_default(api, input)?;
+    let ip = address.ip.clone();
     let call = match input.flag("mirrorOnly")? {
         Some(true) => Call::DeregisterMirror { name, address },
         _ => Call::Deregister { name, address, ephemeral },
     };
     api.call_write(call).await?;
+    record_signal(&api.tables, &api.shard_client, SignalKind::Deregistered, &ip).await;
     Ok(response::ok_reply(input.version))
 }
 

@@ -97,8 +97,10 @@ pub async fn get_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8
         if !stored.change.configs().any(|name| name == key.name()) {
             return Err(RpcError::new(Status::NotFound, "the change has no such item"));
         }
-        response.base_content =
-            changes::published_content(&stored.undo, key.name())?.unwrap_or_default().0;
+        let linked = session.overridden_config(&stored.change, key.name()).await?;
+        response.base_content = changes::replaced_content(&stored, key.name(), linked.as_deref())?
+            .unwrap_or_default()
+            .0;
         response.content =
             changes::published_content(&stored.batch, key.name())?.unwrap_or_default().0;
     }

@@ -6,6 +6,7 @@ use super::error::RpcError;
 use super::feeds::Feed;
 use super::updates::send_latest;
 use super::{RpcResult, TypedApi, decode_request, require_field};
+use crate::changes::record_signal;
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -20,6 +21,7 @@ use nacre_proto::typed::naming::{
 use nacre_runtime::executor::sleep;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
+use nacre_shards::config::change::observation::SignalKind;
 use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::message::call::{Call, ExistenceCheck, RawAddress, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
@@ -177,8 +179,12 @@ pub async fn register(caller: &Caller<'_>, message: &[u8]) -> RpcResult<EncodedM
 pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let request = InstanceRequest::parse_and_authorize(caller, message).await?;
     let (address, ephemeral) = (request.address(), !request.instance.persistent);
+    let ip = address.ip.clone();
     let call = Call::Deregister { name: request.name, address, ephemeral };
     check_write(caller.api.call_shard(call).await?)?;
+
+    record_signal(&caller.api.tables, &caller.api.shard_client, SignalKind::Deregistered, &ip)
+        .await;
     Ok(Vec::new())
 }
 

@@ -138,6 +138,7 @@ entries! {
         LimitConfigBatch ["limit" = "config_batch"],
         LimitChanges ["limit" = "changes"],
         LimitMetricQueries ["limit" = "metric_queries"],
+        LimitRolloutSignals ["limit" = "rollout_signals"] = shard.signals_evicted,
         LimitSharing ["limit" = "sharing"],
         LimitXdsServices ["limit" = "xds_services"],
         LimitSubscribedServices ["limit" = "subscribed_services"],

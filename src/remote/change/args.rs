@@ -99,8 +99,8 @@ pub struct ProposalArgs {
     /// 'sum(rate(errors{instance=~"$addresses:.*"}[1m])) < 1'; may be repeated
     #[arg(long, value_name = "CONDITION", requires = "rollout")]
     pub condition: Vec<String>,
-    /// Time that a stopped instance may take to be replaced, such as 3m
-    /// [default: 10s or 1m, by the size of the loss]
+    /// Time that an application may take to exit, or to be replaced, such as 3m
+    /// [default: 1m after a deregistration, otherwise 10s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_seconds, requires = "rollout")]
     pub replace_timeout: Option<u32>,
 }

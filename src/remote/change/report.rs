@@ -5,6 +5,7 @@ use crate::client::Session;
 use crate::output::note;
 use nacre_messages::changes::{Change, ChangeClients, Finding, RolloutSubject};
 use nacre_runtime::escape;
+use nacre_shards::config::change::finding::abbreviate;
 
 /// The most services or configs that one line names.
 const NAMES_MAX: usize = 10;
@@ -38,9 +39,13 @@ pub fn watched_lines(clients: &ChangeClients) -> Vec<String> {
     let configs = configs.iter().map(|all| describe_subjects("watched listeners", all, all.len()));
     let services =
         services.iter().map(|all| describe_subjects("watched instances", all, *service_count));
+    let conditions = (1..).zip(&clients.conditions).map(|(number, it)| match &*it.services {
+        [] => format!("condition {number} covers no service"),
+        names => format!("condition {number} covers: {}", abbreviate(names)),
+    });
     let warnings = warnings.iter().map(|warning| format!("warning: {}", warning.text));
 
-    let lines = configs.chain(services).chain(warnings);
+    let lines = configs.chain(services).chain(conditions).chain(warnings);
     lines.map(|line| escape::one_line(&line).into_owned()).collect()
 }
 

@@ -11,6 +11,16 @@ const ADDRESSES: &str = "$addresses";
 
 const SET_OPERATORS: [&str; 3] = ["and", "or", "unless"];
 
+const DURATION_UNITS: [(&str, u64); 7] = [
+    ("ms", 1),
+    ("s", 1_000),
+    ("m", 60_000),
+    ("h", 3_600_000),
+    ("d", 86_400_000),
+    ("w", 7 * 86_400_000),
+    ("y", 365 * 86_400_000),
+];
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Condition<'a> {
     query: &'a str,
@@ -63,6 +73,12 @@ impl<'a> Condition<'a> {
         self.query.replace(ADDRESSES, pattern)
     }
 
+    /// The longest range of a selector or a subquery, in seconds.
+    pub fn range_seconds(&self) -> u64 {
+        let ranges = self.query.split('[').skip(1).filter_map(|rest| rest.split([']', ':']).next());
+        ranges.filter_map(|range| parse_duration_ms(range.trim())).max().unwrap_or(0) / 1_000
+    }
+
     pub fn holds_for(&self, value: f64) -> bool {
         match self.operator {
             "<" => value < self.bound,
@@ -73,6 +89,18 @@ impl<'a> Condition<'a> {
             _ => value != self.bound,
         }
     }
+}
+
+/// Parses a duration of PromQL, such as `1h30m`.
+fn parse_duration_ms(mut text: &str) -> Option<u64> {
+    let mut total_ms = 0u64;
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+        let (unit, unit_ms) = DURATION_UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
+        total_ms = total_ms.saturating_add(unit_ms.saturating_mul(number.parse().ok()?));
+        text = &rest[unit.len()..];
+    }
+    Some(total_ms)
 }
 
 /// Replaces everything in brackets or quotes by spaces, byte for byte. `None` if one is not closed.
@@ -110,8 +138,12 @@ pub fn address_pattern<'a>(addresses: impl Iterator<Item = &'a str>) -> Option<S
     };
     let escape = |address: &str| {
         let escaped = address.replace('.', "[.]");
-        // Prometheus writes an IPv6 target in brackets.
-        if address.parse::<Ipv6Addr>().is_ok() { format!("[[]?{escaped}[]]?") } else { escaped }
+        // Prometheus writes an IPv6 target in brackets, and Java does not abbreviate its zeros.
+        match address.parse::<Ipv6Addr>().map(|it| it.to_string().replace('.', "[.]")) {
+            Ok(short) if short != escaped => format!("[[]?(?:{escaped}|{short})[]]?"),
+            Ok(_) => format!("[[]?{escaped}[]]?"),
+            Err(_) => escaped,
+        }
     };
 
     let unbracketed = addresses.map(|address| address.trim_matches(['[', ']']));
@@ -131,6 +163,23 @@ mod tests {
         let expected = r#"(sum(rate(错{a!="<\"",i=~"X:.*"}[1m]) > 0) or vector(0))"#;
         assert_eq!(condition.query("X"), expected);
         assert!(condition.holds_for(0.05) && !condition.holds_for(0.051));
+    }
+
+    #[test]
+    fn longest_range_is_found() {
+        for (text, seconds) in [
+            (r#"up{code=~"[45]..|[0-9]"} > 0"#, 0),
+            ("rate(a[1m30s]) / rate(b[5000ms]) < 1", 90),
+            ("max_over_time(rate(a[1m])[ 1h:5m]) < 1", 3_600),
+        ] {
+            assert_eq!(Condition::parse(text).unwrap().range_seconds(), seconds, "{text}");
+        }
+    }
+
+    #[test]
+    fn ipv6_address_of_java_also_matches_its_short_form() {
+        let pattern = address_pattern(["[fd00:0:0:0:0:0:1:2]"].into_iter());
+        assert_eq!(pattern.unwrap(), "(?:[[]?(?:fd00:0:0:0:0:0:1:2|fd00::1:2)[]]?)");
     }
 
     #[test]

@@ -27,6 +27,10 @@ named! {
         Restored = (16, "restored"),
         UpgradePending = (17, "upgrade-pending"),
         Restarting = (18, "restarting"),
+        Failures = (19, "failures"),
+        NotCovered = (20, "not-covered"),
+        RangeTooLong = (21, "range-too-long"),
+        AlreadyViolated = (22, "already-violated"),
     }
 }
 
@@ -57,7 +61,11 @@ impl FindingCode {
             }
             Self::Restored => "the cluster was restored or recovered: resume or roll back",
             Self::UpgradePending => "rollouts need cluster version {}: finish the upgrade",
-            Self::Restarting => "no selected client of {} has stayed connected for the bake time",
+            Self::Restarting => "there was no undisturbed bake time for {}",
+            Self::Failures => "selected applications of {} have failed {} times: {}",
+            Self::NotCovered => "the condition {} has no data for {}",
+            Self::RangeTooLong => "the condition {} has a range of {} s, but a stage lasts {} s",
+            Self::AlreadyViolated => "the condition {} is already violated for {}",
         }
     }
 
@@ -67,7 +75,7 @@ impl FindingCode {
             Self::NoResponse | Self::ListsIncomplete | Self::UpgradePending => {
                 Reason::NodeUnreachable
             }
-            Self::InstancesLost | Self::ListenersLost => Reason::InstancesLost,
+            Self::InstancesLost | Self::ListenersLost | Self::Failures => Reason::InstancesLost,
             Self::NoListeners | Self::ConfigUnused => Reason::NoListeners,
             Self::NotDelivered => Reason::NotDelivered,
             Self::Selected
@@ -77,8 +85,8 @@ impl FindingCode {
             | Self::Restarting
             | Self::TooManyServices => Reason::NoEvidence,
             Self::SharedAddress => Reason::SharedAddress,
-            Self::ConditionViolated => Reason::ConditionViolated,
-            Self::NoMetrics => Reason::NoMetrics,
+            Self::ConditionViolated | Self::AlreadyViolated => Reason::ConditionViolated,
+            Self::NoMetrics | Self::NotCovered | Self::RangeTooLong => Reason::NoMetrics,
             Self::Restored => Reason::Restored,
         }
     }

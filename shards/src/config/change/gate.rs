@@ -1,21 +1,24 @@
 //! Decides the next step of a rollout from observations of its clients. It does no I/O.
 //!
-//! Missing data blocks progress, but only a confirmed loss or a violated condition causes a
-//! rollback. [`super::losses`] judges each service and each config by itself.
+//! A stage passes after an undisturbed bake time, and a change is rolled back when failures
+//! accumulate. Whatever has neither kind of evidence waits. Each service is judged by itself.
 
+use super::application::Round;
 use super::choice;
 use super::finding::{Finding, FindingCode, abbreviate};
+use super::group::Group;
 use super::limits::{SELECTED_MAX, SUBJECTS_MAX};
-use super::losses::{Baseline, LossTracker, Round, Verdict};
-use super::observation::Observation;
+use super::metrics::{MetricHistory, MetricResult, Verdict};
+use super::observation::{Observation, Signal};
 use super::plan::{AddressBaseline, StageSize};
+use super::record::{Baseline, Failures, GateRecord};
 use super::selection::Selection;
 use super::{Change, ChangeState, Reason};
 use crate::codec::fields::encoded;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The percentage of a subject's selected clients that must have the new content.
-const DELIVERED_PERCENT_MIN: usize = 95;
+/// A stage that is still disturbed after this many bake times is paused.
+const BAKE_TIMES_MAX: u64 = 3;
 
 /// How long a gate must keep failing before the rollout is paused.
 const PAUSE_AFTER_MS: u64 = 10_000;
@@ -28,9 +31,6 @@ const INTERVAL_MS_MAX: u64 = 3_000;
 
 /// The shortest time between two steps that only update the baselines.
 const BASELINE_INTERVAL_MS: u64 = 5_000;
-
-/// An older result of the metric conditions counts as missing data.
-const METRICS_AGE_MS_MAX: u64 = 20_000;
 
 encoded! {
     pub enum Step {
@@ -48,15 +48,6 @@ encoded! {
 
 /// A step to propose, with its explanation.
 pub type Decision = (Step, Option<Finding>);
-
-/// The result of evaluating the metric conditions of a plan.
-#[derive(Debug, Clone)]
-pub struct MetricResult {
-    /// When the selected clients were read for the queries, on the clock of [`GateInput::now_ms`].
-    pub asked_ms: u64,
-    /// A violation or missing data. `None` if all conditions hold.
-    pub failure: Option<Finding>,
-}
 
 pub struct GateInput<'a> {
     pub change: &'a Change,
@@ -76,15 +67,20 @@ pub struct GateStatus {
     pub blocker: Option<Finding>,
 }
 
-/// The leader's memory of a rollout. Not replicated: a new leader restarts the stage's bake time.
+/// The leader's memory of a rollout. A new leader has only its [`GateRecord`] and its baselines,
+/// and restarts the stage's bake time.
 #[derive(Debug, Default)]
 pub struct RolloutGate {
     last_ms: u64,
-    /// The sum of the credited intervals.
-    clock_ms: u64,
+    /// The sum of the credited intervals. `None` before the first observation.
+    clock_ms: Option<u64>,
     grace_until_ms: u64,
-    /// By subject ID. `None` before the first observation.
-    trackers: Option<BTreeMap<u64, LossTracker>>,
+    /// By subject ID.
+    groups: BTreeMap<u64, Group>,
+    signals: BTreeSet<Signal>,
+    /// The failed applications that no group lists, such as those of previous leaders.
+    other_failed: u32,
+    metrics: MetricHistory,
     baselines_ms: u64,
     stage: StageTimers,
     status: GateStatus,
@@ -93,8 +89,10 @@ pub struct RolloutGate {
 #[derive(Debug, Default)]
 struct StageTimers {
     number: u32,
-    started_ms: u64,
+    /// The time with complete data.
     baked_ms: u64,
+    /// The value of `baked_ms` when a condition was last violated.
+    violated_ms: u64,
     was_baking: bool,
     baked_at_ms: Option<u64>,
     blocked_since_ms: Option<u64>,
@@ -107,7 +105,7 @@ impl RolloutGate {
         Self {
             last_ms: now_ms,
             grace_until_ms: now_ms + if number > 0 { RECONNECT_GRACE_MS } else { 0 },
-            stage: StageTimers { number, started_ms: now_ms, ..StageTimers::default() },
+            stage: StageTimers { number, ..StageTimers::default() },
             status: GateStatus { remaining_ms: change.bake_ms(), blocker: None },
             ..Self::default()
         }
@@ -115,6 +113,19 @@ impl RolloutGate {
 
     pub fn status(&self) -> &GateStatus {
         &self.status
+    }
+
+    /// What to replicate with the next step.
+    pub fn record(&self) -> Option<GateRecord> {
+        let failed: BTreeSet<_> = self.groups.values().flat_map(|it| it.failed.keys()).collect();
+        let groups = self.groups.iter().filter(|(_, it)| it.failures != Failures::default());
+        let failures = groups.map(|(id, it)| Failures { subject: *id, ..it.failures });
+
+        self.clock_ms.map(|_| GateRecord {
+            failed_applications: self.other_failed + failed.len() as u32,
+            failures: failures.take(SUBJECTS_MAX).collect(),
+            coverage: self.metrics.coverage().take(SUBJECTS_MAX).collect(),
+        })
     }
 
     /// Applies an observation, and returns the step to propose. If that step is not committed, a
@@ -131,49 +142,70 @@ impl RolloutGate {
             return (progress.pause_reason != Some(Reason::Restored)).then_some(pause);
         }
 
+        let clock_ms = self.clock_ms.filter(|_| progress.stage > 0).map(|ms| ms + elapsed_ms);
+        if clock_ms.is_none() {
+            self.load(change, observed);
+        }
+
+        let known = std::mem::replace(&mut self.signals, observed.signals.clone());
+        let signals = observed.signals.iter().filter(|it| !known.contains(it)).flat_map(|it| {
+            [Some(&it.client), None].map(|client| (it.kind, &*it.client.address, client))
+        });
         let selection = &progress.selection.clone().unwrap_or_else(|| adopt(change, observed));
         let round = &Round {
             observed,
             selection,
-            now_ms: self.clock_ms,
-            elapsed_ms,
+            signals: signals.collect(),
+            now_ms: *self.clock_ms.insert(clock_ms.unwrap_or(0)),
             bake_ms: change.bake_ms(),
             replace_ms: change.plan.as_ref().map_or(0, |it| u64::from(it.replace_seconds) * 1_000),
             may_reconnect: now_ms < self.grace_until_ms,
         };
-        self.track(change, round);
+        self.track(round);
 
-        let (verdict, loss) = self.judge_losses(change, round);
-        if verdict == Verdict::Failed {
-            return Some((Step::RollBack, loss));
+        if let Some(finding) = self.find_failure(round) {
+            return Some((Step::RollBack, Some(finding)));
         }
-        let metrics = self.metric_failure(input);
-        if metrics.as_ref().is_some_and(|it| it.code == FindingCode::ConditionViolated) {
-            return Some((Step::RollBackOnCondition, metrics));
-        }
+        let (no_metrics, violation) = match self.metrics.judge(change, input.metrics, now_ms) {
+            Verdict::Holds => (None, None),
+            Verdict::NoData(finding) => (Some(finding), None),
+            Verdict::Pending(finding) => (None, Some(finding)),
+            Verdict::Failed(finding) => return Some((Step::RollBackOnCondition, Some(finding))),
+        };
 
         if progress.is_advance_requested {
-            self.trackers.iter_mut().flatten().for_each(|(_, tracker)| tracker.accept_losses());
+            self.groups.values_mut().for_each(Group::accept_losses);
             return Some(self.next_stage(change, round).0);
         }
         if progress.stage > 0 && progress.selection.is_none() && observed.is_complete() {
-            return Some((self.select(change, selection.clone(), false), None));
+            return Some((self.select(selection.clone(), false), None));
         }
 
-        let blocker = observed.missing_data().or(loss);
-        let blocker = blocker.or_else(|| self.missing_evidence(change, round)).or(metrics);
-        self.bake(input, round, blocker).or_else(|| self.maintain_selection(change, round))
+        // Missing applications explain missing listeners and metrics.
+        let loss = self.describe_losses(|group| group.missing() > group.exceptions());
+        let no_evidence = self.missing_evidence(change, round).or(no_metrics);
+        let no_data = observed.missing_data().or(no_evidence.filter(|_| loss.is_none()));
+
+        let is_baking = no_data.is_none() && !progress.needs_manual_resume();
+        if std::mem::replace(&mut self.stage.was_baking, is_baking) && is_baking {
+            self.stage.baked_ms += elapsed_ms;
+        }
+        if violation.is_some() {
+            self.stage.violated_ms = self.stage.baked_ms;
+        }
+
+        let decision = self.bake(input, round, no_data, loss.or(violation));
+        decision.or_else(|| self.maintain_selection(change, round))
     }
 
     /// Returns the time to credit since the last observation.
     fn advance_clock(&mut self, input: &GateInput<'_>) -> u64 {
-        let elapsed_ms = input.now_ms.saturating_sub(self.last_ms).min(INTERVAL_MS_MAX);
+        let elapsed_ms = input.now_ms.saturating_sub(self.last_ms).clamp(1, INTERVAL_MS_MAX);
         self.last_ms = input.now_ms;
-        self.clock_ms += elapsed_ms;
 
         let number = input.change.progress.stage;
         if self.stage.number != number {
-            self.stage = StageTimers { number, started_ms: input.now_ms, ..StageTimers::default() };
+            self.stage = StageTimers { number, ..StageTimers::default() };
         }
         if !input.observed.is_complete() {
             self.grace_until_ms = input.now_ms + RECONNECT_GRACE_MS;
@@ -181,75 +213,73 @@ impl RolloutGate {
         elapsed_ms
     }
 
-    fn trackers(&self) -> impl Iterator<Item = (&u64, &LossTracker)> {
-        self.trackers.iter().flatten()
+    /// Starts from the replicated state of the rollout.
+    fn load(&mut self, change: &Change, observed: &Observation) {
+        let record = change.extras.gate.clone().unwrap_or_default();
+        self.other_failed = record.failed_applications;
+        self.metrics = MetricHistory::new(&record.coverage);
+
+        let baselines = change.progress.baselines.iter();
+        self.groups = baselines.map(|it| (it.subject, Group::from_baseline(it))).collect();
+        for config in observed.configs() {
+            self.groups.remove(&config.all_listeners_id());
+        }
+        for failures in record.failures {
+            let group = self.groups.entry(failures.subject).or_default();
+            group.failures = failures;
+        }
     }
 
-    fn track(&mut self, change: &Change, round: &Round<'_>) {
+    fn track(&mut self, round: &Round<'_>) {
         let subjects: BTreeMap<_, _> =
             round.observed.subjects.iter().map(|it| (it.id, it)).collect();
-        let used = subjects.values().filter(|it| !it.shares.is_empty()).map(|it| it.id);
-
-        let Some(trackers) = &mut self.trackers else {
-            let ids = used.chain(change.progress.baselines.iter().map(|it| it.subject));
-            let resume = |id| {
-                let subject = subjects.get(&id).copied();
-                (id, LossTracker::resume(subject, baseline(change, id), round))
-            };
-            self.trackers = Some(ids.collect::<BTreeSet<_>>().into_iter().map(resume).collect());
-            return;
-        };
-
-        for id in used {
-            trackers.entry(id).or_default();
+        for (id, subject) in &subjects {
+            if !subject.shares.is_empty() || self.groups.contains_key(id) {
+                let group = self.groups.entry(*id).or_default();
+                group.name.clone_from(&subject.name);
+                group.is_config = subject.is_config();
+            }
         }
-        trackers.retain(|id, tracker| {
-            tracker.update(subjects.get(id).copied(), round);
-            !tracker.is_empty()
-        });
+
+        let mut providers = BTreeSet::new();
+        for (id, service) in self.groups.iter_mut().filter(|(_, it)| !it.is_config) {
+            service.update(subjects.get(id).copied(), &BTreeSet::new(), round);
+            providers.extend(service.positions());
+        }
+        for (id, config) in self.groups.iter_mut().filter(|(_, it)| it.is_config) {
+            config.update(subjects.get(id).copied(), &providers, round);
+        }
     }
 
-    /// Returns the worst verdict. The finding names its services, or else its configs.
-    fn judge_losses(&self, change: &Change, round: &Round<'_>) -> (Verdict, Option<Finding>) {
-        let judge = |(id, tracker): (&u64, _)| {
-            (LossTracker::judge(tracker, baseline(change, *id), round), tracker)
-        };
-        let verdicts: Vec<_> = self.trackers().map(judge).collect();
-        let worst = verdicts.iter().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Healthy);
-        if worst == Verdict::Healthy {
-            return (worst, None);
+    fn find_failure(&mut self, round: &Round<'_>) -> Option<Finding> {
+        let lost = self.groups.values().filter(|it| it.is_lost(round));
+        if let Some(missing) = lost.map(Group::missing).max() {
+            self.other_failed += missing.saturating_sub(self.record()?.failed_applications);
+            return self.describe_losses(|group| group.is_lost(round));
         }
 
-        let unhealthy = verdicts.iter().filter(|(verdict, _)| *verdict != Verdict::Healthy);
+        let group = self.groups.values().find(|it| it.has_too_many_failures())?;
+        let labels = abbreviate(group.failed.values());
+        Some(Finding::new(FindingCode::Failures, &[&group.name, &group.failures.selected, &labels]))
+    }
+
+    /// Names the matching services, or else the matching configs.
+    fn describe_losses(&self, matches: impl Fn(&Group) -> bool) -> Option<Finding> {
         let (configs, services): (Vec<_>, Vec<_>) =
-            unhealthy.map(|(_, tracker)| *tracker).partition(|tracker| tracker.is_config);
+            self.groups.values().filter(|it| matches(it)).partition(|it| it.is_config);
         let (code, named) = match services.is_empty() {
             true => (FindingCode::ListenersLost, configs),
             false => (FindingCode::InstancesLost, services),
         };
 
-        let describe = |tracker: &&LossTracker| {
-            let (missing, expected) = tracker.missing(round.selection);
-            let name = if tracker.name.is_empty() { "?" } else { &tracker.name };
-            format!("{name} ({missing}/{expected})")
+        let describe = |group: &&Group| {
+            let name = if group.name.is_empty() { "?" } else { &group.name };
+            format!("{name} ({}/{})", group.missing(), group.required())
         };
         let names = abbreviate(named.iter().map(describe).collect::<BTreeSet<_>>());
-        let labels: BTreeSet<_> = named.iter().flat_map(|it| it.missing_labels()).collect();
+        let labels: BTreeSet<_> = named.iter().flat_map(|it| it.labels()).collect();
         let labels = if labels.is_empty() { "?".to_owned() } else { abbreviate(labels) };
-        (worst, Some(Finding::new(code, &[&names, &labels])))
-    }
-
-    /// Returns the violation or the missing data, if the plan has conditions.
-    fn metric_failure(&self, input: &GateInput<'_>) -> Option<Finding> {
-        let first = input.change.conditions().first().filter(|_| self.stage.number > 0)?;
-        let is_current = |result: &&MetricResult| {
-            result.asked_ms >= self.stage.started_ms
-                && input.now_ms <= result.asked_ms + METRICS_AGE_MS_MAX
-        };
-        match input.metrics.filter(is_current) {
-            Some(result) => result.failure.clone(),
-            None => Some(Finding::new(FindingCode::NoMetrics, &[first, &"no result yet"])),
-        }
+        (!named.is_empty()).then(|| Finding::new(code, &[&names, &labels]))
     }
 
     /// Explains why the selected clients prove nothing, although none of them has failed.
@@ -259,62 +289,56 @@ impl RolloutGate {
         if observed.clients.is_empty() || (change.progress.stage > 0 && !has_selected) {
             return Some(Finding::new(FindingCode::NoListeners, &[]));
         }
-        if self.trackers().count() > SUBJECTS_MAX {
+        if self.groups.len() > SUBJECTS_MAX {
             return Some(Finding::new(FindingCode::TooManyServices, &[&SUBJECTS_MAX]));
         }
 
-        let undelivered = |(_, tracker): (_, &LossTracker)| {
-            let (updated, total) = tracker.delivery();
-            (updated * 100 < total * DELIVERED_PERCENT_MIN).then(|| {
-                Finding::new(FindingCode::NotDelivered, &[&updated, &total, &tracker.name])
-            })
+        let undelivered = |group: &Group| {
+            let (updated, total) = group.delivery();
+            (total - updated > group.exceptions())
+                .then(|| Finding::new(FindingCode::NotDelivered, &[&updated, &total, &group.name]))
         };
-        let restarting = |(_, tracker): (_, &LossTracker)| {
-            let is_overdue = self.stage.baked_ms >= 2 * round.bake_ms;
-            let is_restarting = is_overdue && tracker.longest_run_ms()? < round.bake_ms;
-            is_restarting.then(|| Finding::new(FindingCode::Restarting, &[&tracker.name]))
-        };
-
-        let unmatched = observed.unmatched_services(change);
-        let undelivered = unmatched.or_else(|| self.trackers().find_map(undelivered));
-        undelivered.or_else(|| self.trackers().find_map(restarting))
+        observed.unmatched_services(change).or_else(|| self.groups.values().find_map(undelivered))
     }
 
-    /// Runs the bake time unless something blocks it, and pauses, resumes or ends the stage.
+    /// Pauses, resumes or ends the stage. Missing data pauses it sooner than a disturbance.
     fn bake(
         &mut self,
         input: &GateInput<'_>,
         round: &Round<'_>,
-        blocker: Option<Finding>,
+        no_data: Option<Finding>,
+        disturbance: Option<Finding>,
     ) -> Option<Decision> {
         let GateInput { change, now_ms, .. } = *input;
-        let is_baking = blocker.is_none() && change.state != ChangeState::Paused;
-        if std::mem::replace(&mut self.stage.was_baking, is_baking) && is_baking {
-            self.stage.baked_ms += round.elapsed_ms;
-        }
+        let runs = self.groups.values().map(|it| (it.undisturbed_ms(round.now_ms), &*it.name));
+        let conditions = (self.stage.baked_ms - self.stage.violated_ms, "the metric conditions");
+        let (undisturbed_ms, name) = runs.fold(conditions, Ord::min);
 
-        // Each subject also needs one client that has lasted for the whole bake time. Otherwise
-        // applications that crash and are replaced in turn would pass.
-        let runs = self.trackers().filter_map(|(_, tracker)| tracker.longest_run_ms());
-        let remaining_ms = round.bake_ms.saturating_sub(runs.fold(self.stage.baked_ms, u64::min));
-        let is_baked = remaining_ms == 0 && blocker.is_none();
+        let remaining_ms = round.bake_ms.saturating_sub(undisturbed_ms);
+        let is_baked = remaining_ms == 0 && no_data.is_none() && disturbance.is_none();
         self.stage.baked_at_ms = is_baked.then(|| self.stage.baked_at_ms.unwrap_or(now_ms));
 
+        let is_overdue = !is_baked && self.stage.baked_ms >= BAKE_TIMES_MAX * round.bake_ms;
+        let restarting = || Finding::new(FindingCode::Restarting, &[&name]);
+        let overdue = is_overdue.then(|| disturbance.clone().unwrap_or_else(restarting));
         let (next, obstacle) = is_baked.then(|| self.next_stage(change, round)).unzip();
-        let blocker = blocker.or(obstacle.flatten());
-        self.status = GateStatus { remaining_ms, blocker: blocker.clone() };
+
+        let blocker = no_data.or(overdue).or(obstacle.flatten());
+        self.status = GateStatus { remaining_ms, blocker: blocker.clone().or(disturbance) };
         if let Some(finding) = blocker {
             return self.pause_if_due(change, finding, now_ms);
         }
 
         self.stage.blocked_since_ms = None;
         if change.state == ChangeState::Paused {
-            return (!change.progress.needs_manual_resume()).then_some((Step::Resume, None));
+            let may_resume =
+                self.status.blocker.is_none() && !change.progress.needs_manual_resume();
+            return may_resume.then_some((Step::Resume, None));
         }
 
         // The conditions must have been evaluated at the end of the bake time.
-        let has_final_metrics = self.stage.number == 0
-            || change.conditions().is_empty()
+        let has_final_metrics = change.conditions().is_empty()
+            || (self.stage.number == 0 && input.metrics.is_some_and(|it| !it.readings.is_empty()))
             || input.metrics.map(|result| result.asked_ms) >= self.stage.baked_at_ms;
         next.filter(|_| has_final_metrics)
     }
@@ -363,17 +387,17 @@ impl RolloutGate {
         let selected = choice::selected_applications(observed, &selection);
         let finding = Finding::new(FindingCode::Selected, &[&selected, &total]);
         let obstacle = observed.shared_address().filter(|_| is_short);
-        ((self.select(change, selection, true), Some(finding)), obstacle)
+        ((self.select(selection, true), Some(finding)), obstacle)
     }
 
-    fn has_missing_instances(&self, round: &Round<'_>) -> bool {
-        self.trackers().any(|(_, tracker)| tracker.missing(round.selection).0 > 0)
+    fn has_missing_applications(&self) -> bool {
+        self.groups.values().any(|group| group.missing() > 0)
     }
 
     /// The selection without the clients that are gone, unless they may still return.
     fn without_departed(&self, round: &Round<'_>) -> Selection {
         let mut selection = round.selection.clone();
-        if !round.may_reconnect && !self.has_missing_instances(round) {
+        if !round.may_reconnect && !self.has_missing_applications() {
             selection.positions.retain(|position| round.observed.clients.contains_key(position));
         }
         selection
@@ -385,58 +409,35 @@ impl RolloutGate {
         let stage = change.current_stage().filter(|_| observed.is_complete())?;
 
         let mut selection = self.without_departed(round);
-        if self.has_missing_instances(round) {
-            self.select_replacements(&mut selection, round);
-        } else if !change.progress.needs_manual_resume() && !round.may_reconnect {
+        let may_select = !change.progress.needs_manual_resume() && !round.may_reconnect;
+        if self.has_missing_applications() {
+            for group in self.groups.values() {
+                if selection.positions.len() < 2 * SELECTED_MAX {
+                    group.select_replacements(&mut selection, round.now_ms);
+                }
+            }
+        } else if may_select && !self.groups.values().any(|group| group.is_draining(0)) {
             choice::extend(observed, &mut selection, stage.size.floor(observed.applications()));
         }
 
         let is_same_selection = selection == *round.selection;
-        if is_same_selection && self.clock_ms < self.baselines_ms + BASELINE_INTERVAL_MS {
+        if is_same_selection && round.now_ms < self.baselines_ms + BASELINE_INTERVAL_MS {
             return None;
         }
-        self.baselines_ms = self.clock_ms;
+        self.baselines_ms = round.now_ms;
 
-        let step = self.select(change, selection, false);
+        let step = self.select(selection, false);
         let stored = &change.progress.baselines;
-        let is_current = matches!(&step, Step::Select { baselines, .. } if baselines == stored);
+        let is_current = matches!(&step, Step::Select { baselines, .. } if baselines == stored)
+            && self.record()? == change.extras.gate.clone().unwrap_or_default();
         (!is_same_selection || !is_current).then_some((step, None))
     }
 
-    /// Exchanges lost clients for newcomers that have an instance of every service they had.
-    fn select_replacements(&self, selection: &mut Selection, round: &Round<'_>) {
-        let lost_clients = |(_, tracker): (_, &LossTracker)| {
-            tracker.clients_to_replace(round.selection, round.now_ms)
-        };
-        let lost: BTreeSet<_> = self.trackers().flat_map(lost_clients).collect();
-
-        for client in lost {
-            let by_subject =
-                self.trackers().filter_map(|(_, it)| it.replacements(client, selection));
-            let common = by_subject.reduce(|common, next| &common & &next).unwrap_or_default();
-            let Some(replacement) = common.first() else { continue };
-
-            let is_absent = |position: &&u64| !round.observed.clients.contains_key(*position);
-            let replaced = client.or_else(|| selection.positions.iter().find(is_absent).copied());
-            selection.positions.retain(|position| Some(*position) != replaced);
-            if selection.positions.len() < 2 * SELECTED_MAX {
-                selection.insert(*replacement);
-            }
-        }
+    fn select(&self, selection: Selection, starts_stage: bool) -> Step {
+        let baselines = self.groups.iter().map(|(id, group)| group.baseline(*id, &selection));
+        let baselines = baselines.filter(|it| it.selected > 0 || it.total > 0);
+        Step::Select { baselines: baselines.take(SUBJECTS_MAX).collect(), selection, starts_stage }
     }
-
-    fn select(&self, change: &Change, selection: Selection, starts_stage: bool) -> Step {
-        let baselines = self.trackers().filter_map(|(id, tracker)| {
-            tracker.baseline(*id, &selection, baseline(change, *id).filter(|_| !starts_stage))
-        });
-        let baselines = baselines.take(SUBJECTS_MAX).collect();
-        Step::Select { selection, baselines, starts_stage }
-    }
-}
-
-fn baseline(change: &Change, subject: u64) -> Option<&Baseline> {
-    let baselines = &change.progress.baselines;
-    baselines.binary_search_by_key(&subject, |it| it.subject).ok().map(|at| &baselines[at])
 }
 
 /// Converts the selection of a rollout that began in cluster version 5.

@@ -4,9 +4,10 @@ use super::finding::{Finding, FindingCode};
 use super::plan::ServiceName;
 use super::selection::{ClientId, rollout_position};
 use super::{Change, ChangeItem};
+use crate::codec::fields::named;
 use crate::config::md5::Md5;
 use crate::key::{DEFAULT_GROUP, ServiceKey};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
 /// The listeners of one client on one staged item, without those that a gray release serves.
@@ -20,6 +21,27 @@ pub struct Listeners {
     pub updated: u32,
     /// The Unix time of their newest connection, in milliseconds. `None` for long polls.
     pub connected_ms: Option<u64>,
+    /// Whether that connection has read no config, so that its client had them already.
+    pub is_resumed: bool,
+}
+
+named! {
+    #[derive(PartialOrd, Ord)]
+    pub enum SignalKind {
+        Deregistered = (1, "deregistered"),
+        /// Only for requests over HTTP.
+        Registered = (2, "registered"),
+        PollAborted = (3, "poll-aborted"),
+    }
+}
+
+/// An action of a client that its listeners and instances do not reveal.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Signal {
+    pub kind: SignalKind,
+    /// For a request without a connection, the address of its instance.
+    pub client: ClientId,
+    pub unix_ms: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -41,7 +63,7 @@ pub struct Instance {
 /// The responses of all nodes, before instances are matched to clients.
 #[derive(Debug, Clone, Default)]
 pub struct Survey {
-    pub unix_ms: u64,
+    pub signals: BTreeSet<Signal>,
     pub listeners: Vec<Listeners>,
     pub instances: Vec<Instance>,
     /// Each watched service, with the number of its healthy instances in the leader's list.
@@ -89,6 +111,7 @@ pub struct Client {
     pub updated: u32,
     /// As in [`Listeners`]. It changes when the client restarts or reconnects.
     pub connected_ms: Option<u64>,
+    pub is_resumed: bool,
     /// Indexes of [`Observation::subjects`], sorted.
     pub subjects: Vec<usize>,
     /// The distinct IP addresses of its instances.
@@ -103,7 +126,7 @@ impl Client {
 
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
-    pub unix_ms: u64,
+    pub signals: BTreeSet<Signal>,
     /// The listening clients, by their position in the rollout order.
     pub clients: BTreeMap<u64, Client>,
     pub subjects: Vec<Subject>,
@@ -113,9 +136,9 @@ pub struct Observation {
 
 impl Observation {
     pub fn new(change: &Change, survey: Survey) -> Self {
-        let Survey { unix_ms, listeners, instances, services, has_incomplete_lists, unreachable } =
+        let Survey { signals, listeners, instances, services, has_incomplete_lists, unreachable } =
             survey;
-        let mut observed = Self { unix_ms, has_incomplete_lists, unreachable, ..Self::default() };
+        let mut observed = Self { signals, has_incomplete_lists, unreachable, ..Self::default() };
 
         observed.add_listeners(change, listeners);
         observed.add_instances(change, services, instances);
@@ -130,7 +153,7 @@ impl Observation {
 
     fn add_listeners(&mut self, change: &Change, all: Vec<Listeners>) {
         let mut counts = BTreeMap::<usize, BTreeMap<u64, u32>>::new();
-        for Listeners { client, item, total, updated, connected_ms } in all {
+        for Listeners { client, item, total, updated, connected_ms, is_resumed } in all {
             let position = rollout_position(change.id, &client.address, client.source);
             let count = counts.entry(item).or_default().entry(position).or_default();
             *count = count.saturating_add(total);
@@ -141,16 +164,20 @@ impl Observation {
                 listeners: 0,
                 updated: 0,
                 connected_ms,
+                is_resumed,
                 subjects: Vec::new(),
                 instance_ips: Vec::new(),
             });
             client.applications = client.applications.max(*count);
             client.listeners = client.listeners.saturating_add(total);
             client.updated = client.updated.saturating_add(updated);
-            client.connected_ms = client.connected_ms.max(connected_ms);
+            if connected_ms > client.connected_ms {
+                client.connected_ms = connected_ms;
+                client.is_resumed = is_resumed;
+            }
         }
 
-        for (index, item) in change.items.iter().enumerate().filter(|(_, it)| it.is_staged()) {
+        for (index, item) in change.staged_items() {
             let share = |(position, count): (u64, u32)| Share {
                 position,
                 count,
@@ -226,10 +253,6 @@ impl Observation {
         self.unreachable.is_empty() && !self.has_incomplete_lists
     }
 
-    pub fn selected_clients<'a>(&'a self, change: &'a Change) -> impl Iterator<Item = &'a Client> {
-        self.clients.values().filter(|client| change.selects(&client.id))
-    }
-
     pub fn applications(&self) -> u32 {
         self.clients.values().map(|client| client.applications).sum()
     }
@@ -302,8 +325,8 @@ impl Observation {
         all.into_iter().flatten().collect()
     }
 
-    fn configs(&self) -> impl Iterator<Item = &Subject> {
-        self.subjects.iter().filter(|subject| matches!(subject.kind, SubjectKind::Config(_)))
+    pub(super) fn configs(&self) -> impl Iterator<Item = &Subject> {
+        self.subjects.iter().filter(|subject| subject.is_config())
     }
 }
 
@@ -318,7 +341,18 @@ impl Subject {
     }
 
     fn for_config(index: usize, item: &ChangeItem) -> Self {
-        Self::new(SubjectKind::Config(index), &item.label(), item.label())
+        let subject = Self::new(SubjectKind::Config(index), &item.label(), item.label());
+        Self { id: !subject.id, ..subject }
+    }
+
+    /// The ID of a config in the baselines of release 0.3.0, which also count its listeners that
+    /// have instances.
+    pub(super) fn all_listeners_id(&self) -> u64 {
+        !self.id
+    }
+
+    pub fn is_config(&self) -> bool {
+        matches!(self.kind, SubjectKind::Config(_))
     }
 
     /// The name omits the change's namespace, and the default group.

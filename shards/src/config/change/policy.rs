@@ -184,7 +184,7 @@ impl<'a> Review<'a> {
     fn staging_policies(&self) -> impl Iterator<Item = &'a Policy> {
         let change = self.change;
         self.policies.iter().copied().filter(move |policy| {
-            let mut staged = change.items.iter().filter(|item| item.is_staged());
+            let mut staged = change.staged_items().map(|(_, item)| item);
             !policy.minimum_stages.is_empty()
                 && staged.any(|item| policy.covers(change.config_name(item)))
                 && !change.editors.iter().all(|user| policy.exempts(user))

@@ -24,6 +24,7 @@ pub fn example_commands(namespace: &str, batch: &[u8]) -> [Bytes; 4] {
         operation,
         cluster: 0,
         finding: None,
+        extras: Default::default(),
     };
     let policy = Policy {
         name: "p".to_owned(),

@@ -6,7 +6,7 @@ use crate::config::change::finding::Finding;
 use crate::config::change::gate::Step;
 use crate::config::change::plan::Plan;
 use crate::config::change::policy::Policy;
-use crate::config::change::{Actor, ChangeAction, Digest};
+use crate::config::change::{Actor, ChangeAction, Digest, Extras};
 
 encoded! {
     /// Identifies a config change by its ID and by the digest for which the caller was authorized.
@@ -46,6 +46,8 @@ encoded! {
         pub cluster: u64,
         /// The gate's explanation of a step. `comment` is its English text.
         pub finding: Option<Finding>,
+        /// The overrides of a draft, or the gate's record with a step.
+        pub extras: Extras,
     }
 }
 

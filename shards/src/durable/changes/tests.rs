@@ -2,6 +2,7 @@ mod fixture;
 mod fleet;
 mod gate;
 mod namespace_deletion;
+mod outcomes;
 mod reviews;
 mod simulation;
 

@@ -9,8 +9,7 @@ use crate::config::change::plan::Plan;
 use crate::config::change::policy::{ActionError, Policy, Review};
 use crate::config::change::table::StoredChange;
 use crate::config::change::{
-    Approval, Change, ChangeAction, ChangeItem, ChangeState, Digest, EventKind, ProviderUser,
-    Reason,
+    Approval, Change, ChangeAction, ChangeState, Digest, EventKind, ProviderUser, Reason,
 };
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::Batch;
@@ -220,11 +219,12 @@ impl<'a> Transaction<'a> {
         let (items, plan) = (batch.items().map(contents::summarize_item).collect(), plan.clone());
         let (comment, source) = (self.request.comment.clone(), batch.source.to_owned());
         let mut change = Change { digest, plan, items, comment, source, reverts: None, ..old };
+        change.extras.overrides.clone_from(&self.request.extras.overrides);
         self.check_may_edit(&change)?;
         self.add_editor(&mut change);
         let editors = change.editors.len().max(change.provider_editors.len());
         check_limit(editors, PARTICIPANTS_MAX, "editors per change")?;
-        if change.plan.is_some() && !change.items.iter().any(ChangeItem::is_staged) {
+        if change.plan.is_some() && change.staged_items().next().is_none() {
             return invalid("a rollout needs an item that modifies an existing config's content");
         }
         self.configs.check_batch(&batch)?;
@@ -424,6 +424,10 @@ impl<'a> Transaction<'a> {
         if stored.change.revision() != revision || !stored.change.state.in_rollout() {
             return conflict(format!("change {id} is no longer at revision {revision}"));
         }
+        if let Some(record) = &self.request.extras.gate {
+            stored.change.extras.gate = Some(record.clone());
+        }
+
         let progress = &mut stored.change.progress;
         let passed = if progress.is_advance_requested { Reason::User } else { Reason::GatesPassed };
         let (kind, reason) = match step {

@@ -2,12 +2,21 @@
 
 use super::request::{ChangeOperation, ChangeRequest};
 use crate::codec::fields::has_extension;
+use crate::config::change::finding::{Finding, FindingCode};
 use crate::config::change::gate::Step;
-use crate::config::change::{Actor, ChangeAction, Reason};
+use crate::config::change::{Actor, ChangeAction, Extras, Reason};
 use crate::durable::version;
+
+fn is_in_version_6(finding: &Finding) -> bool {
+    finding.code as u8 <= FindingCode::Restarting as u8
+}
 
 impl ChangeRequest {
     pub fn required_version(&self) -> u16 {
+        if self.extras != Extras::default() || !self.finding.iter().all(is_in_version_6) {
+            return version::GATE_RECORDS;
+        }
+
         let is_new_operation = match &self.operation {
             ChangeOperation::Act { action, .. } => {
                 matches!(action, ChangeAction::Reject | ChangeAction::Comment | ChangeAction::Retry)
@@ -28,8 +37,17 @@ impl ChangeRequest {
         if is_new_operation || has_extension(self) { version::EXTENSIONS } else { version::CHANGES }
     }
 
-    /// The same request for a cluster that is not fully upgraded, unless it needs a new feature.
-    pub fn into_version_5(self) -> Option<Self> {
+    /// The same request in the previous format, unless it needs a new feature.
+    pub fn downgrade(self) -> Option<Self> {
+        if self.required_version() == version::GATE_RECORDS {
+            let finding = self.finding.filter(is_in_version_6);
+            let is_possible = self.extras.overrides.is_empty();
+            return is_possible.then_some(Self { finding, extras: Extras::default(), ..self });
+        }
+        if self.required_version() == version::CHANGES {
+            return None;
+        }
+
         let actor = Actor { provider_id: String::new(), ..self.actor };
         let request = Self { actor, cluster: 0, finding: None, ..self };
         (request.required_version() == version::CHANGES).then_some(request)

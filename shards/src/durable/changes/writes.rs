@@ -3,6 +3,7 @@
 use crate::auth::api_token::USER_PREFIX;
 use crate::config::change::finding::Finding;
 use crate::config::change::limits::EVENTS_MAX;
+use crate::config::change::record::GateRecord;
 use crate::config::change::table::{ChangeTable, StoredChange};
 use crate::config::change::{
     Actor, Change, ChangeEvent, ChangeItem, ChangeState, EventKind, Reason, RolloutProgress,
@@ -16,9 +17,10 @@ use crate::durable::configs::Configs;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record};
-use crate::key::ConfigName;
+use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 #[derive(Clone, Copy)]
 pub(super) struct TransitionCause<'a> {
@@ -48,6 +50,12 @@ impl Change {
         if !self.state.in_rollout() {
             let stage = if kind == Retried { 0 } else { self.progress.stage };
             self.progress = RolloutProgress { stage, ..RolloutProgress::default() };
+
+            let record = self.extras.gate.take().filter(|_| kind != Retried);
+            self.extras.gate = record.map(|it| GateRecord {
+                failed_applications: it.failed_applications,
+                ..GateRecord::default()
+            });
         }
         if matches!(kind, Edited | ApprovalsVoided) {
             self.approvals.clear();
@@ -254,18 +262,28 @@ impl Configs {
         let expression = &change.rule_expression();
         let rule = Rule { kind: RuleKind::Rollout, expression, priority: i32::MIN };
         let name = variant_name(change);
+        let staged: BTreeSet<_> =
+            change.staged_items().map(|(_, item)| change.config_name(item)).collect();
+
         for publish in contents::publish_commands(&stored.batch) {
-            let Some(old) = self.entries.get(publish.name).cloned() else { continue };
-            let Some(formal) = old.formal.as_ref().filter(|it| it.md5 != publish.md5) else {
+            if !staged.contains(&publish.name) {
                 continue;
-            };
-            let started_ms = old.gray(&name).map_or(at_ms, |gray| gray.variant.modified_ms);
+            }
+            // An override has only this variant, so other clients keep the linked config.
+            let old = self.entries.get(publish.name).cloned().unwrap_or_else(|| {
+                let key = ConfigKey::from_valid(publish.name);
+                Arc::new(Entry { key, formal: None, grays: [].into() })
+            });
+            let current = old.gray(&name).map(|gray| &gray.variant);
+            let base = old.formal.as_ref().or(current);
+
+            let started_ms = current.map_or(at_ms, |variant| variant.modified_ms);
             let draft = VariantParams {
                 content: publish.content,
                 md5: publish.md5,
-                id: formal.id,
-                created_ms: formal.created_ms,
-                modified_ms: started_ms.max(formal.modified_ms),
+                id: base.map_or(cx.revision + 1, |base| base.id),
+                created_ms: base.map_or(at_ms, |base| base.created_ms),
+                modified_ms: started_ms.max(base.map_or(0, |base| base.modified_ms)),
                 details: publish.details,
             };
             cx.records.push(record::gray(publish.name, &name, rule, &draft));

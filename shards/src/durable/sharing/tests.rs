@@ -63,6 +63,7 @@ impl SharingStore {
         let request = ChangeRequest {
             cluster: 0,
             finding: None,
+            extras: Default::default(),
             closed_bytes_max: 0,
             namespace: "dev".into(),
             at_ms: 1,

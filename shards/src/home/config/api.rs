@@ -1,5 +1,7 @@
 //! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), with gRPC's checks.
 
+use crate::config::change::observation::SignalKind;
+use crate::config::change::selection::ClientId;
 use crate::config::md5::to_hex_or_empty;
 use crate::durable::admission;
 use crate::durable::command::{CapacityDraft, Command, GrayDraft, NamespaceDraft};
@@ -81,7 +83,7 @@ impl HomeState {
             }
             Call::Poll(poll) => self.listeners.on_long_poll(&mut self.cx, ticket, *poll, turn),
             Call::CancelPoll => {
-                self.listeners.cancel_poll(&mut self.cx, ticket);
+                self.cancel_poll(ticket, turn);
                 Ok(())
             }
             Call::Listeners { core, filter, from } => {
@@ -95,6 +97,16 @@ impl HomeState {
                 self.send_request_to_core(core, request, turn)
             }
         }
+    }
+
+    fn cancel_poll(&mut self, ticket: u32, turn: &Turn<'_>) {
+        if self.cx.env.tables.changes().has_rollouts()
+            && let Some(address) = self.listeners.polls().client_ip(ticket)
+        {
+            let client = ClientId { address: address.to_owned(), source: None };
+            self.signals.record(SignalKind::PollAborted, client, turn.now.unix_ms);
+        }
+        self.listeners.cancel_poll(&mut self.cx, ticket);
     }
 
     fn propose_publish(

@@ -203,6 +203,12 @@ impl PollTable {
         Some(held.ticket)
     }
 
+    /// The address of the client whose poll has this ticket, if it is still held.
+    pub(crate) fn client_ip(&self, ticket: u32) -> Option<&str> {
+        let poll = self.by_ticket.find(&ticket, |at| self.held[at].ticket == ticket)?;
+        Some(&self.held[poll].client_ip)
+    }
+
     /// Removes a poll without a response, because its HTTP client has disconnected.
     pub(crate) fn cancel(&mut self, ticket: u32, tables: &Tables) {
         let is_match = |at| self.held[at].ticket == ticket;

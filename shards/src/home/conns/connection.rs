@@ -1,5 +1,6 @@
 //! The record of one client connection, on the core that accepted it.
 
+use crate::config::change::selection::ClientId;
 use crate::containers::slab::END;
 use crate::home::conns::published::PublishedServices;
 use crate::home::fuzzy::delivery::ConnWatches;
@@ -88,6 +89,8 @@ pub struct ConnectionResources {
     pub published: PublishedServices,
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
+    /// A client that starts reads its configs, whereas one that reconnects only listens again.
+    pub has_read_config: bool,
     /// The `Vipserver-Tag` header of the latest config listen request.
     pub listen_tag: Option<Box<str>>,
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
@@ -163,6 +166,10 @@ impl Connection {
     /// The socket's peer IP, if the client reported another one.
     pub fn distinct_source_ip(&self) -> Option<IpAddr> {
         self.client_ip.as_ref().map(|_| self.peer_ip())
+    }
+
+    pub fn client_id(&self) -> ClientId {
+        ClientId { address: self.client_ip_text(), source: self.distinct_source_ip() }
     }
 
     pub fn next_request_number(&mut self) -> u64 {

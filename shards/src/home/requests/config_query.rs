@@ -23,6 +23,10 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
+        if let Some(connection) = home.cx.conns.get_mut(call.waiter.conn) {
+            connection.resources.get_or_insert_default().has_read_config = true;
+        }
+
         let waiter = call.waiter;
         let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
         home.cx.env.counters.configs.queries += 1;

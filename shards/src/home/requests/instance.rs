@@ -3,6 +3,7 @@
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
+use crate::config::change::observation::SignalKind;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
@@ -34,6 +35,9 @@ impl UnaryRequest for InstanceRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
+        if self.operation.as_deref() == Some("deregisterInstance") {
+            signal_deregistration(home, waiter, turn);
+        }
         if call.kind == Kind::PersistentInstance {
             return handle_persistent_request(self, home, waiter, turn);
         }
@@ -75,7 +79,18 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, publication) =
             check_batch_request(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
+        if publication.hosts().is_empty() {
+            signal_deregistration(home, call.waiter, turn);
+        }
         register_publication(home, call.waiter, service, publication, turn)
+    }
+}
+
+fn signal_deregistration(home: &mut HomeState, waiter: Waiter, turn: &Turn<'_>) {
+    if home.cx.env.tables.changes().has_rollouts()
+        && let Some(connection) = home.cx.conns.get(waiter.conn)
+    {
+        home.signals.record(SignalKind::Deregistered, connection.client_id(), turn.now.unix_ms);
     }
 }
 

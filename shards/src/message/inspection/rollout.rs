@@ -1,6 +1,7 @@
 //! Inspection queries for the gate of a rollout: who listens, and who has registered what.
 
 use super::clients::Address;
+use crate::config::change::observation::Signal;
 use crate::config::change::selection::ClientId;
 use crate::config::md5::Md5;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
@@ -16,6 +17,8 @@ pub enum RolloutQuery {
     Clients { conns: Vec<ConnKey> },
     /// The sources of the last HTTP requests that this core has received for these instances.
     Origins { instances: Vec<Address> },
+    /// The signals of this core's clients that are recent at this time.
+    Signals { unix_ms: u64 },
 }
 
 /// The response to the [`RolloutQuery`] with the same name. Lists are in the order of the query.
@@ -34,6 +37,7 @@ pub enum RolloutReply {
     Clients(Vec<Option<ClientId>>),
     /// Each source with the Unix time of the request, in milliseconds.
     Origins(Vec<Option<(IpAddr, u64)>>),
+    Signals(Vec<Signal>),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -43,6 +47,8 @@ pub struct Listener {
     pub md5: Option<Md5>,
     /// The Unix time at which the client connected, in milliseconds. `None` for a long poll.
     pub connected_ms: Option<u64>,
+    /// Whether the connection has read no config.
+    pub is_resumed: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

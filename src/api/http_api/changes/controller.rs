@@ -12,8 +12,9 @@ use nacre_runtime::executor::{run_blocking, sleep};
 use nacre_shards::config::change::finding::{Finding, FindingCode};
 use nacre_shards::config::change::gate::{GateInput, GateStatus, RolloutGate, Step};
 use nacre_shards::config::change::limits::closed_bytes_max;
+use nacre_shards::config::change::record::GateRecord;
 use nacre_shards::config::change::table::StoredChange;
-use nacre_shards::config::change::{Actor, Change, ChangeState, Reason};
+use nacre_shards::config::change::{Actor, Change, ChangeState, Extras, Reason};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
 use nacre_shards::durable::version;
@@ -96,15 +97,24 @@ async fn evaluate_rollout(api: &Api, stored: Arc<StoredChange>, watch: Option<Wa
     .await;
 
     if let Some((step, finding)) = decision {
-        commit_step(api, change, step, finding).await;
+        commit_step(api, change, step, finding, gate.record()).await;
     }
     Watch { gate, conditions, stage }
 }
 
 /// Proposes a step. Pauses the rollout instead if the step would only be rejected again.
-async fn commit_step(api: &Api, change: &Change, step: Step, finding: Option<Finding>) {
-    let text = finding.as_ref().map(Finding::to_string).unwrap_or_default();
-    let mut result = propose_step(api, change, step, text, finding).await;
+async fn commit_step(
+    api: &Api,
+    change: &Change,
+    step: Step,
+    finding: Option<Finding>,
+    record: Option<GateRecord>,
+) {
+    let is_last = matches!(step, Step::Complete | Step::RollBack | Step::RollBackOnCondition);
+    let failed = record.iter().filter(|_| is_last);
+    let failed = failed.map(|it| format!("failed applications: {}", it.failed_applications));
+    let text = finding.iter().map(Finding::to_string).chain(failed).collect::<Vec<_>>().join("; ");
+    let mut result = propose_step(api, change, step, text, finding, record).await;
 
     if let Err(error) = &result {
         let is_rejected = error.reason == ErrorKind::Invalid
@@ -115,10 +125,11 @@ async fn commit_step(api: &Api, change: &Change, step: Step, finding: Option<Fin
             }
             let finding = Finding::new(FindingCode::UpgradePending, &[&version::EXTENSIONS]);
             let pause = Step::Pause { reason: finding.code.pause_reason() };
-            result = propose_step(api, change, pause, finding.to_string(), Some(finding)).await;
+            result =
+                propose_step(api, change, pause, finding.to_string(), Some(finding), None).await;
         } else if is_rejected && change.progress.pause_reason != Some(Reason::WriteRejected) {
             let pause = Step::Pause { reason: Reason::WriteRejected };
-            result = propose_step(api, change, pause, error.text.to_string(), None).await;
+            result = propose_step(api, change, pause, error.text.to_string(), None, None).await;
         }
     }
 
@@ -139,6 +150,7 @@ async fn propose_step(
     step: Step,
     text: String,
     finding: Option<Finding>,
+    gate: Option<GateRecord>,
 ) -> Result<(), CallError> {
     let alert = match step {
         Step::RollBack | Step::RollBackOnCondition => {
@@ -156,6 +168,7 @@ async fn propose_step(
         operation: ChangeOperation::Step { id: change.id, revision: change.revision(), step },
         cluster: cluster_number(api.info.cluster_id.get()),
         finding,
+        extras: Extras { gate, ..Extras::default() },
     };
     propose_request(&api.shard_client, &api.metrics.0, request, &[]).await?;
 

@@ -5,7 +5,7 @@ use nacre_messages::changes as message;
 use nacre_messages::changes::{RolloutPlan, RolloutStage, WatchedService};
 use nacre_shards::config::change::finding::Finding;
 use nacre_shards::config::change::gate::GateStatus;
-use nacre_shards::config::change::observation::{Client, Observation, Subject, SubjectKind};
+use nacre_shards::config::change::observation::{Client, Observation, Subject};
 use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
 use nacre_shards::config::change::{Approval, Change, ChangeEvent, ChangeItem};
 use nacre_shards::config::details::Details;
@@ -79,13 +79,14 @@ pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> message::C
         requires_stages: review.requires_stages(),
         stage: change.progress.stage,
         reverts: change.reverts,
+        failed_applications: change.extras.gate.as_ref().map(|it| it.failed_applications),
         actions: actions.iter().map(|action| (*action).to_owned()).collect(),
         events: None,
         clients: None,
     }
 }
 
-fn finding(finding: &Finding) -> message::Finding {
+pub fn finding(finding: &Finding) -> message::Finding {
     message::Finding {
         code: finding.code.name().to_owned(),
         arguments: finding.arguments.clone(),
@@ -148,7 +149,7 @@ pub fn clients(
     };
 
     let (configs, mut services): (Vec<_>, Vec<_>) =
-        observed.subjects.iter().partition(|it| matches!(it.kind, SubjectKind::Config(_)));
+        observed.subjects.iter().partition(|it| it.is_config());
     services.retain(|service| !service.shares.is_empty());
     let subject = |subject: &&Subject| message::RolloutSubject {
         name: subject.name.clone(),
@@ -166,6 +167,7 @@ pub fn clients(
         service_count: services.len(),
         services: Some(services.iter().take(CLIENT_ROWS_MAX).map(subject).collect()),
         warnings: observed.warnings(change).iter().map(finding).collect(),
+        conditions: Vec::new(),
         gate,
     }
 }

@@ -35,20 +35,18 @@ pub struct SurveyQuery {
 
 impl SurveyQuery {
     pub fn new(change: &Change) -> Self {
-        let item = |it: &ChangeItem| {
-            (
-                it.group.clone(),
-                it.data_id.clone(),
-                it.base.map(|md5| md5.0),
-                it.md5.map(|md5| md5.0),
-            )
+        let item = |(index, it): (u32, &ChangeItem)| {
+            // An override is surveyed like an update from a content that no client has.
+            let linked = change.extras.overrides.contains(&index).then_some([0; 16]);
+            let base = it.base.map(|md5| md5.0).or(linked);
+            (it.group.clone(), it.data_id.clone(), base, it.md5.map(|md5| md5.0))
         };
         let services = change.watched_services().iter();
         Self {
             id: change.id,
             stage: change.progress.stage,
             namespace: change.namespace.clone(),
-            items: change.items.iter().map(item).collect(),
+            items: (0..).zip(&change.items).map(item).collect(),
             services: services.map(|it| (it.group.clone(), it.name.clone())).collect(),
         }
     }
@@ -84,6 +82,9 @@ pub struct LocalSurvey {
     pub origins: Vec<(String, i32, IpAddr, u64)>,
     /// The status of the gate, if this node is the leader.
     pub gate: Option<GateStatus>,
+    /// The name of a signal's kind, its client and its Unix time.
+    #[serde(default)]
+    pub signals: Vec<(String, ClientRow, u64)>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -93,6 +94,9 @@ pub struct ListenerCounts {
     pub updated: u32,
     /// The Unix time of the newest connection.
     pub connected_ms: Option<u64>,
+    /// Whether that connection has read no config.
+    #[serde(default)]
+    pub is_resumed: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -115,7 +119,7 @@ pub async fn survey_this_node(
 ) -> Result<LocalSurvey, CallError> {
     let items = query.items();
     let mut survey = LocalSurvey::default();
-    for (index, item) in items.iter().enumerate().filter(|(_, item)| item.is_staged()) {
+    for (index, item) in items.iter().enumerate().filter(|(_, item)| item.is_update()) {
         let counts = count_listeners(api, &query.namespace, item).await?;
         for_each(counts, |(ClientId { address, source }, counts)| {
             survey.listeners.push(((address, source), index, counts));
@@ -124,10 +128,12 @@ pub async fn survey_this_node(
         memory::check_memory_for_rows(survey.listeners.len())?;
     }
 
-    let namespaces = counted_namespaces(&api.tables, &query.namespace, &items)?;
+    let staged = items.iter().filter(|item| item.is_update());
+    let namespaces = counted_namespaces(&api.tables, &query.namespace, staged)?;
     let services = list_instances(api, query, &namespaces).await?;
     let clients = identify_connections(api, &services).await?;
     survey.origins = find_origins(api, &services).await?;
+    survey.signals = list_signals(api).await?;
 
     for_each(services, |(key, all)| {
         let listed = all.len() as u32;
@@ -172,12 +178,16 @@ async fn count_listeners(
         let mut released: Vec<_> = releases.map(|gray| Some(gray.variant.md5)).collect();
         released.retain(|md5| ![item.base, item.md5].contains(md5));
 
-        for_each(list_listeners(api, &key).await?, |Listener { client, md5, connected_ms }| {
+        for_each(list_listeners(api, &key).await?, |listener| {
+            let Listener { client, md5, connected_ms, is_resumed } = listener;
             if !released.contains(&md5) {
                 let counts = counts.entry(client).or_default();
                 counts.total += 1;
                 counts.updated += u32::from(md5 == item.md5);
-                counts.connected_ms = counts.connected_ms.max(connected_ms);
+                if connected_ms > counts.connected_ms {
+                    counts.connected_ms = connected_ms;
+                    counts.is_resumed = is_resumed;
+                }
             }
         })
         .await;
@@ -282,4 +292,18 @@ async fn find_origins(
         }
     }
     Ok(origins)
+}
+
+async fn list_signals(api: &Api) -> Result<Vec<(String, ClientRow, u64)>, CallError> {
+    let mut rows = Vec::new();
+    for core in api.core_query.cores() {
+        let query = RolloutQuery::Signals { unix_ms: api.authenticator.now().unix_ms };
+        let RolloutReply::Signals(signals) = inspect(api, core, query).await? else {
+            return Err(unexpected_reply());
+        };
+        rows.extend(signals.into_iter().map(|it| {
+            (it.kind.name().to_owned(), (it.client.address, it.client.source), it.unix_ms)
+        }));
+    }
+    Ok(rows)
 }

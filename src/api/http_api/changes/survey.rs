@@ -8,7 +8,7 @@ use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::config::change::Change;
 use nacre_shards::config::change::observation::{
-    Instance, Listeners, Observation, Registrar, Survey,
+    Instance, Listeners, Observation, Registrar, Signal, SignalKind, Survey,
 };
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
@@ -23,8 +23,7 @@ pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateSta
     let (peers, local) =
         future::zip(query_other_nodes(api, &peer_query), survey_this_node(api, &query, true)).await;
 
-    let unix_ms = api.authenticator.now().unix_ms;
-    let mut survey = Survey { unix_ms, unreachable: peers.unreachable, ..Survey::default() };
+    let mut survey = Survey { unreachable: peers.unreachable, ..Survey::default() };
     survey.has_incomplete_lists =
         api.info.members.health().is_some_and(|it| !it.has_complete_lists);
     let local = local.unwrap_or_else(|_| {
@@ -68,8 +67,15 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
                 total: counts.total,
                 updated: counts.updated,
                 connected_ms: counts.connected_ms,
+                is_resumed: counts.is_resumed,
             },
         ));
+
+        for (kind, (address, source), unix_ms) in node.signals {
+            let client = ClientId { address, source };
+            let kind = SignalKind::from_name(&kind);
+            survey.signals.extend(kind.map(|kind| Signal { kind, client, unix_ms }));
+        }
 
         for service in node.services {
             let [namespace, group, name] = &service.name;

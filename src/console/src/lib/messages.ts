@@ -163,6 +163,10 @@ export interface Change {
    * Absent in lists.
    */
   events?: ChangeEvent[] | null;
+  /**
+   * The selected applications that have failed in the rollout. Absent if it is unknown.
+   */
+  failedApplications?: number | null;
   id: number;
   items: ChangeItem[];
   modifyTime: number | null;
@@ -198,6 +202,10 @@ export interface Change {
 export interface ChangeClients {
   addresses: number;
   /**
+   * Only for a draft with metric conditions.
+   */
+  conditions?: ConditionCoverage[];
+  /**
    * Earlier releases omit the configs and the services.
    */
   configs?: RolloutSubject[] | null;
@@ -212,6 +220,13 @@ export interface ChangeClients {
   unreachable: string[];
   updated: number;
   warnings: Finding[];
+}
+/**
+ * The services for which a metric condition has data.
+ */
+export interface ConditionCoverage {
+  condition: string;
+  services: string[];
 }
 /**
  * A service or a config, with the number of its instances or listeners.
@@ -1097,6 +1112,10 @@ export interface WaitingChange {
    * Absent in lists.
    */
   events?: ChangeEvent[] | null;
+  /**
+   * The selected applications that have failed in the rollout. Absent if it is unknown.
+   */
+  failedApplications?: number | null;
   id: number;
   items: ChangeItem[];
   lastEvent: ChangeEvent | null;

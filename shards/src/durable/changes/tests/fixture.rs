@@ -4,7 +4,7 @@ use crate::config::change::gate::Step;
 use crate::config::change::plan::{Plan, Stage};
 use crate::config::change::policy::Policy;
 use crate::config::change::selection::ClientId;
-use crate::config::change::{Actor, Change, ChangeAction};
+use crate::config::change::{Actor, Change, ChangeAction, Extras};
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
 use crate::config::rules::ConfigSettings;
@@ -58,13 +58,21 @@ pub struct Replicas {
     pub cluster: u64,
     /// Each change command, for fixtures.
     pub commands: Vec<Bytes>,
+    /// Sent with the next change command.
+    pub extras: Extras,
 }
 
 impl Replicas {
     /// Creates each config with the content `0`, and then sets the approval policy.
     pub fn new(data_ids: &[&str], policy: Policy) -> Self {
         let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
-        let mut replicas = Self { states, records: Disk::new(), cluster: 1, commands: Vec::new() };
+        let mut replicas = Self {
+            states,
+            records: Disk::new(),
+            cluster: 1,
+            commands: Vec::new(),
+            extras: Extras::default(),
+        };
         data_ids.iter().for_each(|data_id| replicas.write_config("", data_id, "0", &[]).unwrap());
         replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
         replicas
@@ -144,6 +152,7 @@ impl Replicas {
             operation,
             cluster: self.cluster,
             finding: None,
+            extras: std::mem::take(&mut self.extras),
         };
         let command = request.encode(batch);
         self.commands.push(command.clone());

@@ -1,20 +1,27 @@
 //! Simulated applications, and a leader that observes them once per second during one rollout.
 
 use super::fixture::{Replicas, client, policy};
-use crate::config::change::finding::Finding;
-use crate::config::change::gate::{GateInput, MetricResult, RolloutGate};
-use crate::config::change::observation::{Instance, Listeners, Observation, Registrar, Survey};
+use crate::config::change::gate::{GateInput, RolloutGate};
+use crate::config::change::metrics::{MetricResult, Reading, ServiceReading};
+use crate::config::change::observation::{
+    Instance, Listeners, Observation, Registrar, Signal, SignalKind, Survey,
+};
 use crate::config::change::plan::{Plan, Stage};
 use crate::config::change::selection::ClientId;
 use crate::config::change::{Change, ChangeAction, ChangeState, Reason};
 use crate::key::{DEFAULT_GROUP, ServiceKey};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// In seconds.
+pub const FOREVER: u64 = 1 << 20;
+
 /// What an application does when it gets the new content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reaction {
     Works,
     Exits,
+    /// Deregisters, and exits.
+    Stops,
     /// Exits after `up` seconds, and is restarted after `down` seconds.
     Loops {
         up: u64,
@@ -24,6 +31,15 @@ pub enum Reaction {
     Sickens,
     /// Never confirms the new content.
     Hangs,
+}
+
+/// How the applications connect, exit and come back.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Style {
+    pub uses_http: bool,
+    pub changes_address: bool,
+    /// Whether an application in a crash loop deregisters first.
+    pub loops_gracefully: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -36,6 +52,12 @@ pub struct App {
     /// The second in which it got the new content.
     pub reached_at: Option<u64>,
     pub connected_ms: u64,
+    /// Whether it has moved to another node since it started.
+    pub has_moved: bool,
+    /// The second in which its process starts or has started.
+    pub starts_at: u64,
+    /// The second since which this process has had the new content.
+    updated_at: Option<u64>,
 }
 
 /// Builds stages from (clients, percent) pairs.
@@ -50,8 +72,10 @@ pub struct Fleet {
     pub gate: RolloutGate,
     pub second: u64,
     pub is_node_down: bool,
-    /// The result of the metric conditions. `None` if Prometheus never answers.
-    pub metrics: Option<Option<Finding>>,
+    pub style: Style,
+    /// The reading of a service in a second. `None` if Prometheus never answers.
+    pub metrics: Option<fn(&str, u64) -> Reading>,
+    signals: BTreeSet<Signal>,
     /// The most running applications that have had the new content, by stage.
     pub peak_reach: BTreeMap<u32, usize>,
     started: usize,
@@ -77,6 +101,8 @@ impl Fleet {
             second: 0,
             is_node_down: false,
             metrics: None,
+            style: Style::default(),
+            signals: BTreeSet::new(),
             peak_reach: BTreeMap::new(),
             started: 0,
             services: BTreeSet::new(),
@@ -96,13 +122,16 @@ impl Fleet {
                 instance_ip,
                 reaction,
                 reached_at: None,
+                has_moved: false,
+                starts_at: self.second,
+                updated_at: None,
                 connected_ms,
             });
         }
         self.services.extend((!service.is_empty()).then_some(service));
     }
 
-    fn unix_ms(&self) -> u64 {
+    pub fn unix_ms(&self) -> u64 {
         (3_600 + self.second) * 1_000
     }
 
@@ -124,36 +153,92 @@ impl Fleet {
         self.apps.iter().filter(|app| app.reached_at.is_some()).count()
     }
 
+    fn signal(&mut self, kind: SignalKind, index: usize) {
+        let app = &self.apps[index];
+        let is_sent = (self.style.uses_http || kind == SignalKind::Deregistered)
+            && (!app.service.is_empty() || kind == SignalKind::PollAborted);
+        let signal = Signal { kind, client: app.id.clone(), unix_ms: self.unix_ms() };
+        self.signals.extend(is_sent.then_some(signal));
+    }
+
+    /// Ends the process of an application, and starts another after `down` seconds.
+    pub fn restart(&mut self, index: usize, down: u64, is_graceful: bool) {
+        if is_graceful && self.apps[index].starts_at <= self.second {
+            self.signal(SignalKind::Deregistered, index);
+        }
+        self.signal(SignalKind::PollAborted, index);
+
+        if self.style.changes_address {
+            self.start(1, self.apps[index].service, self.apps[index].reaction);
+            self.apps.swap_remove(index);
+        }
+        let connected_ms = self.unix_ms() + down * 1_000;
+        let app = &mut self.apps[index];
+        *app = App {
+            connected_ms,
+            starts_at: self.second + down,
+            updated_at: None,
+            has_moved: false,
+            ..app.clone()
+        };
+    }
+
+    /// Ends the first applications for good.
+    pub fn stop(&mut self, count: usize, is_graceful: bool) {
+        (0..count).for_each(|index| self.restart(index, FOREVER, is_graceful));
+        self.apps.drain(..count);
+    }
+
+    fn react(&mut self, index: usize) {
+        let app = &mut self.apps[index];
+        if app.starts_at <= self.second && self.replicas.content_for("a", &app.id).unwrap() == "1" {
+            app.reached_at.get_or_insert(self.second);
+            let age = self.second - *app.updated_at.get_or_insert(self.second);
+            match app.reaction {
+                Reaction::Exits => self.restart(index, FOREVER, false),
+                Reaction::Stops => self.restart(index, FOREVER, true),
+                Reaction::Loops { up, down } if age >= up => {
+                    self.restart(index, down, self.style.loops_gracefully);
+                }
+                _ => {}
+            }
+        }
+        if self.apps[index].starts_at == self.second {
+            self.signal(SignalKind::Registered, index);
+        }
+    }
+
+    fn read_metrics(&self, change: &Change, observed: &Observation) -> Option<MetricResult> {
+        let read = self.metrics?;
+        let stage = change.progress.stage;
+        let services = observed.subjects.iter().filter(|it| {
+            !it.is_config() && (stage == 0 || observed.selected_count(change, it) > 0)
+        });
+        let readings = services.map(|it| ServiceReading {
+            condition: 0,
+            subject: it.id,
+            name: it.name.clone(),
+            is_service: true,
+            reading: read(&it.name, self.second),
+        });
+        Some(MetricResult { stage, asked_ms: self.second * 1_000, readings: readings.collect() })
+    }
+
     fn survey(&mut self) -> Survey {
+        (0..self.apps.len()).for_each(|index| self.react(index));
+
         let key = |service: &str| ServiceKey::new("n", DEFAULT_GROUP, service).unwrap();
-        let mut survey = Survey { unix_ms: self.unix_ms(), ..Survey::default() };
-        for app in &mut self.apps {
-            let has_new_content = self.replicas.content_for("a", &app.id).unwrap() == "1";
-            let age =
-                has_new_content.then(|| self.second - *app.reached_at.get_or_insert(self.second));
+        let mut survey = Survey { signals: std::mem::take(&mut self.signals), ..Survey::default() };
+        for app in self.apps.iter().filter(|app| app.starts_at <= self.second) {
+            let has_new_content = app.updated_at.is_some();
             let reaction = if has_new_content { app.reaction } else { Reaction::Works };
-            let is_down = match reaction {
-                Reaction::Loops { up, down } => age.is_some_and(|age| age % (up + down) >= up),
-                _ => app.reaction == Reaction::Exits && app.reached_at.is_some(),
-            };
-            if is_down {
-                continue;
-            }
-
-            if let (Reaction::Loops { up, down }, Some(age @ 1..)) = (reaction, age)
-                && age % (up + down) == 0
-            {
-                app.connected_ms = survey.unix_ms;
-            }
-
-            let connected_ms = Some(app.connected_ms);
-            let updated = (has_new_content && reaction != Reaction::Hangs).into();
             survey.listeners.push(Listeners {
                 client: app.id.clone(),
                 item: 0,
                 total: 1,
-                updated,
-                connected_ms,
+                updated: (has_new_content && reaction != Reaction::Hangs).into(),
+                connected_ms: (!self.style.uses_http).then_some(app.connected_ms),
+                is_resumed: app.has_moved,
             });
             if !app.service.is_empty() && reaction != Reaction::Sickens {
                 let registrar = Registrar::Connection(app.id.clone());
@@ -183,16 +268,17 @@ impl Fleet {
         *peak = reach.max(*peak);
 
         let now_ms = self.second * 1_000;
-        let metrics =
-            self.metrics.clone().map(|failure| MetricResult { asked_ms: now_ms, failure });
+        let observed = &Observation::new(change, survey);
+        let metrics = self.read_metrics(change, observed);
         let input = GateInput {
             change,
-            observed: &Observation::new(change, survey),
+            observed,
             metrics: metrics.as_ref(),
             cluster: self.replicas.cluster,
             now_ms,
         };
         if let Some((step, _)) = self.gate.next_step(&input) {
+            self.replicas.extras.gate = self.gate.record();
             self.replicas.apply_step(change, step).unwrap();
         }
         self.second += 1;
@@ -217,27 +303,31 @@ impl Fleet {
         (change.state, change.events.last().unwrap().reason)
     }
 
+    pub fn failed_applications(&self) -> u32 {
+        self.change().extras.gate.unwrap().failed_applications
+    }
+
     pub fn blocker(&self) -> String {
         self.gate.status().blocker.as_ref().map(ToString::to_string).unwrap_or_default()
     }
 
     /// Replaces all applications, `batch` at a time. New ones need `startup` seconds. With `surge`,
     /// old ones stop only when their successors run.
-    pub fn deploy(&mut self, batch: usize, startup: u64, surge: bool) {
+    pub fn deploy(&mut self, batch: usize, startup: u64, surge: bool, is_graceful: bool) {
         let mut remaining = self.apps.len();
         while remaining > 0 {
             let count = batch.min(remaining);
             let old = self.apps[..count].to_vec();
             remaining -= count;
             if !surge {
-                self.apps.drain(..count);
+                self.stop(count, is_graceful);
             }
 
             self.run(startup);
             old.iter().for_each(|app| self.start(1, app.service, app.reaction));
             self.run(2);
             if surge {
-                self.apps.drain(..count);
+                self.stop(count, is_graceful);
             }
         }
     }

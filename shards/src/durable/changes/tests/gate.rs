@@ -1,13 +1,12 @@
-//! The decisions of the gate for whole fleets. `NACRE_CHANGE_SEEDS` sets the number of seeds.
+//! The decisions of the gate for whole fleets.
 
-use super::fleet::{Fleet, Reaction, plan};
-use crate::config::change::finding::{Finding, FindingCode};
+use super::fleet::{FOREVER, Fleet, Reaction, plan};
 use crate::config::change::gate::Step;
 use crate::config::change::limits::SELECTED_MAX;
+use crate::config::change::metrics::Reading;
 use crate::config::change::plan::{AddressBaseline, Plan, ServiceName};
 use crate::config::change::selection::ALL_CLIENTS;
 use crate::config::change::{ChangeAction, ChangeState, Reason};
-use crate::sim::random::Random;
 
 const STAGES: [(u32, u32); 3] = [(1, 0), (0, 50), (0, 100)];
 
@@ -61,13 +60,15 @@ fn failing_canary_is_rolled_back_in_the_first_stage() {
 }
 
 #[test]
-fn crash_loop_never_passes() {
-    for (up, down, outcome) in
-        [(8, 0, ChangeState::Paused), (8, 2, ChangeState::Paused), (25, 6, ROLLED_BACK.0)]
-    {
-        let mut fleet = orders(2, Reaction::Loops { up, down });
-        assert_eq!((fleet.finish().0, fleet.reached()), (outcome, 1), "{up} s up, {down} s down");
-        assert!(fleet.change().events.len() <= 5, "{:?}", fleet.change().events);
+fn crash_loop_is_rolled_back_however_fast_it_restarts() {
+    for (up, down) in [(8, 0), (8, 2), (25, 6)] {
+        for uses_http in [false, true] {
+            let mut fleet = orders(2, Reaction::Loops { up, down });
+            fleet.style.uses_http = uses_http;
+
+            assert_eq!((fleet.finish(), fleet.reached()), (ROLLED_BACK, 1), "{up} {down}");
+            assert_eq!(fleet.failed_applications(), 1);
+        }
     }
 }
 
@@ -79,13 +80,104 @@ fn loss_of_a_fifth_of_a_service_pauses() {
     assert_eq!(fleet.finish(), paused(Reason::InstancesLost));
 }
 
+/// A fleet 10 s into its only stage, which selects all applications for 30 s.
+fn baking(count: usize) -> Fleet {
+    let mut fleet = Fleet::new(plan(&[(0, 100)], 30));
+    fleet.start(count, "orders", Reaction::Works);
+    fleet.run(10);
+    fleet
+}
+
 #[test]
-fn successors_from_just_before_the_rollout_replace_old_instances() {
-    let mut fleet = orders(4, Reaction::Works);
-    fleet.apps[..2].iter_mut().for_each(|app| app.connected_ms = 0);
-    fleet.run(70);
-    fleet.apps.drain(..2);
+fn single_crash_restarts_the_bake_time_and_is_reported() {
+    let mut fleet = baking(4);
+    fleet.restart(0, 5, false);
+    assert_eq!((fleet.finish(), fleet.second, fleet.failed_applications()), (COMPLETED, 46, 1));
+}
+
+#[test]
+fn moving_to_another_node_is_no_restart() {
+    let mut fleet = baking(4);
+    let unix_ms = fleet.unix_ms();
+    for app in &mut fleet.apps {
+        app.connected_ms = unix_ms;
+        app.has_moved = true;
+    }
+    assert_eq!((fleet.finish(), fleet.second, fleet.failed_applications()), (COMPLETED, 32, 0));
+}
+
+#[test]
+fn vanished_application_blocks_until_its_number_is_made_up() {
+    let mut fleet = baking(20);
+    fleet.stop(1, false);
+    fleet.run(200);
+    assert_eq!(fleet.state(), paused(Reason::InstancesLost));
+
+    fleet.start(1, "orders", Reaction::Works);
     assert_eq!(fleet.finish(), COMPLETED);
+}
+
+#[test]
+fn crashes_during_a_scale_up_pause_unless_the_plan_expects_replacements() {
+    for (replace_seconds, outcome) in
+        [(0, (paused(Reason::InstancesLost), 3)), (60, (COMPLETED, 0))]
+    {
+        let mut fleet = Fleet::new(Plan { replace_seconds, ..plan(&[(0, 100)], 30) });
+        fleet.start(6, "orders", Reaction::Works);
+        fleet.run(5);
+        fleet.start(3, "orders", Reaction::Works);
+        fleet.run(5);
+
+        fleet.stop(3, false);
+        assert_eq!((fleet.finish(), fleet.failed_applications()), outcome);
+    }
+}
+
+#[test]
+fn exceptions_of_a_large_service_do_not_cover_workers() {
+    for (service, outcome) in [("orders", COMPLETED), ("", paused(Reason::InstancesLost))] {
+        let mut fleet = Fleet::new(plan(&[(0, 100)], 10));
+        fleet.start(60, "orders", Reaction::Works);
+        fleet.start(1, service, Reaction::Exits);
+        fleet.run(80);
+        assert_eq!(fleet.state(), outcome);
+    }
+}
+
+#[test]
+fn failures_outlast_an_election() {
+    let mut fleet = baking(4);
+    fleet.restart(0, 1, false);
+    fleet.run(10);
+    fleet.elect_leader();
+    fleet.run(20);
+
+    fleet.restart(1, 1, false);
+    assert_eq!((fleet.finish(), fleet.failed_applications()), (ROLLED_BACK, 2));
+}
+
+#[test]
+fn failures_of_the_whole_fleet_are_not_blamed_on_the_change() {
+    let mut fleet = orders(12, Reaction::Works);
+    fleet.run(40);
+    (0..12).for_each(|index| fleet.restart(index, 5, false));
+    assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 6));
+}
+
+#[test]
+fn content_that_stops_applications_does_not_work_through_the_service() {
+    let mut fleet = orders(10, Reaction::Stops);
+    assert_eq!((fleet.finish(), fleet.reached()), (ROLLED_BACK, 2));
+}
+
+#[test]
+fn job_and_starting_application_only_delay_the_stage() {
+    let mut fleet = baking(4);
+    fleet.start(2, "", Reaction::Works);
+    fleet.run(8);
+    fleet.apps[4].service = "orders";
+    fleet.restart(5, FOREVER, false);
+    assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
 }
 
 #[test]
@@ -179,25 +271,44 @@ fn slow_replacement_needs_a_longer_replace_time() {
         let mut fleet = Fleet::new(Plan { replace_seconds, ..plan(&STAGES, 60) });
         fleet.start(4, "orders", Reaction::Works);
         fleet.run(3);
-        fleet.deploy(1, 90, false);
+        fleet.deploy(1, 90, false, false);
         assert_eq!(fleet.finish(), outcome);
     }
 }
 
 #[test]
-fn conditions_roll_back_when_violated_and_pause_without_data() {
-    let finding = |code| Some(Some(Finding::new(code, &[&"errors < 1", &"2"])));
-    for (metrics, outcome, reached) in [
-        (Some(None), COMPLETED, 4),
-        (finding(FindingCode::ConditionViolated), (ROLLED_BACK.0, Reason::ConditionViolated), 1),
-        (finding(FindingCode::NoMetrics), paused(Reason::NoMetrics), 1),
-        (None, paused(Reason::NoMetrics), 1),
-    ] {
+fn conditions_are_judged_for_each_service() {
+    use Reading::{Empty, Holds, Violated};
+    type Source = fn(&str, u64) -> Reading;
+    let violated = (ROLLED_BACK.0, Reason::ConditionViolated);
+    let no_metrics = paused(Reason::NoMetrics);
+
+    let cases: [(&str, Source, _); 10] = [
+        ("healthy", |_, _| Holds, COMPLETED),
+        ("errors", |it, at| if it == "pay" && at > 5 { Violated(2.0) } else { Holds }, violated),
+        ("hangs", |it, at| if it == "pay" && at > 0 { Empty } else { Holds }, no_metrics),
+        ("never scraped", |it, _| if it == "pay" { Empty } else { Holds }, COMPLETED),
+        ("matches nothing", |_, _| Empty, no_metrics),
+        ("unavailable", |_, _| Reading::Unknown("down".into()), no_metrics),
+        ("failed scrape", |_, at| if at / 15 == 1 { Violated(0.0) } else { Holds }, COMPLETED),
+        ("fix", |_, at| if at < 45 { Violated(2.0) } else { Holds }, COMPLETED),
+        ("no fix", |_, _| Violated(2.0), violated),
+        (
+            "flaps",
+            |_, at| if at % 20 == 9 { Violated(2.0) } else { Holds },
+            paused(Reason::NoEvidence),
+        ),
+    ];
+    for (name, source, outcome) in cases {
         let conditions = vec!["errors < 1".into()];
-        let mut fleet = Fleet::new(Plan { conditions, ..plan(&STAGES, 30) });
-        fleet.start(4, "orders", Reaction::Works);
-        fleet.metrics = metrics;
-        assert_eq!((fleet.finish(), fleet.reached()), (outcome, reached));
+        let mut fleet = Fleet::new(Plan { conditions, ..plan(&[(0, 100)], 30) });
+        fleet.start(2, "orders", Reaction::Works);
+        fleet.start(2, "pay", Reaction::Works);
+        fleet.metrics = Some(source);
+
+        fleet.run(3);
+        fleet.elect_leader();
+        assert_eq!(fleet.finish(), outcome, "{name}");
     }
 }
 
@@ -235,44 +346,5 @@ fn rollout_of_version_5_keeps_its_clients_and_its_gate() {
 
         fleet.apps.iter_mut().for_each(|app| app.reaction = reaction);
         assert_eq!(fleet.finish(), outcome);
-    }
-}
-
-/// Starts a rollout, and a deployment with a batch of at most a quarter of the applications.
-fn deploy_at_random(seed: u64, reaction: Reaction) -> (Fleet, String) {
-    let mut random = Random::new(seed);
-    let count = random.pick(&[2_usize, 3, 4, 8, 20]);
-    let batch = random.pick(&[1, count.div_ceil(4)]);
-    let surge = random.chance(50);
-    let startup = random.pick(if surge { &[1, 5, 20, 45] } else { &[1, 3, 5, 8] });
-    let delay = random.pick(&[1, 5, 25, 35, 70]);
-
-    let mut fleet = orders(count, reaction);
-    fleet.run(delay);
-    fleet.deploy(batch, startup, surge);
-    let case = format!("{count} in batches of {batch} after {delay} s, {startup} s, surge {surge}");
-    (fleet, case)
-}
-
-fn seeds() -> std::ops::Range<u64> {
-    0..std::env::var("NACRE_CHANGE_SEEDS").map_or(40, |seeds| seeds.parse().unwrap())
-}
-
-#[test]
-fn good_change_completes_during_a_deployment() {
-    for seed in seeds() {
-        let (mut fleet, case) = deploy_at_random(seed, Reaction::Works);
-        assert_eq!(fleet.finish(), COMPLETED, "{case}, at {} s", fleet.second);
-    }
-}
-
-#[test]
-fn bad_change_is_rolled_back_during_a_deployment() {
-    let loops = |up, down| Reaction::Loops { up, down };
-    for seed in seeds() {
-        for reaction in [Reaction::Exits, Reaction::Sickens, loops(5, 5), loops(15, 20)] {
-            let (mut fleet, case) = deploy_at_random(seed, reaction);
-            assert_eq!(fleet.finish(), ROLLED_BACK, "{case}: {reaction:?}");
-        }
     }
 }

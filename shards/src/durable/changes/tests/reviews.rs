@@ -4,9 +4,9 @@ use super::fixture::{Replicas, policy, rollout_plan};
 use super::fleet::plan;
 use crate::config::change::ChangeAction::*;
 use crate::config::change::gate::Step;
-use crate::config::change::losses::Baseline;
 use crate::config::change::plan::Plan;
 use crate::config::change::policy::Policy;
+use crate::config::change::record::{Baseline, Coverage, Failures, GateRecord};
 use crate::config::change::selection::{Selection, rollout_position};
 use crate::config::change::{Change, ChangeState, Reason};
 use crate::durable::Table;
@@ -154,6 +154,39 @@ fn version_6_encodings_match_the_fixture() {
     replicas.apply_step(&replicas.change(1), step).unwrap();
     replicas.restart();
 
+    assert_matches_fixture(&replicas, include_str!("version-6.txt"));
+}
+
+#[test]
+fn version_8_encodings_match_the_fixture() {
+    let mut replicas = Replicas::new(&["other"], policy(1));
+    replicas.extras.overrides = vec![0];
+    let change = replicas.save_draft("ann", None, &[("a", "1")], Some(plan(&[(1, 0)], 60)));
+    replicas.apply_action("ann", &change.unwrap(), Publish).unwrap();
+
+    replicas.extras.gate = Some(GateRecord {
+        failed_applications: 1,
+        failures: vec![Failures { subject: 7, selected: 2, control_thousandths: 250 }],
+        coverage: vec![Coverage { condition: 0, subject: 7, was_violated: true }],
+    });
+    replicas.apply_step(&replicas.change(1), Step::Resume).unwrap();
+    replicas.restart();
+
+    assert_matches_fixture(&replicas, include_str!("version-8.txt"));
+}
+
+#[test]
+fn minimum_plan_applies_to_an_override() {
+    let minimum_stages = plan(&[(1, 0)], 60).stages;
+    let mut replicas = Replicas::new(&["other"], Policy { minimum_stages, ..policy(1) });
+    replicas.extras.overrides = vec![0];
+    let change = replicas.save_draft("ann", None, &[("p", "1")], None).unwrap();
+
+    replicas.apply_action("bo", &change, Approve).unwrap();
+    assert_eq!(replicas.apply_action("ann", &change, Publish), Err(Code::AccessDenied));
+}
+
+fn assert_matches_fixture(replicas: &Replicas, fixture: &str) {
     let commands = replicas.commands.iter().map(|it| format!("command {}\n", hex::encode(it)));
     let records =
         replicas.records.iter().filter(|it| [Table::Change, Table::Gray].contains(&it.0.0));
@@ -161,5 +194,5 @@ fn version_6_encodings_match_the_fixture() {
         format!("{table:?} {} {}\n", hex::encode(key), hex::encode(value))
     });
     let lines: String = commands.chain(records).collect();
-    assert!(lines == include_str!("version-6.txt"), "\n{lines}");
+    assert!(lines == fixture, "\n{lines}");
 }

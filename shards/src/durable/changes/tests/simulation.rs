@@ -128,7 +128,7 @@ impl Simulation {
     fn survey(&mut self, change: &Change, is_slow: bool) -> (Survey, bool) {
         let (mut survey, mut has_crashed) = (Survey::default(), false);
         let staged: Vec<_> =
-            change.items.iter().enumerate().filter(|it| it.1.is_staged()).collect();
+            change.items.iter().enumerate().filter(|it| it.1.is_update()).collect();
         for ip in CLIENTS {
             let is_selected = change.selects(&client(ip));
             let mut contents =
@@ -145,6 +145,7 @@ impl Simulation {
                 total: 1,
                 updated,
                 connected_ms: None,
+                is_resumed: false,
             };
             survey.listeners.extend(staged.iter().map(|it| listeners(it.0)));
         }
@@ -203,7 +204,7 @@ impl Simulation {
             assert!(items.len() <= 1 && items.iter().all(|it| it.1.base == *formal), "C7");
             for ip in CLIENTS {
                 let staged =
-                    items.iter().find(|(it, item)| item.is_staged() && it.selects(&client(ip)));
+                    items.iter().find(|(it, item)| item.is_update() && it.selects(&client(ip)));
                 let expected = staged.map_or(*formal, |(_, item)| item.md5);
                 assert_eq!(md5(self.replicas.served_content(data_id, ip)), expected, "C5, C6");
             }

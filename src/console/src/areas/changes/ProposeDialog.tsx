@@ -6,8 +6,16 @@ import { useQuery } from "@/lib/query";
 import { type ResourceKey, navigate } from "@/lib/router";
 import { Alert, FormDialog, SelectField, openDialog, toast } from "@/ui";
 import { changedDetails } from "../configs/Diff";
-import { type Config, type Version, getConfig, isConflict, keyOfRow } from "../configs/api";
+import {
+  type Config,
+  type Version,
+  detailsOf,
+  getConfig,
+  isConflict,
+  keyOfRow,
+} from "../configs/api";
 import { CommentField, isCommentTooLong } from "../configs/comment";
+import { getConfigSources } from "../sharing/api";
 import { WriteImpact } from "../sharing/parts";
 import { EditDiff, EditHeading } from "./EditDiff";
 import { PlanFields, toPlan, toPlanForm } from "./PlanFields";
@@ -36,9 +44,21 @@ export const editOf = (key: ResourceKey, before: Config | null, after: Version |
 const hasEffect = ({ before, after }: Edit) =>
   before?.content !== after?.content || changedDetails(before, after ?? {}).length > 0;
 
-/** Creations and deletions are applied only when a rollout completes. */
-export const canBeStaged = ({ before, after }: Edit) =>
-  before !== null && after !== null && before.content !== after.content;
+/** Deletions, and creations that override nothing, are applied only when a rollout completes. */
+export const canBeStaged = ({ before, after, baseMd5 }: Edit) =>
+  before !== null && after !== null && (before.content !== after.content || !baseMd5);
+
+/** A new configuration that overrides a linked one is compared with what its clients receive. */
+async function withLinkedBase(namespace: string, edit: Edit, signal: AbortSignal): Promise<Edit> {
+  if (edit.before || !edit.after) return edit;
+  // `WriteImpact` reports a failure of this request.
+  const linked = await getConfigSources(keyOfRow(namespace, edit), signal).catch(() => null);
+  if (!linked?.content) return edit;
+  return {
+    ...edit,
+    before: { ...detailsOf({ type: linked.type ?? "" }), content: linked.content },
+  };
+}
 
 interface Props {
   namespace: string;
@@ -57,6 +77,10 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
   const [plan, setPlan] = useState(toPlanForm(null));
   const [targetId, setTargetId] = useState("");
   const open = useQuery((signal) => listChanges(namespace, true, signal), []);
+  const compared = useQuery(
+    (signal) => Promise.all(edits.map((edit) => withLinkedBase(namespace, edit, signal))),
+    [],
+  );
   const drafts = open.data?.filter(isEditable) ?? [];
   const target = drafts.find(({ id }) => String(id) === targetId);
   const replaced =
@@ -107,7 +131,9 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
       ) : (
         <>
           <CommentField value={comment} onChange={setComment} />
-          {edits.some(canBeStaged) && <PlanFields value={plan} onChange={setPlan} />}
+          {(compared.data ?? edits).some(canBeStaged) && (
+            <PlanFields value={plan} onChange={setPlan} />
+          )}
         </>
       )}
       {edits.length === 0 && <Alert tone="neutral">{t.nothingToChange}</Alert>}
@@ -115,7 +141,10 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
         <section key={nameOf(edit)} class="change-edit">
           <EditHeading edit={edit} />
           <WriteImpact config={keyOfRow(namespace, edit)} deletes={!edit.after} />
-          <EditDiff namespace={namespace} load={() => edit} />
+          <EditDiff
+            namespace={namespace}
+            load={(signal) => withLinkedBase(namespace, edit, signal)}
+          />
         </section>
       ))}
     </FormDialog>

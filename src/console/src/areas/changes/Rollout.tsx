@@ -89,13 +89,25 @@ function Stages(props: { change: Change; plan: RolloutPlan; observed: ChangeClie
           );
         })}
       </ol>
-      {plan.conditions?.map((condition) => (
+      {plan.conditions?.map((condition, index) => (
         <p key={condition} class="small name">
           <span class="muted">{t.condition}</span> <code>{condition}</code>
+          {observed?.conditions?.[index] && (
+            <>
+              <br />
+              <span class="muted">{t.covers}</span>{" "}
+              {observed.conditions[index].services.join(", ") || "—"}
+            </>
+          )}
         </p>
       ))}
       {plan.replaceSeconds && (
         <p class="muted small">{t.replaceTime(formatDuration(plan.replaceSeconds * 1000))}</p>
+      )}
+      {typeof change.failedApplications === "number" && (
+        <p class="small">
+          <span class="muted">{t.failedApplications}</span> {change.failedApplications}
+        </p>
       )}
       {observed?.services && <Evidence change={change} clients={observed} />}
       {(isDraft(change) || isRollingOut(change)) && <GateLimits />}

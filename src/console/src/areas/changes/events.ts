@@ -25,7 +25,11 @@ const FINDINGS = defineTexts<Record<string, string>>(
     "too-many-services": "客户端的服务超过 {0} 个，请在计划中指定要观察的服务",
     restored: "集群已从备份恢复或经过故障恢复，请继续或回滚",
     "upgrade-pending": "分批发布需要集群版本 {0}，请完成升级",
-    restarting: "{0} 选中的客户端都未能在整个观察时间内保持连接",
+    restarting: "{0} 未能在完整的观察时间内保持稳定",
+    failures: "{0} 选中的应用已失败 {1} 次：{2}",
+    "not-covered": "条件 {0} 没有 {1} 的数据",
+    "range-too-long": "条件 {0} 的时间范围为 {1} 秒，但有批次的观察时间只有 {2} 秒",
+    "already-violated": "{1} 当前已不满足条件 {0}",
   },
 );
 

@@ -225,6 +225,8 @@ export const t = defineTexts(
     conditionsHint:
       'One per line: a PromQL query and a comparison, such as sum(rate(errors_total{instance=~"$addresses:.*"}[1m])) < 1. $addresses matches the selected clients.',
     condition: "Condition:",
+    covers: "Covers:",
+    failedApplications: "Failed applications:",
     replaceSeconds: "Time to replace an instance (s)",
     replaceHint: "Set it if deployments stop an instance long before its successor runs.",
     replaceTime: (duration: string) => `A stopped instance must be replaced within ${duration}.`,
@@ -234,7 +236,7 @@ export const t = defineTexts(
     via: (address: string) => `via ${address}`,
     advanceIsBypass: "A policy requires this stage. Skipping it is recorded as a bypass.",
     gates:
-      "A stage advances when its clients have the content and its bake time has passed. If a service loses its selected instances, or a condition is violated, the change is rolled back. Missing data pauses it. Creations and deletions are applied at the end.",
+      "A stage advances when its clients have run with the content for a whole bake time without a restart. If their failures accumulate, or a condition stays violated, the change is rolled back. Missing data pauses it. Creations and deletions are applied at the end.",
     gateTitle: "What the gate cannot detect",
     gateLimits:
       "It detects crashes, failed health checks and what the metric conditions measure. It does not detect other errors of a running application, or values that are read only at startup.",
@@ -481,6 +483,8 @@ export const t = defineTexts(
     conditionsHint:
       '每行一条，由 PromQL 查询和比较组成，如 sum(rate(errors_total{instance=~"$addresses:.*"}[1m])) < 1。$addresses 匹配已选中的客户端。',
     condition: "条件：",
+    covers: "覆盖的服务：",
+    failedApplications: "失败的应用：",
     replaceSeconds: "实例替换时限（秒）",
     replaceHint: "若部署时旧实例停止很久后新实例才启动，请设置此项。",
     replaceTime: (duration) => `停止的实例须在 ${duration} 内被替换。`,
@@ -490,7 +494,7 @@ export const t = defineTexts(
     via: (address) => `经由 ${address}`,
     advanceIsBypass: "审批策略要求执行本批次，跳过将被记录为紧急发布。",
     gates:
-      "本批客户端收到新内容且观察时间结束后，才会进入下一批。若某个服务选中的实例丢失，或指标条件不满足，则自动回滚；缺少数据时暂停。创建和删除在最后执行。",
+      "本批客户端使用新内容运行完整个观察时间且没有重启，才会进入下一批。若它们的失败不断累积，或指标条件持续不满足，则自动回滚；缺少数据时暂停。创建和删除在最后执行。",
     gateTitle: "自动检查无法发现的问题",
     gateLimits:
       "自动检查能发现进程崩溃、健康检查失败，以及指标条件所度量的问题，无法发现运行中应用的其他错误，也无法发现仅在启动时读取的配置项有误。",

@@ -1,0 +1,161 @@
+//! Follows one application through a rollout, and tells how each of its outages ends.
+
+use super::observation::{Client, Observation, SignalKind};
+use super::selection::{ClientId, Selection};
+use std::collections::BTreeSet;
+
+/// A shorter absence means nothing: an HTTP client is absent between two long polls.
+pub const POLL_GAP_MS: u64 = 3_000;
+
+/// The time that an application gets to reconnect.
+pub const RECONNECT_MS: u64 = 10_000;
+
+/// The time that an application gets to exit after its instance is gone, or to be replaced.
+pub const SHUTDOWN_MS: u64 = 60_000;
+
+/// The circumstances of one observation.
+pub struct Round<'a> {
+    pub observed: &'a Observation,
+    /// The signals that the previous observation did not have: by client, and by address alone.
+    pub signals: BTreeSet<(SignalKind, &'a str, Option<&'a ClientId>)>,
+    pub selection: &'a Selection,
+    /// 0 in the first observation of a leader, and before the first stage.
+    pub now_ms: u64,
+    pub bake_ms: u64,
+    /// The time that the plan allows for a replacement.
+    pub replace_ms: u64,
+    /// Whether absent clients may only be moving to another node.
+    pub may_reconnect: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Exited,
+    Restarted,
+    /// It kept running without a healthy instance.
+    Unhealthy,
+}
+
+#[derive(Debug)]
+pub struct Application {
+    /// Its client when it was last up.
+    client: Client,
+    pub label: String,
+    pub is_selected: bool,
+    pub started_ms: u64,
+    /// Whether it has started or restarted during the rollout.
+    pub is_new: bool,
+    /// The last time at which it was not running with the new content.
+    pub disturbed_ms: u64,
+    pub listened_ms: u64,
+    pub down_since_ms: Option<u64>,
+    /// Whether its group had its full size without it when it went down.
+    pub is_surplus: bool,
+    /// Whether a deployment or the end of a job may explain an exit without a deregistration.
+    pub may_retire: bool,
+    pub has_deregistered: bool,
+    has_aborted_poll: bool,
+    has_registered_again: bool,
+    signalled_ms: u64,
+}
+
+impl Application {
+    pub fn new(client: &Client, label: &str, is_selected: bool, round: &Round<'_>) -> Self {
+        Self {
+            client: client.clone(),
+            label: label.to_owned(),
+            is_selected,
+            started_ms: round.now_ms,
+            is_new: round.now_ms > 0 && !round.may_reconnect,
+            disturbed_ms: round.now_ms,
+            listened_ms: round.now_ms,
+            down_since_ms: None,
+            is_surplus: false,
+            may_retire: false,
+            has_deregistered: false,
+            has_aborted_poll: false,
+            has_registered_again: false,
+            signalled_ms: 0,
+        }
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.down_since_ms.is_none()
+    }
+
+    pub fn has_new_content(&self) -> bool {
+        self.client.has_new_content()
+    }
+
+    fn apply_signals(&mut self, round: &Round<'_>) {
+        let Client { id, instance_ips, connected_ms, .. } = &self.client;
+        let has = |kind| {
+            round.signals.contains(&(kind, id.address.as_str(), Some(id)))
+                || instance_ips.iter().any(|ip| round.signals.contains(&(kind, ip.as_str(), None)))
+        };
+        let deregistered = has(SignalKind::Deregistered);
+        let aborted = connected_ms.is_none() && has(SignalKind::PollAborted);
+        let registered = connected_ms.is_none() && has(SignalKind::Registered);
+
+        let keeps = !self.is_up() || round.now_ms < self.signalled_ms + RECONNECT_MS;
+        self.has_deregistered = deregistered || (keeps && self.has_deregistered);
+        self.has_aborted_poll = aborted || (keeps && self.has_aborted_poll);
+        self.has_registered_again =
+            self.has_aborted_poll && (registered || self.has_registered_again);
+
+        if deregistered || aborted {
+            self.signalled_ms = round.now_ms;
+        }
+        if aborted || registered {
+            self.disturbed_ms = round.now_ms;
+        }
+    }
+
+    /// Applies an observation in which it listens, and has its healthy instance.
+    pub fn observe_up(&mut self, client: &Client, round: &Round<'_>) -> Option<Outcome> {
+        self.apply_signals(round);
+        let has_reconnected = client.connected_ms > self.client.connected_ms;
+        let is_same_count = client.applications <= self.client.applications;
+        let down_ms = self.down_since_ms.map_or(0, |since_ms| round.now_ms - since_ms);
+
+        // A new process reads its configs, whereas one that has moved only listens again.
+        let is_new_process = has_reconnected && !client.is_resumed;
+        let has_stayed_away = client.instance_ips.is_empty() && down_ms >= POLL_GAP_MS;
+        if (is_new_process && is_same_count)
+            || self.has_registered_again
+            || (self.has_aborted_poll && has_stayed_away)
+        {
+            return Some(Outcome::Restarted);
+        }
+
+        let was_unhealthy =
+            !has_reconnected && self.down_since_ms.is_some_and(|ms| self.listened_ms >= ms);
+        if was_unhealthy && self.has_deregistered {
+            return Some(Outcome::Restarted);
+        }
+        if was_unhealthy && down_ms >= RECONNECT_MS {
+            return Some(Outcome::Unhealthy);
+        }
+
+        let had_content = self.is_selected && self.has_new_content() && client.has_new_content();
+        if was_unhealthy || is_new_process || !had_content {
+            self.disturbed_ms = round.now_ms;
+        }
+        self.client.clone_from(client);
+        self.listened_ms = round.now_ms;
+        self.down_since_ms = None;
+        None
+    }
+
+    /// Applies any other observation. `client` is what still listens at its address.
+    pub fn observe_down(&mut self, client: Option<&Client>, round: &Round<'_>) -> Option<Outcome> {
+        self.apply_signals(round);
+        let down_ms = round.now_ms - *self.down_since_ms.get_or_insert(round.now_ms);
+
+        if client.is_some_and(|client| client.applications >= self.client.applications) {
+            self.listened_ms = round.now_ms;
+            return (down_ms >= SHUTDOWN_MS.max(round.replace_ms)).then_some(Outcome::Unhealthy);
+        }
+        (round.now_ms >= self.listened_ms + RECONNECT_MS).then_some(Outcome::Exited)
+    }
+}

@@ -1,0 +1,308 @@
+//! Counts the applications of one service, or those of one config that have no instance, for the
+//! two rules of the gate: [`Group::undisturbed_ms`] and [`Group::has_too_many_failures`].
+
+use super::application::{Application, Outcome, POLL_GAP_MS, RECONNECT_MS, Round, SHUTDOWN_MS};
+use super::observation::Subject;
+use super::record::{Baseline, Failures};
+use super::selection::Selection;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One in this many selected applications may be disturbed or missing.
+const APPLICATIONS_PER_EXCEPTION: u32 = 50;
+
+#[derive(Debug, Default)]
+pub struct Group {
+    /// Empty if this leader has never seen the subject.
+    pub name: String,
+    pub is_config: bool,
+    /// By position, and by a number among the applications that share it.
+    members: BTreeMap<(u64, u32), Application>,
+    /// The number of applications when the rollout began.
+    initial_size: u32,
+    is_inherited: bool,
+    /// How many selected applications must be up. Only a stop lowers it.
+    expected: u32,
+    /// The highest value of `expected`.
+    pub peak: u32,
+    /// As in [`Baseline`].
+    listed: u32,
+    /// Whether a node failure may explain the missing applications.
+    is_uncertain: bool,
+    /// When a selected application was last up, if one ever was.
+    served_ms: Option<u64>,
+    /// When selected applications have left, within the bake time.
+    departures_ms: Vec<u64>,
+    /// The address of the last one.
+    last_departed: Option<String>,
+    /// The stops of selected applications, less those of the others.
+    excess_stops: i32,
+    /// New applications that have soon stopped. If others follow them, they are restarting again.
+    early_stops: Vec<(u64, Application)>,
+    pub failures: Failures,
+    /// The addresses of the selected applications that have failed, by position.
+    pub failed: BTreeMap<u64, String>,
+}
+
+impl Group {
+    /// Continues with what the previous leader has recorded.
+    pub fn from_baseline(baseline: &Baseline) -> Self {
+        Self {
+            initial_size: baseline.total,
+            is_inherited: true,
+            expected: baseline.selected,
+            listed: baseline.listed,
+            served_ms: (baseline.selected > 0).then_some(0),
+            ..Self::default()
+        }
+    }
+
+    pub fn baseline(&self, subject: u64, selection: &Selection) -> Baseline {
+        let selected = self.expected.max(self.count(|at, it| it.is_up() && selection.contains(at)));
+        Baseline { subject, selected, total: self.initial_size, listed: self.listed }
+    }
+
+    fn count(&self, matches: impl Fn(u64, &Application) -> bool) -> u32 {
+        self.members.iter().filter(|((position, _), it)| matches(*position, it)).count() as u32
+    }
+
+    fn selected_up(&self) -> u32 {
+        self.count(|_, it| it.is_selected && it.is_up())
+    }
+
+    pub fn positions(&self) -> impl Iterator<Item = u64> {
+        self.members.keys().map(|(position, _)| *position)
+    }
+
+    /// Applies an observation. `subject` is `None` if the service no longer exists. The clients in
+    /// `excluded` belong to other groups.
+    pub fn update(
+        &mut self,
+        subject: Option<&Subject>,
+        excluded: &BTreeSet<u64>,
+        round: &Round<'_>,
+    ) {
+        let shares = subject.iter().flat_map(|subject| &subject.shares);
+        let own = shares.clone().filter(|share| !excluded.contains(&share.position));
+        let up: BTreeMap<_, _> = own
+            .flat_map(|it| (0..it.count).map(move |number| ((it.position, number), &*it.label)))
+            .collect();
+        if round.now_ms == 0 && !self.is_inherited {
+            self.initial_size = up.len() as u32;
+        }
+
+        // An application may fail between its selection and this observation.
+        for ((position, _), member) in self.members.iter_mut().filter(|(_, it)| it.is_up()) {
+            member.is_selected = round.selection.contains(*position);
+        }
+        self.expected = self.expected.max(self.selected_up());
+
+        let listed = subject.map_or(0, |subject| subject.listed);
+        let is_confirmed = self.listed.saturating_sub(listed) >= self.missing().max(1);
+        self.is_uncertain =
+            round.may_reconnect && (round.observed.has_incomplete_lists || !is_confirmed);
+
+        self.release(excluded, up.len() as u32);
+        self.observe(&up, round);
+
+        self.expected = self.expected.max(self.selected_up());
+        self.peak = self.peak.max(self.expected);
+        self.departures_ms.retain(|at_ms| round.now_ms < at_ms + round.bake_ms);
+        if self.missing() == 0 && !round.may_reconnect {
+            self.listed = listed;
+        }
+        let is_served = shares.clone().any(|share| round.selection.contains(share.position));
+        if is_served || (self.served_ms.is_none() && self.expected > 0) {
+            self.served_ms = Some(round.now_ms);
+        }
+    }
+
+    /// Hands over the applications that have registered their first instance.
+    fn release(&mut self, excluded: &BTreeSet<u64>, size: u32) {
+        let mut selected = 0;
+        for (_, member) in self.members.extract_if(.., |(at, _), _| excluded.contains(at)) {
+            let was_initial = member.started_ms == 0 && !self.is_inherited;
+            self.initial_size = self.initial_size.saturating_sub(was_initial.into());
+            selected += u32::from(member.is_selected);
+        }
+        if size >= self.initial_size {
+            self.expected = self.expected.saturating_sub(selected);
+        }
+    }
+
+    fn observe(&mut self, up: &BTreeMap<(u64, u32), &str>, round: &Round<'_>) {
+        let clients = &round.observed.clients;
+        let known = up.keys().filter(|key| self.members.contains_key(key)).count() as u32;
+        let is_recent = |it: &Application| it.is_new && round.now_ms < it.started_ms + SHUTDOWN_MS;
+        let has_successor = self.members.values().any(is_recent);
+
+        let mut ended = Vec::new();
+        for (key @ (position, number), member) in &mut self.members {
+            if member.is_up() {
+                // A deployment retires an old application, and a job ends by itself.
+                let may_leave = if member.is_new { self.is_config } else { has_successor };
+                member.is_surplus = known >= self.initial_size;
+                member.may_retire = member.is_surplus && may_leave;
+            }
+            let outcome = match up.contains_key(key) {
+                true => member.observe_up(&clients[position], round),
+                false => member.observe_down(clients.get(position), round),
+            };
+            // A restart at a shared address counts once.
+            let is_explained = up.contains_key(key)
+                && (round.may_reconnect || up.contains_key(&(*position, number + 1)));
+            if up.contains_key(key) || !self.is_uncertain {
+                ended.extend(outcome.map(|outcome| (*key, outcome, is_explained)));
+            }
+        }
+
+        let others = self.count(|_, it| !it.is_selected);
+        for (key, outcome, is_explained) in ended {
+            let member = self.members.remove(&key).expect("listed above");
+            if !is_explained {
+                self.conclude((key.0, member), outcome, others, round);
+            }
+        }
+        for (key @ (position, _), label) in up {
+            let is_selected = round.selection.contains(*position);
+            let start = || Application::new(&clients[position], label, is_selected, round);
+            self.members.entry(*key).or_insert_with(start);
+        }
+
+        let last_start_ms = self.members.values().map(|it| it.started_ms).max();
+        for (position, member) in std::mem::take(&mut self.early_stops) {
+            if last_start_ms > Some(member.listened_ms) {
+                self.count_failure(position, member, others);
+            } else if round.now_ms < member.listened_ms + SHUTDOWN_MS {
+                self.early_stops.push((position, member));
+            }
+        }
+    }
+
+    /// Decides whether an application has stopped or failed.
+    fn conclude(
+        &mut self,
+        (position, member): (u64, Application),
+        outcome: Outcome,
+        others: u32,
+        round: &Round<'_>,
+    ) {
+        // Without an instance there is nothing to deregister, so a first exit may be a deployment.
+        let may_be_deployed =
+            (self.is_config || round.replace_ms > 0) && outcome != Outcome::Unhealthy;
+        let is_retired = outcome == Outcome::Exited && member.may_retire;
+        let has_stopped = (is_retired && may_be_deployed)
+            || (member.has_deregistered && outcome != Outcome::Unhealthy);
+        if outcome == Outcome::Exited && member.is_selected {
+            self.departures_ms.push(member.listened_ms);
+            self.last_departed = Some(member.label.clone());
+            self.expected = self.expected.saturating_sub(has_stopped.into());
+        }
+        if outcome == Outcome::Exited && has_stopped {
+            self.excess_stops += if member.is_selected { 1 } else { -1 };
+        }
+
+        let is_early = member.is_new && member.listened_ms < member.started_ms + 2 * round.bake_ms;
+        let is_replaced = outcome == Outcome::Exited && member.is_surplus;
+
+        if !has_stopped && is_retired {
+            // A deployment that kills it looks like a crash during a scale-up, so the stage waits.
+            self.failed.extend(member.is_selected.then_some((position, member.label)));
+        } else if !has_stopped && (member.is_new || !may_be_deployed) {
+            self.count_failure(position, member, others);
+        } else if is_early && !is_replaced {
+            self.early_stops.push((position, member));
+        }
+    }
+
+    fn count_failure(&mut self, position: u64, member: Application, others: u32) {
+        if member.is_selected {
+            self.failures.selected += 1;
+            self.failed.insert(position, member.label);
+        } else {
+            self.failures.control_thousandths +=
+                1_000 * u64::from(self.expected) / u64::from(others.max(1));
+        }
+    }
+
+    /// How many selected applications must be up. A service cannot pass with none.
+    pub fn required(&self) -> u32 {
+        let needs_one = !self.is_config && self.initial_size > 0 && self.served_ms.is_some();
+        self.expected.max(needs_one.into())
+    }
+
+    pub fn missing(&self) -> u32 {
+        self.required().saturating_sub(self.selected_up())
+    }
+
+    pub fn exceptions(&self) -> u32 {
+        self.expected / APPLICATIONS_PER_EXCEPTION
+    }
+
+    /// How many selected applications have the new content, and how many are up.
+    pub fn delivery(&self) -> (u32, u32) {
+        let updated = self.count(|_, it| it.is_selected && it.is_up() && it.has_new_content());
+        (updated, self.selected_up())
+    }
+
+    /// The addresses of the selected applications that are down or have failed.
+    pub fn labels(&self) -> impl Iterator<Item = &String> {
+        let down = self.members.values().filter(|it| it.is_selected && !it.is_up());
+        down.map(|it| &it.label).chain(self.failed.values()).chain(&self.last_departed)
+    }
+
+    /// The first rule: for how long the selected applications have run with the new content.
+    pub fn undisturbed_ms(&self, now_ms: u64) -> u64 {
+        let selected = self.members.values().filter(|it| it.is_selected);
+        let times = selected.map(|it| if it.is_up() { it.disturbed_ms } else { now_ms });
+        let mut times: Vec<_> = times.chain(self.departures_ms.iter().copied()).collect();
+
+        times.sort_unstable();
+        times.iter().nth_back(self.exceptions() as usize).map_or(u64::MAX, |at_ms| now_ms - at_ms)
+    }
+
+    /// The second rule. Chance may give the selected applications twice the failures of the others.
+    pub fn has_too_many_failures(&self) -> bool {
+        let limit = if self.peak <= 4 { 2 } else { self.peak.div_ceil(5).max(3) };
+        let explained = (2 * self.failures.control_thousandths).div_ceil(1_000);
+        u64::from(self.failures.selected) >= u64::from(limit) + explained
+    }
+
+    /// Whether no selected application is left, and none has come in time.
+    pub fn is_lost(&self, round: &Round<'_>) -> bool {
+        let stopping = self.count(|_, it| it.is_selected && (it.has_deregistered || it.may_retire));
+        let timeout_ms = if self.expected > stopping { RECONNECT_MS } else { SHUTDOWN_MS };
+        let is_due = |served_ms| round.now_ms >= served_ms + timeout_ms.max(round.replace_ms);
+        self.missing() > 0 && !self.is_uncertain && self.served_ms.is_some_and(is_due)
+    }
+
+    /// Whether it shrinks mostly by selected applications, so that the content may be ending them.
+    pub fn is_draining(&self, allowed_stops: i32) -> bool {
+        self.excess_stops > allowed_stops && self.count(|_, it| it.is_up()) < self.initial_size
+    }
+
+    /// Makes up the number of selected applications. Only new ones replace those that have failed,
+    /// so that a bad change cannot work through the service.
+    pub fn select_replacements(&self, selection: &mut Selection, now_ms: u64) {
+        let remaining = self.count(|position, it| {
+            let is_there = now_ms <= it.listened_ms + POLL_GAP_MS;
+            is_there && selection.contains(position)
+        });
+        let accepts_any = self.expected == 0 && !self.is_draining(1);
+
+        let mut candidates: Vec<_> = self.members.iter().collect();
+        candidates.retain(|((position, _), it)| {
+            it.is_up() && (it.is_new || accepts_any) && !selection.contains(*position)
+        });
+        candidates.sort_by_key(|(_, it)| it.started_ms);
+
+        let wanted = self.required().saturating_sub(remaining) as usize;
+        candidates.iter().rev().take(wanted).for_each(|((at, _), _)| selection.insert(*at));
+    }
+
+    /// Stops waiting for the missing applications, because a person has decided to go on.
+    pub fn accept_losses(&mut self) {
+        self.members.retain(|_, member| member.is_up());
+        self.expected = 0;
+        self.served_ms = None;
+    }
+}
