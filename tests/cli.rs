@@ -10,6 +10,7 @@ mod directory;
 mod messages;
 mod namespaces;
 mod reruns;
+mod rollouts;
 mod services;
 mod sharing;
 mod sites;
