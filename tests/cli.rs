@@ -11,6 +11,7 @@ mod json_outputs;
 mod messages;
 mod namespaces;
 mod reruns;
+mod rollouts;
 mod services;
 mod sharing;
 mod sites;

@@ -8,7 +8,7 @@ use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::config::change::Change;
 use nacre_shards::config::change::observation::{
-    Instance, Listeners, Observation, Registrar, Survey,
+    Instance, Listeners, Observation, Registrar, Signal, SignalKind, Survey,
 };
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
@@ -26,8 +26,7 @@ pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateSta
     .await;
 
     let (replies, unreachable) = peers.into_parts();
-    let unix_ms = api.authenticator.now().unix_ms;
-    let mut survey = Survey { unix_ms, unreachable, ..Survey::default() };
+    let mut survey = Survey { unreachable, ..Survey::default() };
     survey.has_incomplete_lists =
         api.info.members.health().is_some_and(|it| !it.has_complete_lists);
     let local = local.unwrap_or_else(|_| {
@@ -66,8 +65,15 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
                 total: counts.total,
                 updated: counts.updated,
                 connected_ms: counts.connected_ms,
+                is_resumed: counts.is_resumed,
             },
         ));
+
+        for (kind, (address, source), unix_ms) in node.signals {
+            let client = ClientId { address, source };
+            let kind = SignalKind::from_name(&kind);
+            survey.signals.extend(kind.map(|kind| Signal { kind, client, unix_ms }));
+        }
 
         for service in node.services {
             let [namespace, group, name] = &service.name;
