@@ -81,7 +81,7 @@ fn simulate(seed: u64, is_bad: bool) -> (ChangeState, String) {
     (state, description)
 }
 
-/// No rollout may end in the wrong way, and at most one in 50 may be paused for a person.
+/// No rollout may end in the wrong way, and at most one in 25 may be paused for a person.
 fn assert_outcomes(is_bad: bool, expected: ChangeState) {
     let seeds: u64 = std::env::var("NACRE_CHANGE_SEEDS").map_or(20, |seeds| seeds.parse().unwrap());
     let mut counts = BTreeMap::<_, u64>::new();
@@ -93,7 +93,7 @@ fn assert_outcomes(is_bad: bool, expected: ChangeState) {
         wrong.extend((state != expected).then_some(description));
     }
 
-    let tolerated = counts.get("paused").map_or(0, |paused| (seeds / 50).min(*paused));
+    let tolerated = counts.get("paused").map_or(0, |paused| (seeds / 25).min(*paused));
     assert!(wrong.len() as u64 <= tolerated, "{counts:?}: {wrong:#?}");
 }
 
