@@ -12,6 +12,7 @@ use nacre_proto::request::Kind;
 use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
+use nacre_testkit::server::{Server, setting_args};
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -286,4 +287,90 @@ fn every_http_route_checks_its_permission() {
     let users =
         auth.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &auth.admin_token);
     assert_eq!(users.json()["data"]["totalCount"], 4, "{}", users.text());
+}
+
+/// The routes that applications call, apart from `/v3/client` and `/prometheus`.
+const CLIENT_PATHS: [&str; 15] = [
+    "/v1/cs/configs",
+    "/v1/cs/health",
+    "/v1/ns/api/allDomNames",
+    "/v1/ns/api/srvIPXT",
+    "/v1/ns/instance",
+    "/v1/ns/instance/beat",
+    "/v1/ns/instance/list",
+    "/v1/ns/service",
+    "/v1/ns/service/list",
+    "/v2/cs/config",
+    "/v2/ns/instance",
+    "/v2/ns/instance/beat",
+    "/v2/ns/instance/list",
+    "/v2/ns/service",
+    "/v2/ns/service/list",
+];
+
+/// The operations of the console that share the path `/v1/cs/configs` with those of clients.
+const CONSOLE_REQUESTS: [(&str, &str); 8] = [
+    ("GET", "export=true"),
+    ("GET", "exportV2=true"),
+    ("GET", "show=all"),
+    ("GET", "beta=true"),
+    ("POST", "import=true"),
+    ("POST", "clone=true"),
+    ("DELETE", "delType=ids"),
+    ("DELETE", "beta=true"),
+];
+
+fn needs_login(row: &Route, method: &str, [clients, admin, console]: [bool; 3]) -> bool {
+    let is_below = |prefixes: &[&str]| prefixes.iter().any(|it| row.path.starts_with(it));
+    match row.path {
+        _ if is_below(&["/v1/auth", "/v3/auth"]) => admin,
+        _ if row.access.is_none() && method != "GET" => admin,
+        "/v1/cs/configs/listener" if method == "POST" => clients,
+        path if CLIENT_PATHS.contains(&path) => clients,
+        _ if is_below(&["/v3/client/", "/prometheus", "/v0/"]) => clients,
+        _ if is_below(&["/v3/console/"]) => console,
+        _ if is_below(&["/v3/admin/"]) => admin,
+        _ if row.label == CompatibilityLabel::Console => clients || console,
+        _ => clients || admin,
+    }
+}
+
+/// Calls every route without credentials. `scopes` says whether clients, the admin API and the
+/// console must need a login.
+pub fn assert_login_scopes(server: &Server, scopes: [bool; 3]) {
+    let mut http = RawConnection::connect(server);
+    let mut wrong = Vec::new();
+    let mut check = |method: &str, path: &str, parameter: &str, expected: bool| {
+        let response = http.request(method, &format!("{path}?namespaceId=dev&{parameter}"));
+        if is_denied(&response) != expected {
+            wrong.push(format!("{method} {path} {parameter}: {}", response.status));
+        }
+    };
+
+    let is_checked = |row: &&Route| !is_public(row.path) && row.label != CompatibilityLabel::Inner;
+    for row in all_routes().iter().filter(is_checked) {
+        for method in methods(row.verb) {
+            check(method, &row.full_path("/nacos"), "", needs_login(row, method, scopes));
+        }
+    }
+
+    let [clients, _, console] = scopes;
+    for (method, parameter) in CONSOLE_REQUESTS {
+        check(method, "/nacos/v1/cs/configs", parameter, clients || console);
+    }
+    check("GET", "/nacos/v1/cs/configs", "search=blur", clients);
+    assert!(wrong.is_empty(), "with {scopes:?}: {wrong:#?}");
+}
+
+#[test]
+fn every_route_follows_its_scope_in_every_combination_of_the_switches() {
+    for combination in 0..8 {
+        let scopes @ [clients, admin, console] = [1, 2, 4].map(|bit| combination & bit != 0);
+        let settings = [
+            format!("nacos.core.auth.enabled={clients}"),
+            format!("nacos.core.auth.admin.enabled={admin}"),
+            format!("nacos.core.auth.console.enabled={console}"),
+        ];
+        assert_login_scopes(&Server::start_with(&setting_args(&settings)), scopes);
+    }
 }

@@ -131,6 +131,10 @@ pub struct Operation {
     pub target: AuthTarget,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
+    /// Whether applications call the v1 and v2 routes, whatever their compatibility label.
+    pub serves_clients: bool,
+    /// Whether a request's parameters select an operation of the console on a client route.
+    pub is_console_request: fn(&Input<'_>) -> bool,
     /// Whether a request accesses resources besides its `target`. If so, the external authorization
     /// service is asked which of them are permitted, and the handler sees only those.
     pub exceeds_target: fn(&Input<'_>) -> bool,
@@ -184,6 +188,8 @@ impl Operation {
             requirement: AuthRequirement::Permission,
             target: AuthTarget::Path,
             allows_anonymous: false,
+            serves_clients: false,
+            is_console_request: |_| false,
             exceeds_target: |_| false,
             effect: None,
             module: None,
@@ -216,6 +222,8 @@ impl Operation {
         anonymous(is_allowed: bool) { allows_anonymous: is_allowed }
         naming() { module: Some(Module::Naming), target: AuthTarget::Service }
         config() { module: Some(Module::Config), target: AuthTarget::Config }
+        serves_clients() { serves_clients: true }
+        console_request_if(test: fn(&Input<'_>) -> bool) { is_console_request: test }
         public() { requirement: AuthRequirement::Nothing }
         authenticated() { requirement: AuthRequirement::Authentication }
         requires(requirement: AuthRequirement) { requirement: requirement }

@@ -32,7 +32,9 @@ pub(super) async fn authorize(
     if required == RequiredAuth::Nothing {
         return Ok(None);
     }
-    let claims = match is_auth_enabled(api, required) && !is_anonymous(route, input) {
+    let needs_login = is_auth_enabled(api, required)
+        || legacy_scope(route, input).is_some_and(|scope| api.authenticator.is_enabled_for(scope));
+    let claims = match needs_login && !is_anonymous(route, input) {
         true => {
             Some(api.authenticator.verify_credentials(&input.credentials(), input.source).await?)
         }
@@ -66,6 +68,15 @@ pub(super) fn required_permission<'a>(
         return None;
     };
     Some((action, target_resource(route, input)))
+}
+
+/// The scope of a v1 or v2 request that only operators send; see [`Route::legacy_scope`].
+fn legacy_scope(route: &Route, input: &Input<'_>) -> Option<Scope> {
+    match (route.operation.is_console_request)(input) {
+        true => Some(Scope::Console),
+        false if is_user_management(route) => None,
+        false => route.legacy_scope().map(auth_scope),
+    }
 }
 
 fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {

@@ -127,6 +127,18 @@ impl Route {
             || matches!(self.access, Some((_, Scope::Admin | Scope::Console)))
     }
 
+    /// The scope of a v1 or v2 route that administers the server. Nacos declares these as open, so
+    /// they need a login if either this scope or the clients' scope does.
+    pub fn legacy_scope(&self) -> Option<Scope> {
+        let is_legacy = self.path.starts_with("/v1/") || self.path.starts_with("/v2/");
+        match self.label {
+            _ if !is_legacy || self.operation.serves_clients => None,
+            CompatibilityLabel::Open => None,
+            CompatibilityLabel::Console => Some(Scope::Console),
+            _ => Some(Scope::Admin),
+        }
+    }
+
     pub fn ignores_context_path(&self) -> bool {
         self.path == PRODUCT_LIST
     }

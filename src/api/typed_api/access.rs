@@ -115,6 +115,19 @@ impl Caller<'_> {
         claims.inspect_err(|denial| self.audit_authorization(Action::Write, &unknown, Err(*denial)))
     }
 
+    /// Checks the credentials of a call whose HTTP equivalent belongs to the admin API.
+    pub async fn authenticate_operator(&self) -> Result<Option<Rc<Claims>>, Denial> {
+        let authenticator = &self.api.authenticator;
+        if !authenticator.is_enabled_for(Scope::Admin) {
+            return self.authenticate().await;
+        }
+
+        let unknown = Resource::Named("");
+        let claims =
+            authenticator.verify_credentials(&self.credentials(), self.peer).await.map(Some);
+        claims.inspect_err(|denial| self.audit_authorization(Action::Write, &unknown, Err(*denial)))
+    }
+
     /// Verifies the call's credentials. Returns `None` if client authentication is off.
     async fn verify_credentials(&self) -> Result<Option<Rc<Claims>>, Denial> {
         let authenticator = &self.api.authenticator;

@@ -36,7 +36,7 @@ async fn open_change_session<'a>(
         plugins: &api.plugins,
         settings: &api.config_settings,
         metrics: &api.metrics,
-        claims: caller.authenticate().await?,
+        claims: caller.authenticate_operator().await?,
         origin: (caller.peer.to_canonical(), Protocol::Grpc),
         namespace: Some(namespace.trim()).filter(|it| !it.is_empty()).unwrap_or(PUBLIC),
         cluster: changes::cluster_number(api.cluster_id.get()),

@@ -16,6 +16,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(AuditEffect::MaybeDurable)
         .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, INSTANCE])
+        .serves_clients()
         .legacy_route(Post, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Post, "/v2/ns/instance", Admin, WRITE)
         .route(Post, "/v3/admin/ns/instance", WRITE_ADMIN),
@@ -31,6 +32,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(AuditEffect::MaybeDurable)
         .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, "ephemeral:b mirrorOnly:b"])
+        .serves_clients()
         .legacy_route(Delete, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Delete, "/v2/ns/instance", Admin, WRITE)
         .route(Delete, "/v3/client/ns/instance", WRITE)
@@ -43,6 +45,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingInstanceUpdate)
         .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, INSTANCE])
+        .serves_clients()
         .legacy_route(Put, "/v1/ns/instance", Admin, WRITE)
         .legacy_route(Put, "/v2/ns/instance", Admin, WRITE)
         .route(Put, "/v3/admin/ns/instance", WRITE_ADMIN)
@@ -51,6 +54,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingInstanceUpdate)
         .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, "weight:n enabled:b metadata"])
+        .serves_clients()
         .legacy_route(Patch, "/v1/ns/instance", Admin, WRITE)
         .legacy_route(Patch, "/v2/ns/instance", Admin, WRITE),
     naming!(instance::partial_update)
@@ -60,6 +64,7 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(instance::get_instance)
         .point(Point::NamingInstanceQuery)
         .takes(&[ADDRESS])
+        .serves_clients()
         .legacy_route(Get, "/v1/ns/instance", Admin, READ)
         .legacy_route(Get, "/v2/ns/instance", Admin, READ)
         .route(Get, "/v3/admin/ns/instance", WRITE_ADMIN),
@@ -68,6 +73,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceSubscribe)
         .histogram(HttpRequestKind::InstanceList)
         .takes(&[SERVICE, "1/clusters 2/clusterName healthyOnly:b 1/clientIP 1/udpPort:i"])
+        .serves_clients()
         .legacy_route(Get, "/v1/ns/instance/list", Open, READ)
         .legacy_route(Get, "/v2/ns/instance/list", Admin, READ),
     Operation::from_inline_handler(InlineHandler::HostList)
@@ -87,6 +93,7 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(AuditEffect::Heartbeat)
         .format(ReplyFormat::Json)
         .takes(&[SERVICE, "beat ip port:i clusterName"])
+        .serves_clients()
         .legacy_route(Put, "/v1/ns/instance/beat", Open, WRITE)
         .legacy_route(Put, "/v2/ns/instance/beat", Admin, WRITE),
     naming!(client::list_instance_statuses)
@@ -139,6 +146,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceRegister)
         .v1_format(ReplyFormat::Text)
         .takes(&[SERVICE, "protectThreshold:n metadata selector ephemeral:b"])
+        .serves_clients()
         .legacy_route(Post, "/v1/ns/service", Admin, WRITE)
         .legacy_route(Post, "/v2/ns/service", Admin, WRITE)
         .route(Post, "/v3/admin/ns/service", WRITE_ADMIN)
@@ -150,6 +158,7 @@ pub static OPERATIONS: &[Operation] = &[
             SERVICE,
             "1/protectThreshold!:n protectThreshold:n metadata selector 23/ephemeral:b",
         ])
+        .serves_clients()
         .legacy_route(Put, "/v1/ns/service", Admin, WRITE)
         .legacy_route(Put, "/v2/ns/service", Admin, WRITE)
         .route(Put, "/v3/admin/ns/service", WRITE_ADMIN)
@@ -158,6 +167,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingServiceDeregister)
         .v1_format(ReplyFormat::Text)
         .takes(&[SERVICE])
+        .serves_clients()
         .legacy_route(Delete, "/v1/ns/service", Admin, WRITE)
         .legacy_route(Delete, "/v2/ns/service", Admin, WRITE)
         .route(Delete, "/v3/admin/ns/service", WRITE_ADMIN)
@@ -165,6 +175,7 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(service::get_service)
         .point(Point::NamingServiceQuery)
         .takes(&[SERVICE, "3/withInstances:b"])
+        .serves_clients()
         .legacy_route(Get, "/v1/ns/service", Admin, READ)
         .legacy_route(Get, "/v2/ns/service", Admin, READ)
         .route(Get, "/v3/admin/ns/service", READ_ADMIN)
@@ -173,6 +184,7 @@ pub static OPERATIONS: &[Operation] = &[
         .target(AuthTarget::ServicesOfGroup)
         .point(Point::NamingServiceListQuery)
         .takes(&["1/pageNo!:i 1/pageSize!:i", PAGES, "namespaceId groupName selector"])
+        .serves_clients()
         .legacy_route(Get, "/v1/ns/service/list", Open, READ)
         .legacy_route(Get, "/v2/ns/service/list", Admin, READ),
     naming!(client::list_service_names).exceeds_target().takes(&["namespaceId expr"]).legacy_route(
