@@ -295,7 +295,7 @@ impl Settings {
         }
         settings.plugins = plugins::read(&mut reader, &settings);
         unsupported::reject_unsupported(&mut reader);
-        unsupported::reject_unknown_auth_keys(&mut reader);
+        unsupported::reject_misspelt_protective_keys(&mut reader);
         settings.inventory = SettingsInventory::new(&layers);
         settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
         let unused_lists = cluster::unused_member_lists(&mut reader, sources, &settings);

@@ -66,7 +66,7 @@ pub fn database_settings(environment: &[(String, String)]) -> Vec<(String, &'sta
 /// Whether an environment variable that is not a known key is meant for Nacos or its images.
 /// `has_url` says whether [`database_settings`] has built a database URL from the variables.
 pub fn is_nacos_variable(name: &str, value: &str, has_url: bool) -> bool {
-    const PREFIXES: [&str; 12] = [
+    const PREFIXES: [&str; 11] = [
         "DB_POOL_",
         "IGNORED_INTERFACES",
         "JVM_",
@@ -76,7 +76,6 @@ pub fn is_nacos_variable(name: &str, value: &str, has_url: bool) -> bool {
         "PREFERRED_NETWORKS",
         "PREFER_HOST_MODE",
         "PROM_METRICS_ENABLE",
-        "SERVER_SSL_",
         "TOMCAT_ACCESSLOG_",
         "USE_ONLY_SITE_INTERFACES",
     ];

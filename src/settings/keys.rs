@@ -4,11 +4,13 @@
 //! are nacre's own. `--help` is generated from this table and lists only keys that have an effect.
 
 mod newer;
+mod protective;
 pub mod reference;
 mod suggest;
 mod value_type;
 
 pub use newer::NACOS_3_3_NAMES;
+pub use protective::intended_protection;
 pub use suggest::nearest_key;
 pub use value_type::{ValueType, parse_bool};
 
@@ -735,16 +737,6 @@ pub fn ignored_key_display_name(name: &str) -> String {
     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
 }
 
-/// Whether an unknown name was probably meant to configure authentication: it begins with
-/// `nacos.core.auth.`, or is a misspelling of such a key.
-pub fn is_auth_key(name: &str) -> bool {
-    const ROOT: &str = "nacos.core.auth.";
-    // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
-    let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
-    let is_below = !is_oidc && relaxed_name(name).starts_with(&relaxed_name(ROOT));
-    is_below || suggest::intended_key_if_typo(name).is_some_and(|key| key.starts_with(ROOT))
-}
-
 /// Whether an unknown environment variable was probably meant as a setting. The `NACOS_` prefix
 /// alone does not show that, because clients and images use it too.
 pub fn is_misspelt_variable(name: &str) -> bool {
@@ -752,8 +744,8 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     let is_plugin = name.starts_with("NACOS_PLUGIN_") && !name.contains("_DB_POOL_");
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
-        || name.starts_with("NACOS_")
-            && (is_auth_key(name) || suggest::intended_key_if_typo(name).is_some())
+        || name.starts_with("NACOS_") && suggest::intended_key_if_typo(name).is_some()
+        || intended_protection(name).is_some()
 }
 
 /// Normalizes a name for comparison: lower case, without separators and invisible characters.

@@ -336,7 +336,7 @@ fn unknown_keys_produce_one_warning() {
     let many: String = (0..30).map(|number| format!("x.y{number}=1\n")).collect();
     assert!(read(&many).unwrap().warnings[0].ends_with("and 10 more"));
     // A misspelt supported key gets a warning even if it is under a prefix that is ignored.
-    for misspelt in ["spring.sql.init.plattform=mysql", "nacos.remote.server.rpc.tls.enableTsl=1"] {
+    for misspelt in ["spring.sql.init.plattform=mysql", "nacos.istio.mcp.server.prot=1"] {
         let warnings = read(misspelt).unwrap().warnings;
         assert!(warnings[0].contains("(nearest: "), "{warnings:?}");
     }

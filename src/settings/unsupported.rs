@@ -22,13 +22,11 @@ pub(super) fn reject_yaml(path: &Path) -> Result<(), Vec<SettingError>> {
     Err(vec![file_error(path, reason)])
 }
 
-/// Rejects unknown authentication keys, so that a typo cannot disable authentication.
-pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
+/// Rejects near misses of protective keys, so that a typo cannot disable a protection.
+pub(super) fn reject_misspelt_protective_keys(reader: &mut Reader<'_>) {
     let layers = reader.layers;
     for (name, raw_value) in layers.unknown_names() {
-        if !keys::is_auth_key(name) {
-            continue;
-        }
+        let Some(topic) = keys::intended_protection(name) else { continue };
         let near = match keys::nearest_key(name) {
             Some(near) => format!("the nearest is {near}"),
             None => "see nacre settings for valid keys".to_owned(),
@@ -38,7 +36,7 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
             key: raw_value.redacted_name(name),
             value: if is_plain { raw_value.raw.clone() } else { NOT_SHOWN.to_owned() },
             origin: raw_value.origin.clone(),
-            reason: format!("unknown authentication key; {near}"),
+            reason: format!("unknown {topic} key; {near}"),
         });
     }
 }

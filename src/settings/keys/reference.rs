@@ -87,6 +87,7 @@ pub const TOLERATED: &[(&str, ValueType)] = &[
     ("server.ssl.key-password", ValueType::Text("a password")),
     ("server.ssl.trust-store-type", ValueType::Text("a name")),
     ("server.ssl.trust-store-provider", ValueType::Text("a name")),
+    ("server.ssl.trust-certificate-private-key", ValueType::Text("a PEM file")),
     ("server.ssl.protocol", ValueType::Text("a name")),
 ];
 

@@ -3,7 +3,7 @@
 use super::reference::{TOLERATED, UNSUPPORTED};
 use super::{NACOS_3_3_NAMES, USED, relaxed_name};
 
-const TYPO_EDITS_MAX: usize = 2;
+pub(super) const TYPO_EDITS_MAX: usize = 2;
 
 /// Shorter names are never treated as misspellings.
 const TYPO_CHARACTERS_MIN: usize = 8;
@@ -22,7 +22,7 @@ pub fn intended_key_if_typo(name: &str) -> Option<&'static str> {
 }
 
 /// Returns every name and alias of the supported keys, paired with the key's canonical name.
-fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub(super) fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     let own = USED.iter().flat_map(|key| {
         std::iter::once(&key.name).chain(key.aliases).map(|name| (*name, key.name))
     });

@@ -169,10 +169,13 @@ fn misspelt_auth_keys_are_detected() {
         "NACOS_AUTH_ENABLED",
         "nacos.plugin.auth.tpye",
     ] {
-        assert!(lookup(name) == KeyLookup::Unknown && is_auth_key(name), "{name}");
+        assert!(
+            lookup(name) == KeyLookup::Unknown && intended_protection(name).is_some(),
+            "{name}"
+        );
     }
     for name in ["nacos.config.retention.day", "nacos.auth.username", ""] {
-        assert!(!is_auth_key(name), "{name}");
+        assert!(intended_protection(name).is_none(), "{name}");
     }
 }
 
