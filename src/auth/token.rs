@@ -3,9 +3,7 @@
 use super::limits::{KEY_BYTES_HS384, KEY_BYTES_HS512, KEY_BYTES_MIN, TOKEN_BYTES_MAX};
 use super::oidc;
 use base64::Engine;
-use base64::alphabet;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hmac::{Hmac, Mac};
 use nacre_shards::auth::{Denial, Fingerprint, Identities, Subject, api_token};
 use serde::{Deserialize, Serialize};
@@ -22,19 +20,28 @@ const PUBLISHED_KEYS: [&str; 6] = [
     "MTIzNDU2Nzg5MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTI=",
 ];
 
-/// Base64 with or without padding, for keys in settings.
-const KEY_BASE64: GeneralPurpose = GeneralPurpose::new(
-    &alphabet::STANDARD,
-    GeneralPurposeConfig::new()
-        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
-        .with_decode_allow_trailing_bits(true),
-);
+/// Decodes Base64 as leniently as Nacos: it ignores other characters at both ends, line breaks, and
+/// the bits that complete no byte. An `=` before the padding counts as zero.
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    let is_foreign = |it: char| !it.is_ascii_alphanumeric() && !"+/=".contains(it);
+    let text = text.trim_matches(is_foreign).replace(['\r', '\n'], "");
+    let padding = text.bytes().rev().take(2).take_while(|byte| *byte == b'=').count();
+    let length = (text.len() * 6 / 8).saturating_sub(padding);
 
-/// Returns true if a configured key is a publicly known key or its Base64 encoding.
+    let filler = "A".repeat(text.len().next_multiple_of(4) - text.len());
+    let mut bytes = STANDARD.decode(text.replace('=', "A") + &filler).ok()?;
+    bytes.truncate(length);
+    (!bytes.is_empty()).then_some(bytes)
+}
+
+/// Whether a configured key decodes to a publicly known key or to its text. A newline may follow,
+/// as `echo KEY | base64` adds one.
 pub fn is_well_known_key(text: &str) -> bool {
-    let text = text.trim();
-    let decoded = KEY_BASE64.decode(text).unwrap_or_default();
-    PUBLISHED_KEYS.iter().any(|known| *known == text || known.as_bytes() == decoded)
+    let Some(key) = decode_base64(text) else { return false };
+    let is_same = |known: &[u8]| known.trim_ascii() == key.trim_ascii();
+    PUBLISHED_KEYS.iter().any(|known| {
+        is_same(known.as_bytes()) || decode_base64(known).is_some_and(|known| is_same(&known))
+    })
 }
 
 /// Why a configured signing key is rejected. Messages omit the key.
@@ -51,11 +58,10 @@ pub enum KeyError {
 }
 
 pub fn decode_key(text: &str) -> Result<Vec<u8>, KeyError> {
-    let text = text.trim();
     if is_well_known_key(text) {
         return Err(KeyError::Published);
     }
-    let key = KEY_BASE64.decode(text).map_err(|_| KeyError::NotBase64)?;
+    let key = decode_base64(text).ok_or(KeyError::NotBase64)?;
     if key.len() < KEY_BYTES_MIN {
         return Err(KeyError::TooShort);
     }

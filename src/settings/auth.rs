@@ -181,7 +181,7 @@ pub fn read_signing_key(
     layers.add_environment(&environment);
     let mut reader = Reader { layers: &layers, errors: Vec::new(), warnings: Vec::new() };
     if let Some((_, origin)) =
-        reader.valid_value(&keys::TOKEN_KEY).filter(|(it, _)| is_publicly_known_key(it))
+        reader.valid_value(&keys::TOKEN_KEY).filter(|(it, _)| token::is_well_known_key(it))
     {
         return Err(format!("the key in {origin} was published and is never used"));
     }
@@ -211,16 +211,10 @@ fn read_signer(reader: &mut Reader<'_>) -> Option<TokenSigner> {
     }
 }
 
-/// Returns true if a signing key is publicly known. Ignores quotes, which Docker keeps in env
-/// files, and a leading dash, which remains from one image's `${NACOS_AUTH_TOKEN:-KEY}`.
-pub(super) fn is_publicly_known_key(value: &str) -> bool {
-    token::is_well_known_key(value.trim_matches(['"', '\'']).trim_start_matches('-'))
-}
-
 /// Whether a signing key comes from the example files or images of Nacos; a generated key then
 /// replaces it. False for a command-line flag, where such a key is deliberate and is rejected.
 fn is_nacos_default(value: &str, origin: &Origin) -> bool {
-    !matches!(origin, Origin::Flag { .. }) && is_publicly_known_key(value)
+    !matches!(origin, Origin::Flag { .. }) && token::is_well_known_key(value)
 }
 
 pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {

@@ -147,7 +147,7 @@ fn effective_setting(layers: &SettingLayers, key: &Key) -> Option<EffectiveSetti
 }
 
 fn is_publicly_known_key(key: &Key, value: &str) -> bool {
-    key.name == keys::TOKEN_KEY.name && super::auth::is_publicly_known_key(value)
+    key.name == keys::TOKEN_KEY.name && nacre_auth::token::is_well_known_key(value)
 }
 
 fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<IgnoreReason> {

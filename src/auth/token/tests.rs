@@ -134,7 +134,7 @@ fn weak_or_malformed_signing_keys_are_rejected() {
     assert_eq!(decode_key(fine.trim_end_matches('=')), Ok((0..32).collect()));
     for known in PUBLISHED_KEYS {
         assert!(decode_key(known).is_err(), "{known}");
-        assert!(decode_key(&KEY_BASE64.encode(known)).is_err(), "{known}, encoded again");
+        assert!(decode_key(&STANDARD.encode(known)).is_err(), "{known}, encoded again");
     }
     for (text, error) in [
         ("AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwd", KeyError::TooShort),
@@ -144,6 +144,35 @@ fn weak_or_malformed_signing_keys_are_rejected() {
         assert_eq!(decode_key(text), Err(error), "{text}");
     }
     assert!(TokenSigner::new(&[1; 31]).is_none());
+}
+
+#[test]
+fn signing_keys_are_decoded_as_by_nacos() {
+    let key: Vec<u8> = (0..51).collect();
+    let text = STANDARD.encode(&key);
+    for spelling in [
+        format!("{text}9"),
+        format!("\"{text}\""),
+        format!("-{text}!\n"),
+        text.replacen('A', "=", 1),
+    ] {
+        assert_eq!(decode_key(&spelling).as_ref(), Ok(&key), "{spelling}");
+    }
+    assert_eq!(decode_key(&format!("{text}=")).as_deref(), Ok(&key[..50]));
+}
+
+#[test]
+fn published_keys_are_recognized_by_their_bytes() {
+    let example = PUBLISHED_KEYS[0];
+    for spelling in [
+        example[..68].to_owned(),
+        format!("{}x", &example[..68]),
+        format!("'-{example}'"),
+        STANDARD.encode(format!("{example}\n")),
+        STANDARD.encode("ThisIsMyCustomSecretKey012345678\r\n"),
+    ] {
+        assert_eq!(decode_key(&spelling), Err(KeyError::Published), "{spelling}");
+    }
 }
 
 proptest! {
