@@ -339,6 +339,12 @@ keys! {
     PROXY_PROTOCOL_TRUSTED = "nacre.proxy-protocol.trusted-proxies", [],
         ValueType::Text("IP addresses or CIDR ranges, separated by commas"), "",
         "TCP proxies whose connections begin with a PROXY protocol header. None by default.";
+    PROXY_PROTOCOL_GRPC = "nacre.proxy-protocol.grpc.trusted-proxies", [],
+        ValueType::Text("IP addresses or CIDR ranges, separated by commas"), "",
+        "Further proxies that send the header only to the gRPC and xDS ports.";
+    PROXY_PROTOCOL_HTTP = "nacre.proxy-protocol.http.trusted-proxies", [],
+        ValueType::Text("IP addresses or CIDR ranges, separated by commas"), "",
+        "Further proxies that send the header only to the HTTP and console ports.";
     PROXY_PROTOCOL_OPTIONAL = "nacre.proxy-protocol.optional", [], ValueType::Flag, "false",
         "Also accept connections without a header from these proxies, while you enable it.";
     HTTP_HOSTS = "nacre.http.hosts", [], ValueType::Text("host names, separated by commas"), "",

@@ -9,29 +9,40 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProxyProtocolSettings {
-    /// Empty if the protocol is disabled.
-    pub trusted: Vec<Network>,
-    pub is_optional: bool,
+    /// The trusted proxies of each kind of port; empty if the protocol is disabled there.
+    grpc: Vec<Network>,
+    http: Vec<Network>,
+    is_optional: bool,
 }
 
 impl ProxyProtocolSettings {
-    pub fn build(&self) -> ProxyProtocol {
-        if self.trusted.is_empty() {
+    pub fn build_for_grpc(&self) -> ProxyProtocol {
+        self.build(self.grpc.clone())
+    }
+
+    pub fn build_for_http(&self) -> ProxyProtocol {
+        self.build(self.http.clone())
+    }
+
+    fn build(&self, trusted: Vec<Network>) -> ProxyProtocol {
+        if trusted.is_empty() {
             return ProxyProtocol::default();
         }
 
-        let trusted = self.trusted.clone();
         ProxyProtocol::new(move |ip| trusted.iter().any(|it| it.contains(ip)), self.is_optional)
     }
 }
 
 pub(super) fn read_proxy_protocol(reader: &mut Reader<'_>) -> ProxyProtocolSettings {
-    let trusted = read_networks(reader, &keys::PROXY_PROTOCOL_TRUSTED);
+    let common = read_networks(reader, &keys::PROXY_PROTOCOL_TRUSTED);
+    let [grpc, http] = [&keys::PROXY_PROTOCOL_GRPC, &keys::PROXY_PROTOCOL_HTTP]
+        .map(|key| [common.clone(), read_networks(reader, key)].concat());
+
     let is_optional = reader.flag(&keys::PROXY_PROTOCOL_OPTIONAL);
-    if trusted.is_empty() {
+    if grpc.is_empty() && http.is_empty() {
         reader.layers.mark_keys_unused(&[&keys::PROXY_PROTOCOL_OPTIONAL]);
     }
-    ProxyProtocolSettings { trusted, is_optional }
+    ProxyProtocolSettings { grpc, http, is_optional }
 }
 
 pub(super) fn read_networks(reader: &mut Reader<'_>, key: &Key) -> Vec<Network> {

@@ -16,7 +16,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub(super) struct PortProtocols {
-    pub proxy: Arc<ProxyProtocol>,
+    pub grpc_proxy: Arc<ProxyProtocol>,
+    pub http_proxy: Arc<ProxyProtocol>,
     /// `None` for a plaintext port.
     pub grpc_tls: Option<Arc<TlsPort>>,
     pub http_tls: Option<Arc<TlsPort>>,
@@ -37,7 +38,9 @@ impl PortProtocols {
             port.handshakes.set_observer(HandshakeProblems { tables: Arc::clone(tables), epoch });
         }
         let expiries = Arc::new(Expiries { ports, tables: Arc::clone(tables), epoch });
-        Ok(Self { proxy: Arc::new(settings.proxy_protocol.build()), grpc_tls, http_tls, expiries })
+        let grpc_proxy = Arc::new(settings.proxy_protocol.build_for_grpc());
+        let http_proxy = Arc::new(settings.proxy_protocol.build_for_http());
+        Ok(Self { grpc_proxy, http_proxy, grpc_tls, http_tls, expiries })
     }
 
     pub fn add_metrics(&self, config: MetricsConfig) -> MetricsConfig {
@@ -47,9 +50,10 @@ impl PortProtocols {
             SharedCounter::new("nacre_proxy_headers", help, [("outcome", outcome)])
         });
 
+        let ports = [&self.grpc_proxy, &self.http_proxy].map(Arc::clone);
         MetricsConfig { handshakes, ..config }
             .with_source(self.expiries.clone())
-            .with_source(Arc::new(ProxyMetrics { proxy: Arc::clone(&self.proxy), counters }))
+            .with_source(Arc::new(ProxyMetrics { ports, counters }))
     }
 }
 
@@ -78,14 +82,14 @@ impl FailureObserver for HandshakeProblems {
 
 #[derive(Debug)]
 struct ProxyMetrics {
-    proxy: Arc<ProxyProtocol>,
+    ports: [Arc<ProxyProtocol>; 2],
     counters: [SharedCounter; 4],
 }
 
 impl MetricSource for ProxyMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
-        for (counter, count) in self.counters.iter().zip(self.proxy.counts()) {
-            counter.raise_to(count);
+        for (outcome, counter) in self.counters.iter().enumerate() {
+            counter.raise_to(self.ports.iter().map(|port| port.counts()[outcome]).sum());
         }
         self.counters.iter().collect()
     }

@@ -89,6 +89,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         node: Arc::new(new_node_state(&settings, &protocols, &readiness).with_limits(limits)),
         readiness,
         metrics,
+        http_proxy: protocols.http_proxy,
         http_tls: protocols.http_tls,
         expiries: protocols.expiries,
         epoch: time.epoch,
@@ -231,7 +232,7 @@ fn new_node_state(
     let transport = &settings.transport;
     let connections_max = u64::from(transport.connections_max);
     NodeState::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
-        .with_protocols(Arc::clone(&protocols.proxy), protocols.grpc_tls.clone())
+        .with_protocols(Arc::clone(&protocols.grpc_proxy), protocols.grpc_tls.clone())
         .with_readiness(readiness.clone())
 }
 

@@ -96,7 +96,7 @@ pub(super) async fn run_core(
     }
     spawn_lock_monitor(&reactor_state, &shared);
     let server = Server::with_connection_limit(shared.settings.http_api.connections_max as usize)
-        .with_protocols(Arc::clone(&shared.node.proxy), shared.http_tls.clone());
+        .with_protocols(Arc::clone(&shared.http_proxy), shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
     }

@@ -16,6 +16,7 @@ use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::ReregistrationPeriod;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
+use nacre_transport::proxy_protocol::ProxyProtocol;
 use nacre_transport::tls;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
@@ -33,6 +34,7 @@ pub(super) struct NodeContext {
     pub redo: ReregistrationPeriod,
     pub expiries: Arc<Expiries>,
     pub http_tls: Option<Arc<tls::TlsPort>>,
+    pub http_proxy: Arc<ProxyProtocol>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
     pub policy: Arc<AuthPolicy>,

@@ -38,7 +38,7 @@ enum Outcome {
 
 type TrustCheck = Box<dyn Fn(IpAddr) -> bool + Send + Sync>;
 
-/// The PROXY protocol settings and counters of a node, shared by all cores and ports.
+/// The PROXY protocol settings and counters of the gRPC or the HTTP ports, shared by all cores.
 #[derive(Default)]
 pub struct ProxyProtocol {
     /// `None` if the protocol is disabled.
@@ -118,7 +118,8 @@ impl ProxyProtocol {
 
         let reason = match outcome {
             Outcome::Missing => {
-                "the peer is in nacre.proxy-protocol.trusted-proxies, but sent no PROXY header"
+                "the peer is in nacre.proxy-protocol.trusted-proxies, but sent no PROXY header; \
+                 if it sends one only for gRPC, move it to nacre.proxy-protocol.grpc.trusted-proxies"
             }
             Outcome::Untrusted => {
                 "the peer sent a PROXY header, but is not in nacre.proxy-protocol.trusted-proxies"

@@ -95,6 +95,26 @@ fn header_sets_the_address_of_http_and_grpc_clients() {
 }
 
 #[test]
+fn proxy_can_forward_grpc_as_a_stream_and_http_as_requests() {
+    let server = start(&[
+        "nacre.proxy-protocol.grpc.trusted-proxies=127.0.0.1",
+        "nacre.http.trusted-proxies=127.0.0.1",
+    ]);
+    publish_beta(&server);
+
+    let forwarded = request(&server, "GET", CONFIG).header("x-forwarded-for", "192.0.2.7");
+    assert_eq!(forwarded.send().text(), "beta");
+
+    let relay = relay_once(server.grpc_address(), TEXT_HEADER);
+    let client = Client::connect(relay, Profile::default()).expect("connect");
+    assert!(client.connection_id().expect("a connection id").ends_with("_192.0.2.7_4000"));
+    assert!(Client::connect(server.grpc_address(), Profile::default()).is_err());
+
+    send_until_closed(server.http_port(), TEXT_HEADER);
+    until_metric(&server, &header_count("untrusted"), 1.0);
+}
+
+#[test]
 fn header_from_an_unlisted_address_is_rejected_and_explained() {
     for settings in [&[][..], &["nacre.proxy-protocol.trusted-proxies=192.0.2.0/24"]] {
         let server = start(settings);
