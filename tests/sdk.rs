@@ -187,3 +187,11 @@ sdk_tests! {
     python_http_1_0_0_auth is "python_http-1.0.0": logs_in_is_denied_and_recovers;
     python_http_0_1_17_auth is "python_http-0.1.17" (slow): logs_in_is_denied_and_recovers;
 }
+
+sdk_tests! {
+    properties_auth:
+    java_1_4_8_observe is "java-1.4.8" (slow): moves_from_observed_to_enforced;
+    java_2_5_1_observe is "java-2.5.1" (slow): moves_from_observed_to_enforced;
+    go_2_3_2_observe is "go-2.3.2" (slow): moves_from_observed_to_enforced;
+    python_3_2_0_observe is "python-3.2.0" (slow): moves_from_observed_to_enforced;
+}

@@ -11,6 +11,7 @@ mod auth_directory;
 mod auth_directory_tls;
 mod auth_keys;
 mod auth_matrix;
+mod auth_observe;
 mod auth_outages;
 mod auth_revocation;
 mod auth_standing;

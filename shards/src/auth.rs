@@ -4,6 +4,7 @@
 pub mod api_token;
 pub mod credential;
 pub mod denial;
+pub mod enforcement;
 pub mod identities;
 mod index;
 pub mod private;

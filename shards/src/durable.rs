@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod changes;
 pub mod command;
 mod configs;
+mod enforcement;
 mod footprint;
 pub mod history;
 pub mod identity;
@@ -64,10 +65,12 @@ pub enum Table {
     Sharing = 16,
     /// Other sites, and mirrors.
     Site = 17,
+    /// The namespaces that the observe mode enforces.
+    Enforcement = 18,
 }
 
 impl Table {
-    pub const ALL: [Table; 17] = [
+    pub const ALL: [Table; 18] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -85,6 +88,7 @@ impl Table {
         Table::ApiToken,
         Table::Sharing,
         Table::Site,
+        Table::Enforcement,
     ];
 
     /// The only table that is not loaded into memory; history queries read it from disk.

@@ -15,6 +15,7 @@ use nacre_proto::quirks::Quirks;
 use nacre_runtime::executor;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
+use nacre_shards::problems::Client;
 use nacre_shards::response::naming::failure_of_response_type;
 use std::cell::Cell;
 use std::net::IpAddr;
@@ -107,7 +108,15 @@ async fn handle_request(backend: Backend, request: AiRequest) -> Result<Json> {
     let (authenticator, credentials) =
         (backend.authenticator.clone(), credentials.as_credentials());
     let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
-        true => authenticator.verify_credentials(&credentials, peer).await.map(Some),
+        true => {
+            let verified = authenticator.verify_credentials(&credentials, peer).await;
+            match authenticator.connection_user(connection.key(), &verified) {
+                Some(user) => Ok(Some(user.claims().clone())),
+                None => {
+                    authenticator.observe(verified, &credentials, || Client::at(peer)).map(Some)
+                }
+            }
+        }
         false => Ok(None),
     };
     let (mut denial, claims) =

@@ -21,6 +21,7 @@ mod describe;
 mod document;
 mod domains;
 mod encoding;
+mod enforcement;
 pub mod extension;
 mod histograms;
 mod identity;

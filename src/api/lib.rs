@@ -19,6 +19,7 @@ mod admin_channel;
 mod changes;
 mod console;
 mod denial;
+mod enforcement;
 pub mod health;
 pub mod http_api;
 mod identity_names;

@@ -3,6 +3,7 @@
 //! The core's reactor and its HTTP tasks use it on the same thread, so it needs no lock.
 
 mod denied_user;
+mod observe;
 mod revocation;
 mod shared_check;
 
@@ -27,7 +28,9 @@ use nacre_shards::auth::{self, Action, Denial, Fingerprint, Identities, Resource
 use nacre_shards::config::table::Tables;
 use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
+use nacre_shards::key::ConnKey;
 use nacre_shards::time::Now;
+pub use observe::ObservedUser;
 use revocation::RevocationWatchers;
 use shared_check::PendingPasswordChecks;
 use std::cell::{Cell, RefCell};
@@ -52,6 +55,8 @@ struct AuthenticatorInner {
     checks: PendingPasswordChecks,
     /// Backs [`AuthCounters::baselines_full`]. Kept outside `state`, which is borrowed on updates.
     baselines_full: Cell<u64>,
+    observed_connections: RefCell<HashMap<ConnKey, ObservedUser, ahash::RandomState>>,
+    epoch: Epoch,
 }
 
 struct State {
@@ -182,6 +187,8 @@ impl Authenticator {
             watchers,
             checks,
             baselines_full,
+            observed_connections: RefCell::default(),
+            epoch,
         };
         Self(Rc::new(inner))
     }
@@ -231,16 +238,27 @@ impl Authenticator {
         } else {
             None
         };
+        self.authorize_user(cached, &identities, request, decisions)
+    }
+
+    #[inline(always)]
+    fn authorize_user(
+        &self,
+        cached: Option<Rc<VerifiedToken>>,
+        identities: &Identities,
+        request: &mut Request<'_>,
+        decisions: Option<&[bool]>,
+    ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
         let claims = cached.as_ref().map(|cached| Rc::clone(&cached.claims));
         if let Some(service) = &self.0.ext_authz
             && decisions.is_none()
             && let Some(checks) =
-                self.policy_checks(service, request, claims.as_deref(), &identities)
+                self.policy_checks(service, request, claims.as_deref(), identities)
         {
             return Err(AuthorizeError::NeedsPolicyCheck(checks));
         }
         let permits = |action, resource: &Resource<'_>| match &cached {
-            Some(cached) => cached.check_permission(&identities, action, resource),
+            Some(cached) => cached.check_permission(identities, action, resource),
             None => Ok(()),
         };
         if let Request::ConfigBatchListen(listen) = request

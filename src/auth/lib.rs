@@ -23,6 +23,7 @@ pub mod keys;
 pub mod known_passwords;
 pub mod ldap;
 pub mod limits;
+pub mod observation;
 pub mod oidc;
 pub mod password;
 mod password_cache;

@@ -5,6 +5,7 @@ use super::ext_authz;
 use super::keys::TokenKeys;
 use super::known_passwords::KnownPasswords;
 use super::ldap::{self, LdapConfig};
+use super::observation::Observations;
 use super::oidc::{self, OidcProvider};
 use nacre_shards::auth::api_token;
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub struct AuthPolicy {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
+    /// Set in the observe mode, in which all three scopes are enabled.
+    pub observations: Option<Arc<Observations>>,
     pub token_ttl_s: u64,
     /// If true, a user's logins return the same token until a tenth of its lifetime is left.
     pub token_cache: bool,
@@ -54,6 +57,15 @@ impl AuthPolicy {
 
     pub const fn is_enabled(&self) -> bool {
         self.clients || self.admin || self.console
+    }
+
+    /// How clients are authenticated, as the status and the API report it.
+    pub fn client_mode(&self) -> &'static str {
+        match (&self.observations, self.clients) {
+            (Some(_), _) => "observe",
+            (None, true) => "on",
+            (None, false) => "off",
+        }
     }
 
     pub fn has_local_users(&self) -> bool {

@@ -217,8 +217,13 @@ impl TokenSigner {
         } else {
             let number = nacre_cred.map(|digits| u64::from_str_radix(&digits, 16)).transpose();
             let credential = number.map_err(|_| Denial::InvalidToken)?.map(Fingerprint);
-            let user =
-                Subject { name: sub.into(), roles: nacre_roles, credential, provider_id: nacre_id };
+            let user = Subject {
+                name: sub.into(),
+                roles: nacre_roles,
+                credential,
+                provider_id: nacre_id,
+                observer: None,
+            };
             Ok(Claims { user, expires_s: exp })
         }
     }

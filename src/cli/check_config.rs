@@ -41,7 +41,8 @@ fn node_summary(settings: &Settings) -> [(&'static str, String); 9] {
         false => parts.join(", "),
     };
     let auth = &settings.auth;
-    let scopes = [("clients", auth.clients), ("admin API", auth.admin), ("console", auth.console)];
+    let clients = if auth.observes { "clients (observe mode)" } else { "clients" };
+    let scopes = [(clients, auth.clients), ("admin API", auth.admin), ("console", auth.console)];
     let scopes = scopes.iter().filter(|(_, is_on)| *is_on).map(|(name, _)| (*name).to_owned());
     let databases = settings.database.iter().flat_map(|database| &database.targets);
     let members = settings.cluster.iter().flat_map(|cluster| cluster.members.clone());

@@ -1,6 +1,8 @@
 //! Generates `schemas.json`. Only tests compile schemars, so a normal build does not pay for it.
 
-use crate::{admin, changes, explain, health, policies, problems, sharing, sites, tokens};
+use crate::{
+    admin, changes, enforcement, explain, health, policies, problems, sharing, sites, tokens,
+};
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::Value;
 
@@ -12,6 +14,7 @@ fn generate() -> Value {
     let mut responses = generator(SchemaSettings::draft2020_12().for_serialize());
     responses.subschema_for::<tokens::CreatedApiToken>();
     responses.subschema_for::<tokens::ApiToken>();
+    responses.subschema_for::<enforcement::EnforcementCheck>();
     responses.subschema_for::<policies::Policy>();
     responses.subschema_for::<policies::SavedPolicy>();
     responses.subschema_for::<changes::Change>();

@@ -85,7 +85,7 @@ impl Server {
         };
         http.log_in_at(LOGIN.select(generation))?;
         let version = state["version"].as_str().unwrap_or("of unknown version").to_owned();
-        let requires_login = state["auth_enabled"] == "true";
+        let requires_login = state["auth_enabled"] == "true" && state["auth_enforced"] != "false";
         let has_database = state["external_database"] == "true";
         let product = if state.get("cluster_id").is_some() { "nacre" } else { "Nacos" };
         let has_conditional_mirrors = AtomicBool::new(state["conditional_mirrors"] == "true");

@@ -4,6 +4,7 @@
 //! the responses are defined in `proto` and `shards`.
 
 pub mod audit;
+pub(crate) mod observe;
 pub(crate) mod route;
 pub(crate) mod standard;
 pub(crate) mod stream;

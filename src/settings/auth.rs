@@ -22,6 +22,8 @@ pub struct AuthSettings {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
+    /// Whether clients are denied only in enforced namespaces. Implies the three fields above.
+    pub observes: bool,
     pub token_ttl_s: u64,
     /// Whether repeated logins of a user return the same token for a while.
     pub token_cache: bool,
@@ -44,6 +46,7 @@ impl PartialEq for AuthSettings {
             (clients, admin, console, token_ttl_s, token_cache, keys)
         };
         fields(self) == fields(other)
+            && self.observes == other.observes
             && self.unbound_tokens == other.unbound_tokens
             && self.directory == other.directory
             && self.oidc == other.oidc
@@ -64,6 +67,7 @@ impl AuthSettings {
             clients,
             admin,
             console,
+            observations: self.observes.then(Arc::default),
             token_ttl_s,
             token_cache,
             unbound_tokens: self.unbound_tokens,
@@ -90,8 +94,9 @@ impl Settings {
 /// Reads the authentication settings. An invalid signing key aborts startup even if authentication
 /// is off, unless it is a default key of Nacos ([`ignored_key_warning`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
-    let clients =
-        read_optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
+    let observes = read_observe_mode(reader);
+    let clients = observes
+        || read_optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
     let kind = read_provider_kind(reader);
     let admin = read_optional_flag(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
     let console = read_optional_flag(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
@@ -99,6 +104,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         clients,
         admin,
         console,
+        observes,
         token_ttl_s: reader.integer(&keys::TOKEN_TTL),
         token_cache: reader.flag(&keys::TOKEN_CACHE),
         unbound_tokens: match reader.text(&keys::UNBOUND_TOKENS).0.to_ascii_lowercase().as_str() {
@@ -112,6 +118,26 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         signer: read_signer(reader),
         key_in_file: key_comes_from_file(reader),
     }
+}
+
+/// Rejects the switches that contradict the observe mode, so that neither overrides the other.
+fn read_observe_mode(reader: &mut Reader<'_>) -> bool {
+    if !reader.flag(&keys::AUTH_OBSERVE) {
+        return false;
+    }
+
+    for (key, conflicting, effect) in [
+        (&keys::AUTH, true, "serves clients without a login"),
+        (&keys::AUTH_ADMIN, false, "always protects the admin API"),
+        (&keys::AUTH_CONSOLE, false, "always protects the console"),
+    ] {
+        if read_optional_flag(reader, key) == Some(conflicting) {
+            let (value, origin) = reader.text(key);
+            let reason = format!("nacre.auth.observe=true {effect}; remove one of the two keys");
+            reader.reject(key, &value, origin, reason);
+        }
+    }
+    true
 }
 
 fn read_optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
@@ -230,6 +256,12 @@ pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {
 }
 
 pub(super) fn auth_disabled_warning(settings: &Settings) -> Option<String> {
+    if settings.auth.observes {
+        let warning = "nacre.auth.observe=true: any client can read and modify the namespaces \
+                       that are not enforced yet; see nacre auth check";
+        return Some(warning.to_owned());
+    }
+
     let address = external_address(settings).filter(|_| !settings.auth.clients)?;
     Some(format!(
         "nacos.core.auth.enabled=false: authentication is disabled; any client that can \

@@ -144,6 +144,9 @@ keys! {
     AUTH_CONSOLE = "nacos.core.auth.console.enabled", ["NACOS_AUTH_CONSOLE_ENABLE"],
         ValueType::Flag, "",
         "Require authentication for the console. Defaults to the client setting.";
+    AUTH_OBSERVE = "nacre.auth.observe", [], ValueType::Flag, "false",
+        "Check clients, but deny them only in the namespaces of `nacre auth enforce`. \
+         Administration needs a login. Conflicts with nacos.core.auth.enabled=true.";
     AUTH_TYPE = "nacos.core.auth.system.type", ["NACOS_AUTH_SYSTEM_TYPE"],
         ValueType::Text("nacos, ldap or oidc"), "nacos",
         "Authentication provider: local users, local and LDAP users, or OpenID Connect.";

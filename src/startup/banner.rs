@@ -69,7 +69,11 @@ fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&S
         engine = settings.engine.kind.name(),
         data = %settings.data.display(),
         config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
-        auth = if settings.auth.clients { "on" } else { "off" },
+        auth = match (settings.auth.observes, settings.auth.clients) {
+            (true, _) => "observe",
+            (_, true) => "on",
+            _ => "off",
+        },
         console_url = %console_url.map_or("none", String::as_str),
         "nacre serves"
     );
@@ -125,6 +129,7 @@ fn auth_summary(settings: &Settings) -> String {
         matching.map(|(name, _)| *name).collect::<Vec<_>>().join(" and ")
     });
     match (on.is_empty(), off.is_empty()) {
+        _ if auth.observes => "observe for clients; on for administration".to_owned(),
         (true, _) => "off".to_owned(),
         (_, true) => "on".to_owned(),
         _ => format!("on for {on}; off for {off}"),

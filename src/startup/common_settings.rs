@@ -15,7 +15,8 @@ pub fn record(settings: &Settings, members: &Members) {
 
     set(&keys::CONTEXT_PATH, settings.context_path.as_bytes());
     set(&keys::DATASOURCE, &[settings.database.is_some().into()]);
-    set(&keys::AUTH, &[auth.clients.into()]);
+    set(&keys::AUTH, &[(auth.clients && !auth.observes).into()]);
+    set(&keys::AUTH_OBSERVE, &[auth.observes.into()]);
     set(&keys::AUTH_ADMIN, &[auth.admin.into()]);
     set(&keys::AUTH_CONSOLE, &[auth.console.into()]);
     if auth.clients || auth.admin || auth.console {

@@ -329,7 +329,7 @@ fn serve_admin_socket(
         grpc: settings.grpc.clone(),
         engine: settings.engine.kind.name(),
         engine_reason: settings.engine.fallback_reason.clone(),
-        auth_enabled: settings.auth.clients,
+        auth: shared.policy.clone(),
         expiries: Arc::clone(&shared.expiries),
         known_passwords: shared.policy.known_passwords.clone(),
         http_connections_max: u64::from(settings.http_api.connections_max)

@@ -256,3 +256,15 @@ fn stored_conflicts_are_listed_with_and_without_a_diff() {
         run_command(Command::new(binary()).args(["bridge-resolve", "--state"]).arg(state.path()));
     assert!(exit == 1 && text.ends_with("  +1\n2 conflicts\n"), "{text}");
 }
+
+#[test]
+fn observe_mode_accepts_the_clients_of_an_open_server() {
+    let old = Server::start();
+    let new = Server::start_with(&["-D", "nacre.auth.observe=true"]);
+    let file = create_administrator(&new);
+    let login = ["--to-user", "nacos", "--to-password-file", &file];
+    assert_eq!(import(&old.address(), &new, &login).1, 0);
+
+    let (text, _) = check(&old.address(), &new, &[&login[..], &["--for", "switch"]].concat());
+    assert!(text.contains("authentication: the new server requires none"), "{text}");
+}

@@ -73,6 +73,36 @@ pub fn recovers_from_a_revocation(sdk: &str) {
     until(sdk, "subscribes again", || auth.metric("nacre_subscribers") > 0.0);
 }
 
+/// In the observe mode, the SDK works without a login, with a wrong password and without a
+/// permission, and the check reports each. Enforcement then fails none of its requests.
+pub fn moves_from_observed_to_enforced(sdk: &str) {
+    let auth = AuthServer::start_with("nacre.auth.observe=true", LONG_TTL_S);
+    let check = || auth.request("GET", "/nacos/v3/auth/enforcement?windowSeconds=1").1;
+    let instance = Instance::new(1, "observed");
+
+    let mut anonymous = SdkDriver::connect(sdk, &auth.server);
+    anonymous.register("forgotten", &instance);
+    until(sdk, "is listed without credentials", || check().contains("no-credentials"));
+    anonymous.add_client(&auth.server, "nobody", "unchecked");
+    anonymous.register("outdated", &instance);
+    until(sdk, "is listed with a failed login", || check().contains("not-logged-in"));
+    drop(anonymous);
+
+    let mut driver = SdkDriver::connect_as(sdk, &auth.server, NAME, PASSWORD);
+    driver.register("orders", &instance);
+    driver.subscribe("payments");
+    until(sdk, "is listed without a permission", || check().contains("permission-denied"));
+
+    auth.request_ok("POST", "permission", PERMISSION);
+    until(sdk, "is no longer listed", || check().contains(r#""denied":[]"#));
+    for namespace in ["public", "*"] {
+        auth.request_ok("PUT", "enforcement", &format!("namespaceId={namespace}&enforced=true"));
+        let instance = Instance::new(2, namespace);
+        driver.register("payments", &instance);
+        driver.wait_push("payments", &[instance].into());
+    }
+}
+
 pub fn until(sdk: &str, what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + RECOVERY_TIMEOUT;
     while !holds() {
@@ -88,8 +118,12 @@ struct AuthServer {
 impl AuthServer {
     /// Starts the server, and creates a user with a role that has no permission yet.
     fn start(token_ttl_s: u32) -> Self {
+        Self::start_with("nacos.core.auth.enabled=true", token_ttl_s)
+    }
+
+    fn start_with(mode: &str, token_ttl_s: u32) -> Self {
         let ttl = format!("nacos.core.auth.plugin.nacos.token.expire.seconds={token_ttl_s}");
-        let arguments = ["-D", "nacos.core.auth.enabled=true", "-D", &ttl];
+        let arguments = ["-D", mode, "-D", &ttl];
         let auth = Self { server: Server::start_with(&arguments) };
         let first = "/nacos/v3/auth/user/admin?password=mayor";
         send_ok(&auth.server, "POST", first);

@@ -61,6 +61,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "names",
             "ownership",
             "denial",
+            "enforcement",
             "admin_channel",
             "health",
             "sites",

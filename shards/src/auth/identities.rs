@@ -3,6 +3,7 @@
 use super::api_token::{ApiToken, ApiTokens, USER_PREFIX};
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
+use super::enforcement::{Enforcement, Observer};
 use super::index::RoleIndex;
 use super::private::{HiddenItems, PrivateResources};
 use super::resource::{Action, Resource, ResourcePattern};
@@ -108,6 +109,8 @@ pub struct Identities {
     private: Arc<PrivateResources>,
     /// The API tokens. Set only in the table that the cores read, not in the Raft core's copy.
     api_tokens: Arc<ApiTokens>,
+    /// The rules of the observe mode. Empty in the Raft core's working copy.
+    enforcement: Arc<Enforcement>,
 }
 
 /// The key that tokens are signed with. `Debug` hides it.
@@ -144,6 +147,10 @@ impl Identities {
     pub fn fingerprint(&self, name: &str) -> Fingerprint {
         self.api_token(name)
             .map_or_else(|| fingerprint(self.users.get(name)), ApiToken::fingerprint)
+    }
+
+    pub fn enforcement(&self) -> &Enforcement {
+        &self.enforcement
     }
 
     pub fn api_tokens(&self) -> &ApiTokens {
@@ -220,6 +227,7 @@ impl Identities {
             self.is_administrator(subject),
             rows,
             (&self.private, &subject.name),
+            subject.observer.as_ref().map(|observer| (observer, &self.enforcement)),
             action,
             resource,
         )
@@ -230,7 +238,15 @@ impl Identities {
         let rows = self.roles_of(subject).filter_map(|role| self.indexes.get(role)).cloned();
         let is_administrator = self.is_administrator(subject);
         let (private, user) = (self.private.clone(), subject.name.clone());
-        UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
+        let observed = subject.observer.clone().map(|it| (it, self.enforcement.clone()));
+        UserPermissions {
+            epoch: self.epoch,
+            is_administrator,
+            rows: rows.collect(),
+            private,
+            user,
+            observed,
+        }
     }
 
     pub fn is_private_ai_resource(&self, resource: &Resource<'_>) -> bool {
@@ -281,6 +297,7 @@ pub struct UserPermissions {
     rows: Box<[Arc<RoleIndex>]>,
     private: Arc<PrivateResources>,
     user: Box<str>,
+    observed: Option<(Observer, Arc<Enforcement>)>,
 }
 
 impl UserPermissions {
@@ -294,6 +311,7 @@ impl UserPermissions {
             self.is_administrator,
             self.rows.iter(),
             (&self.private, &self.user),
+            self.observed.as_ref().map(|(observer, enforcement)| (observer, enforcement)),
             action,
             resource,
         )
@@ -320,6 +338,7 @@ impl UserPermissions {
     pub fn may_access_namespace(&self, action: Action, namespace: &str) -> bool {
         self.is_administrator
             || self.permissions_in(namespace).any(|(_, granted)| granted.includes(action))
+            || self.observed.as_ref().is_some_and(|(_, rules)| !rules.is_enforced(namespace))
     }
 }
 
@@ -327,6 +346,7 @@ fn authorize_with_roles<'a>(
     is_administrator: bool,
     mut roles: impl Iterator<Item = &'a Arc<RoleIndex>>,
     (private, user): (&PrivateResources, &str),
+    observed: Option<(&Observer, &Arc<Enforcement>)>,
     action: Action,
     resource: &Resource<'_>,
 ) -> Result<(), Denial> {
@@ -336,7 +356,13 @@ fn authorize_with_roles<'a>(
     if resource.is_admin_only() || private.is_hidden_from(resource, Some(user)) {
         return Err(Denial::Forbidden);
     }
-    if roles.any(|role| role.allows(action, resource)) { Ok(()) } else { Err(Denial::Forbidden) }
+
+    let is_permitted = roles.any(|role| role.allows(action, resource));
+    let decision = if is_permitted { Ok(()) } else { Err(Denial::Forbidden) };
+    match observed {
+        None => decision,
+        Some((observer, enforcement)) => observer.review(enforcement, action, resource, decision),
+    }
 }
 
 /// The table of users, roles and permissions that all cores read. Written by the Raft core.
@@ -358,7 +384,8 @@ impl SharedIdentities {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());
         let api_tokens = current.api_tokens.clone();
-        let next = Identities { epoch, private, api_tokens, ..identities.clone() };
+        let enforcement = current.enforcement.clone();
+        let next = Identities { epoch, private, api_tokens, enforcement, ..identities.clone() };
         self.0.store(Arc::new(next.with_role_indexes(&current)));
     }
 
@@ -366,6 +393,12 @@ impl SharedIdentities {
         let current = Identities::clone(&self.load_full());
         let (epoch, api_tokens) = (current.epoch + 1, Arc::new(tokens));
         self.0.store(Arc::new(Identities { epoch, api_tokens, ..current }));
+    }
+
+    pub(crate) fn set_enforcement(&self, enforcement: Enforcement) {
+        let current = Identities::clone(&self.load_full());
+        let (epoch, enforcement) = (current.epoch + 1, Arc::new(enforcement));
+        self.0.store(Arc::new(Identities { epoch, enforcement, ..current }));
     }
 
     pub(crate) fn set_private_configs(&self, private: PrivateResources) {

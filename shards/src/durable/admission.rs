@@ -222,6 +222,7 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         Command::Identity(_)
         | Command::Lock(_)
         | Command::RevokeToken { .. }
+        | Command::SetEnforcement { .. }
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::RaiseVersion { .. }

@@ -45,6 +45,7 @@ pub(super) mod opcode {
     pub const CHANGE: u8 = 64;
     pub const CREATE_TOKEN: u8 = 65;
     pub const REVOKE_TOKEN: u8 = 66;
+    pub const SET_ENFORCEMENT: u8 = 67;
     pub const SHARING: u8 = 80;
     pub const SITE: u8 = 81;
 }
@@ -101,6 +102,12 @@ pub enum Command<'a> {
     },
     RevokeToken {
         name: &'a str,
+    },
+    /// Switches a namespace in the observe mode. `*` switches all, and replaces their rules.
+    SetEnforcement {
+        namespace: &'a str,
+        is_enforced: bool,
+        at_ms: u64,
     },
 }
 
@@ -181,6 +188,7 @@ impl<'a> Command<'a> {
             Command::Site { .. } => opcode::SITE,
             Command::CreateToken { .. } => opcode::CREATE_TOKEN,
             Command::RevokeToken { .. } => opcode::REVOKE_TOKEN,
+            Command::SetEnforcement { .. } => opcode::SET_ENFORCEMENT,
         }
     }
 
@@ -232,6 +240,11 @@ impl<'a> Command<'a> {
                 writer.bytes(token);
             }
             Command::RevokeToken { name } => writer.text(name),
+            Command::SetEnforcement { namespace, is_enforced, at_ms } => {
+                writer.text(namespace);
+                writer.u8(u8::from(*is_enforced));
+                writer.u64(*at_ms);
+            }
             Command::Sharing { request } => writer.bytes(request),
             Command::Site { edit } => writer.bytes(edit),
         }
@@ -290,6 +303,11 @@ impl<'a> Command<'a> {
                 Command::CreateToken { name: reader.text()?, token: reader.bytes()? }
             }
             opcode::REVOKE_TOKEN => Command::RevokeToken { name: reader.text()? },
+            opcode::SET_ENFORCEMENT => Command::SetEnforcement {
+                namespace: reader.text()?,
+                is_enforced: reader.u8()? != 0,
+                at_ms: reader.u64()?,
+            },
             opcode::SHARING => {
                 let request = reader.bytes()?;
                 record::decode::<EditRequest>(request).map(|_| Command::Sharing { request })?

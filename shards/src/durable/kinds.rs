@@ -6,7 +6,8 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{
-    api_tokens, configs, identity, locks, namespace, services, sharing, switches, version,
+    api_tokens, configs, enforcement, identity, locks, namespace, services, sharing, switches,
+    version,
 };
 
 #[cfg(any(test, feature = "sim"))]
@@ -106,6 +107,7 @@ kinds! {
     locks: locks::Locks,
     api_tokens: api_tokens::ApiTokenState,
     sharing: sharing::SharingState,
+    enforcement: enforcement::EnforcementState,
 }
 
 #[cfg(test)]

@@ -51,6 +51,9 @@ pub const FAILOVER_OPTIONS: u16 = 8;
 /// The first cluster version in which overrides are staged, and a gate's counts are replicated.
 pub const GATE_RECORDS: u16 = 8;
 
+/// The first cluster version in which the observe mode can enforce namespaces.
+pub const ENFORCEMENT: u16 = 8;
+
 /// The first cluster version in which deleting a namespace also deletes its dependent records.
 pub const NAMESPACE_CLEANUP: u16 = 8;
 

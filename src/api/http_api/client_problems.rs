@@ -11,12 +11,6 @@ use nacre_shards::message::result::ErrorKind;
 use nacre_shards::problems::{Client, Kind, Report};
 use std::net::IpAddr;
 
-fn client<'a>(input: &'a Input<'_>) -> Client<&'a str> {
-    let app = input.header("client-appname").ok().flatten().or_else(|| input.get("app"));
-    let user = input.claims.as_ref().map_or("", |claims| &claims.user.name);
-    Client { app: app.unwrap_or_default(), user, ..Client::at(input.source) }
-}
-
 /// Records a denied login, or the denial of one permission.
 #[cold]
 pub fn record_denial(
@@ -27,7 +21,7 @@ pub fn record_denial(
 ) {
     let is_sent = |name: &&str| input.headers.contains_key(*name) || input.get(name).is_some();
     let request = DeniedRequest {
-        client: client(input),
+        client: input.client(),
         credentials: input.credentials(),
         has_access_key: ACCESS_KEY_NAMES.iter().any(is_sent),
         permission,
@@ -51,7 +45,7 @@ pub fn record_route_denial(api: &Api, route: &Route, input: &Input<'_>, denial: 
 pub fn record_rejection(api: &Api, route: &Route, input: &Input<'_>, rejection: &CallError) {
     if !route.is_for_operators() {
         let resource = permissions::required_permission(route, input).map(|(_, it)| it);
-        record_error(api, client(input), resource, rejection);
+        record_error(api, input.client(), resource, rejection);
     }
 }
 
@@ -94,15 +88,18 @@ fn record(api: &Api, report: Report<'_>) {
     problems::record_rejection(api.tables.problems(), &api.info.readiness, report, now_ms);
 }
 
+/// SDKs log in with the user agent of their HTTP library.
+pub fn is_sdk_login(input: &Input<'_>) -> bool {
+    const SDK_AGENTS: [&str; 5] =
+        ["Java", "Nacos-", "Go-http-client/", "Python/", "Apache-HttpClient/"];
+    SDK_AGENTS.iter().any(|agent| input.agent.starts_with(agent))
+}
+
 /// Records an SDK's login, which is a problem if nothing follows it. Behind an HTTP proxy, its
 /// connection would come from another address.
 pub fn record_login(api: &Api, input: &Input<'_>, user: &str) {
-    // SDKs log in with the user agent of their HTTP library.
-    const SDK_AGENTS: [&str; 5] =
-        ["Java", "Nacos-", "Go-http-client/", "Python/", "Apache-HttpClient/"];
-
-    if !input.forwarded && SDK_AGENTS.iter().any(|agent| input.agent.starts_with(agent)) {
-        let client = Client { user, ..client(input) };
+    if !input.forwarded && is_sdk_login(input) {
+        let client = Client { user, ..input.client() };
         let port = api.info.ports.grpc.to_string();
         record(api, Report { kind: Kind::NotConnected, client, resource: None, detail: &port });
     }
@@ -111,6 +108,6 @@ pub fn record_login(api: &Api, input: &Input<'_>, user: &str) {
 /// Records the read of a config or service that has nothing to return.
 #[cold]
 pub fn record_miss(api: &Api, input: &Input<'_>, kind: Kind, resource: Resource<'_>) {
-    let report = Report { kind, client: client(input), resource: Some(resource), detail: "" };
+    let report = Report { kind, client: input.client(), resource: Some(resource), detail: "" };
     api.tables.problems().record(&report, api.authenticator.now().unix_ms);
 }

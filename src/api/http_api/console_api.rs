@@ -27,7 +27,7 @@ use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
 use super::nodes::NodeQuery;
-use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
+use super::{Api, CallError, Outcome, enforcement, instance, plugin, response, unexpected_reply};
 use bytes::Bytes;
 pub(super) use delivery::{WatchKind, delivery_status};
 use nacre_messages::to_json;
@@ -92,6 +92,9 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
         }
         NodeQuery::MirrorPage { namespace, after } => sites::local_page(api, namespace, after),
         NodeQuery::NodeHealth { key } => to_json(&verdict::local_health(api, key).await),
+        NodeQuery::Enforcement(query) => {
+            to_large_json(enforcement::local_evidence(api, query.clone()).await?).await
+        }
         NodeQuery::Rules => to_json(&rules::local_rules(api)),
         NodeQuery::Plugins => to_json(&plugin::plugin_states(api)),
         NodeQuery::PutRule { point, text } => {

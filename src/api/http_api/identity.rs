@@ -35,7 +35,16 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
     let record = |denial: &Denial| client_problems::record_denial(api, input, None, *denial);
-    let mut login = issue().await.inspect_err(record).map_err(denial_to_error)?;
+    let mut login = match issue().await.inspect_err(record) {
+        Ok(login) => login,
+        Err(denial) => {
+            let grant = api
+                .authenticator
+                .placeholder_grant(denial)
+                .filter(|_| client_problems::is_sdk_login(input));
+            return grant.map(|it| login_reply(&it)).ok_or_else(|| denial_to_error(denial));
+        }
+    };
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
         // Log in again, with the password now cached, to bind the token to the new user row.

@@ -14,6 +14,7 @@ use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::{RawAddress, RawName};
 use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::problems::Client;
 use nacre_transport::http1::form::{Form, MultipartPart};
 use nacre_transport::http1::header::HeaderMap;
 use nacre_transport::http1::{DeadlineExtension, Method};
@@ -96,6 +97,13 @@ impl Input<'_> {
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
+    }
+
+    /// The sender, as reports about clients name it.
+    pub fn client(&self) -> Client<&str> {
+        let app = self.header("client-appname").ok().flatten().or_else(|| self.get("app"));
+        let user = self.claims.as_ref().map_or("", |claims| &claims.user.name);
+        Client { app: app.unwrap_or_default(), user, ..Client::at(self.source) }
     }
 
     pub fn get_or_alias(&self, name: &str, alias: &str) -> Option<&str> {

@@ -73,6 +73,12 @@ pub(super) fn server_state_json(api: &Api) -> String {
         "import_api": "true",
         "external_database": node.database.is_some().to_string(),
     });
+    if authenticator.is_observing() {
+        // The migration check reads whether any namespace denies clients without a login.
+        let identities = authenticator.identities().load();
+        let is_enforced = identities.enforcement().rules().values().any(|rule| rule.is_enforced);
+        state["auth_enforced"] = is_enforced.to_string().into();
+    }
     if let Some(oidc) = &policy.oidc {
         // The console's login page reads these fields to choose its login methods.
         state["oidc_login"] = (!oidc.settings.redirect_uri.is_empty()).to_string().into();

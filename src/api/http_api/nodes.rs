@@ -1,6 +1,7 @@
 //! Queries to the other nodes of the cluster. Each replies with its local data only; the node that
 //! received the HTTP request has already authorized it.
 
+use crate::enforcement::EvidenceQuery;
 use crate::http_api::changes::local_survey::SurveyQuery;
 use crate::http_api::client::subscribers::SubscriberQuery;
 use crate::http_api::config::ListenerQuery;
@@ -94,6 +95,8 @@ pub enum NodeQuery {
     NodeHealth {
         key: FingerprintKey,
     },
+    /// What the node has recorded in the observe mode.
+    Enforcement(EvidenceQuery),
     Rules,
     Plugins,
     /// Applies and persists the limit rule for `point`, or the connection limit rule if `point` is

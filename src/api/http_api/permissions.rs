@@ -36,7 +36,13 @@ pub(super) async fn authorize(
         || legacy_scope(route, input).is_some_and(|scope| api.authenticator.is_enabled_for(scope));
     let claims = match needs_login && !is_anonymous(route, input) {
         true => {
-            Some(api.authenticator.verify_credentials(&input.credentials(), input.source).await?)
+            let credentials = input.credentials();
+            let mut verified =
+                api.authenticator.verify_credentials(&credentials, input.source).await;
+            if api.authenticator.is_observing() && is_client_request(required, route, input) {
+                verified = api.authenticator.observe(verified, &credentials, || input.client());
+            }
+            Some(verified?)
         }
         // While authentication is off, only local clients may manage users: otherwise any client
         // could create an administrator before it is turned on.
@@ -77,6 +83,12 @@ fn legacy_scope(route: &Route, input: &Input<'_>) -> Option<Scope> {
         false if is_user_management(route) => None,
         false => route.legacy_scope().map(auth_scope),
     }
+}
+
+fn is_client_request(required: RequiredAuth, route: &Route, input: &Input<'_>) -> bool {
+    use RequiredAuth::{Login, Permission};
+    matches!(required, Login(Scope::Clients) | Permission(Scope::Clients, _))
+        && legacy_scope(route, input).is_none()
 }
 
 fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {

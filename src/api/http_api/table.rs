@@ -6,7 +6,8 @@ mod node;
 
 use super::route::Route;
 use super::{
-    api_tokens, changes, client, cluster, config, console_api, loader, namespace, ops, plugin,
+    api_tokens, changes, client, cluster, config, console_api, enforcement, loader, namespace, ops,
+    plugin,
 };
 use std::sync::LazyLock;
 
@@ -20,6 +21,7 @@ pub static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         changes::OPERATIONS,
         identity::OPERATIONS,
         api_tokens::OPERATIONS,
+        enforcement::OPERATIONS,
         console_api::OPERATIONS,
         namespace::OPERATIONS,
         namespace::sharing::OPERATIONS,

@@ -4,6 +4,7 @@
 use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWriter};
 use super::{audit, backup, events, lists, staleness, status, trace, users};
 use crate::health::{HealthState, NodeChecks};
+use nacre_auth::AuthPolicy;
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
@@ -32,7 +33,7 @@ pub struct StatusSettings {
     pub engine: &'static str,
     /// Why io_uring is not used, if the engine setting is "auto".
     pub engine_reason: Option<String>,
-    pub auth_enabled: bool,
+    pub auth: Arc<AuthPolicy>,
     pub expiries: Arc<Expiries>,
     pub known_passwords: Arc<KnownPasswords>,
     pub http_connections_max: u64,

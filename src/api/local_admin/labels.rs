@@ -29,6 +29,7 @@ pub fn table_label(name: &str) -> &str {
         "apitoken" => "API token",
         "sharing" => "export or link record",
         "site" => "site or mirror record",
+        "enforcement" => "enforcement rule",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,

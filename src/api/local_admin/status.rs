@@ -3,6 +3,7 @@
 use super::display::{self, plural};
 use super::handler::{AdminContext, AdminHandler};
 use super::{expiry, labels};
+use crate::enforcement::unenforced_namespaces;
 use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth};
 use nacre_messages::sites::MirrorStatus;
 use nacre_messages::verdict::Verdict;
@@ -11,12 +12,16 @@ use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_node::telemetry::process::ProcessStats;
+use nacre_shards::auth::enforcement::ALL_NAMESPACES;
 use nacre_shards::counts::ShardMetrics;
+use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::durable::version;
 use nacre_shards::limits::{
     HEARTBEATS_PER_CORE_MAX, LISTENERS_PER_CORE_MAX, POLLERS_PER_CORE_MAX, POLLS_PER_CORE_MAX,
     QUEUE_REQUESTS_PER_CORE, SUBSCRIPTIONS_PER_CORE_MAX,
 };
+use nacre_shards::message::call::Call;
+use nacre_shards::message::result::CallResult;
 use nacre_shards::problems::Kind;
 use nacre_storage::raft;
 use nacre_storage::raft::limits::{QUEUE_BYTES_MAX, QUEUE_ITEMS_MAX};
@@ -67,6 +72,7 @@ pub fn read_health(status: &Value) -> ClusterHealth {
 pub async fn collect_status(handler: &AdminHandler) -> Value {
     let context = &handler.context;
     let health = check_node(context).await;
+    let unenforced = list_unenforced(context).await;
     let mut cores = Vec::new();
     for core in handler.cores() {
         cores.push(handler.core_query.read(core, scan::Counts {}).await.ok().map(|counts| *counts));
@@ -99,7 +105,8 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "grpc": settings.grpc,
         "engine": settings.engine,
         "engine_why": settings.engine_reason,
-        "auth": if settings.auth_enabled { "on" } else { "off" },
+        "auth": settings.auth.client_mode(),
+        "unenforced_namespaces": unenforced,
         "known_passwords": known_passwords,
         "expiry": expiry::collect(&settings.expiries),
         "client_problems": count_client_problems(handler),
@@ -124,6 +131,24 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "mirrors": context.sites.as_ref().map(|it| it.statuses().to_vec()).unwrap_or_default(),
         "limits": limits,
     })
+}
+
+/// The namespaces that the observe mode does not enforce yet; `None` in the other modes.
+async fn list_unenforced(context: &AdminContext) -> Option<Vec<String>> {
+    context.settings.auth.observations.as_ref()?;
+
+    // Without the list, `*` still covers every namespace that has no rule.
+    let mut created = Vec::new();
+    let query = Call::ReadState(Box::new(StateQuery::Namespaces));
+    if context.replica.tables.is_ready()
+        && let CallResult::StateReply(reply) = context.shard_client.call(query).await
+        && let StateReply::Namespaces(all) = *reply
+    {
+        created = all;
+    }
+
+    let identities = context.replica.tables.identities().load();
+    Some(unenforced_namespaces(identities.enforcement(), created.iter().map(|(id, ..)| &**id)))
 }
 
 fn state_name(state: health::ReadinessState) -> &'static str {
@@ -283,7 +308,7 @@ pub fn format_text(status: &Value) -> String {
             "listening on".to_owned(),
             format!("http {}, grpc {}", joined("http"), joined("grpc")),
         ],
-        vec!["authentication".to_owned(), field("auth")],
+        vec!["authentication".to_owned(), auth_line(status)],
         vec!["engine".to_owned(), engine_line(status)],
         vec!["clients".to_owned(), clients_line(status)],
         vec!["services".to_owned(), services_line(status)],
@@ -393,6 +418,21 @@ fn voter_warning(status: &Value) -> &'static str {
     match members.filter(|member| member["voter"] == true).count() {
         2 => "WARNING the cluster has two voters, so writes stop if either fails; add a third\n",
         _ => "",
+    }
+}
+
+fn auth_line(status: &Value) -> String {
+    let mode = display::cell_text(&status["auth"]);
+    let name = |id: &Value| {
+        if *id == ALL_NAMESPACES { "any new namespace".to_owned() } else { display::cell_text(id) }
+    };
+    match status["unenforced_namespaces"].as_array().map(Vec::as_slice) {
+        None => mode,
+        Some([]) => format!("{mode}; all namespaces are enforced"),
+        Some(ids) => {
+            let names: Vec<_> = ids.iter().map(name).collect();
+            format!("{mode}; NOT ENFORCED: {}", names.join(", "))
+        }
     }
 }
 

@@ -134,7 +134,9 @@ impl Caller<'_> {
         if !authenticator.is_enabled_for(Scope::Clients) {
             return Ok(None);
         }
-        authenticator.verify_credentials(&self.credentials(), self.peer).await.map(Some)
+        let credentials = self.credentials();
+        let verified = authenticator.verify_credentials(&credentials, self.peer).await;
+        authenticator.observe(verified, &credentials, || Client::at(self.peer)).map(Some)
     }
 
     fn credentials(&self) -> Credentials<'_> {
@@ -151,6 +153,12 @@ impl Caller<'_> {
         let (authenticator, claims) = (&self.api.authenticator, self.verify_credentials().await?);
         if let Some(claims) = &claims {
             authenticator.check_permission(&claims.user, action, resource)?;
+            // An observed stream counts as connected through the subject that its grant keeps.
+            if claims.user.observer.is_some()
+                && let Some((first, ..)) = self.grant.and_then(|StreamGrant(grant)| grant.get())
+            {
+                authenticator.check_permission(&first.user, action, resource)?;
+            }
             if let (Some(StreamGrant(grant)), &Resource::Item { namespace, group, kind, name }) =
                 (self.grant, resource)
             {

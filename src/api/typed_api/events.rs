@@ -15,6 +15,8 @@ use nacre_proto::typed::events::{
     ConfigEvent, Event, InstanceEvent, WatchEventsRequest, WatchEventsResponse,
 };
 use nacre_proto::typed::naming::{Instance, Service};
+use nacre_shards::auth::ResourceKind;
+use nacre_shards::auth::enforcement::ALL_NAMESPACES;
 use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -37,6 +39,12 @@ pub async fn watch_events(
     let filter = parse_filter(&request)?;
     let Caller { api, metadata, peer, .. } = caller;
     let mut reader = StreamAccess::new(&api.authenticator, (*metadata).clone(), *peer).await?;
+    let all = request.namespaces.is_empty().then_some(ALL_NAMESPACES);
+    for namespace in request.namespaces.iter().map(String::as_str).chain(all) {
+        reader.observe_namespace(namespace, ResourceKind::Naming);
+        reader.observe_namespace(namespace, ResourceKind::Config);
+    }
+
     let shard_client = api.shard_client.clone();
     let started = EventReader::open(shard_client, api.cores, filter, &request.resume).await;
     let mut events = started.map_err(|error| match error.reason {

@@ -7,8 +7,9 @@ use nacre_auth::credentials::Credentials;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
 use nacre_node::reactor::task_calls::CallMetadata;
-use nacre_shards::auth::{Action, Resource, Subject, private};
+use nacre_shards::auth::{Action, Resource, ResourceKind, Subject, private};
 use nacre_shards::key::ServiceKey;
+use nacre_shards::problems::Client;
 use std::net::IpAddr;
 use std::rc::Rc;
 
@@ -84,7 +85,16 @@ impl StreamAccess {
     }
 
     async fn authenticate(&self) -> Result<Rc<Claims>, RpcError> {
-        Ok(self.authenticator.verify_credentials(&self.credentials(), self.peer).await?)
+        let credentials = self.credentials();
+        let verified = self.authenticator.verify_credentials(&credentials, self.peer).await;
+        Ok(self.authenticator.observe(verified, &credentials, || Client::at(self.peer))?)
+    }
+
+    /// Reports a watch of a whole namespace to the observe mode, before any event occurs.
+    pub fn observe_namespace(&self, namespace: &str, kind: ResourceKind) {
+        if let Some(user) = &self.user {
+            self.authenticator.observe_listing(user, namespace, kind);
+        }
     }
 
     /// Whether client authentication is on, so that permissions and AI resource privacy apply.
@@ -111,7 +121,7 @@ impl StreamAccess {
         if let Some(user) = &self.user {
             self.authenticator.check_not_revoked(user)?;
             let credentials = self.credentials();
-            if credentials.token().is_some() {
+            if credentials.token().is_some() && user.authentication_error().is_none() {
                 self.authenticator.identify_from_cache(&credentials, self.authenticator.now())?;
             }
         }

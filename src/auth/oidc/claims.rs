@@ -32,8 +32,13 @@ pub fn extract_user(payload: &TokenPayload, settings: &OidcSettings) -> Result<C
     }
     let expires_s = payload.get("exp").and_then(Value::as_f64).unwrap_or_default() as u64;
     let provider_id = named("iss").zip(named("sub")).map(|(issuer, sub)| provider_id(issuer, sub));
-    let user =
-        Subject { name: format!("{PREFIX}{name}").into(), roles, credential: None, provider_id };
+    let user = Subject {
+        name: format!("{PREFIX}{name}").into(),
+        roles,
+        credential: None,
+        provider_id,
+        observer: None,
+    };
     Ok(Claims { user, expires_s: expires_s.saturating_add(settings.skew_s) })
 }
 

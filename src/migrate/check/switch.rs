@@ -188,7 +188,7 @@ fn authentication(evidence: &Evidence<'_>) -> Finding {
         [false, true] if is_reported => (
             Status::Blocker,
             "only the new server requires it, so clients may have no credentials; set \
-             nacos.core.auth.enabled as on the old server",
+             nacre.auth.observe=true instead of nacos.core.auth.enabled, and enforce no namespace",
         ),
         [false, true] => (
             Status::Hidden,

@@ -102,6 +102,10 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
             )
         }
         Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
+        Command::SetEnforcement { namespace, is_enforced, .. } => {
+            let action = if is_enforced { "auth.enforce" } else { "auth.observe" };
+            (action, format!("namespace/{namespace}"), String::new())
+        }
         Command::Sharing { request } => describe_sharing_edit(sharing::decode(request).ok()?),
         Command::Site { edit } => describe_site_edit(sharing::decode(edit).ok()?),
         Command::Identity(change) => describe_identity_change(change)?,

@@ -2,7 +2,7 @@
 //! connection (`grpc-protocol.md` 4) are returned immediately.
 
 use super::audit::is_durable_write;
-use nacre_auth::authenticator::AuthorizeError;
+use nacre_auth::authenticator::{AuthorizeError, ObservedUser};
 use nacre_auth::credentials::OwnedCredentials;
 use nacre_auth::ext_authz::AuthzCheck;
 use nacre_auth::token::Claims;
@@ -61,17 +61,35 @@ pub enum AuthGate<'g> {
     Authenticator(&'g Authenticator, Now),
     /// The authenticator authorizes, given these decisions of the external policy service.
     PolicyChecked(&'g Authenticator, Now, &'g [bool]),
+    /// The observe mode has identified the user. The policy service may have decided, too.
+    Observed(&'g Authenticator, &'g ObservedUser, Option<&'g [bool]>),
     /// The request is already denied: the password is wrong or could not be verified.
     Denied(Denial),
 }
 
-impl AuthGate<'_> {
+impl<'g> AuthGate<'g> {
+    /// The gate for the result of `observe::identify`.
+    pub fn observed(
+        self,
+        authenticator: &'g Authenticator,
+        user: Option<&'g ObservedUser>,
+    ) -> Self {
+        match (user, self) {
+            (None, _) => self,
+            (Some(user), Self::PolicyChecked(.., decisions)) => {
+                Self::Observed(authenticator, user, Some(decisions))
+            }
+            (Some(user), _) => Self::Observed(authenticator, user, None),
+        }
+    }
+
     fn authenticate(self, view: &PayloadView<'_>) -> Result<(), AuthorizeError> {
         match self {
             AuthGate::Authenticator(authenticator, now)
             | AuthGate::PolicyChecked(authenticator, now, _) => {
                 authenticator.authenticate(view.headers(), now)
             }
+            AuthGate::Observed(..) => Ok(()),
             AuthGate::Denied(denial) => Err(denial.into()),
         }
     }
@@ -87,6 +105,9 @@ impl AuthGate<'_> {
             }
             AuthGate::PolicyChecked(authenticator, now, decisions) => {
                 authenticator.authorize(view.headers(), request, now, Some(decisions))
+            }
+            AuthGate::Observed(authenticator, user, decisions) => {
+                authenticator.authorize_observed(user, request, decisions)
             }
             AuthGate::Denied(denial) => Err(denial.into()),
         }

@@ -11,17 +11,19 @@ use super::node::NodeState;
 use super::output::WaitingOutput;
 use super::protocol_deadlines::DeadlineQueue;
 use super::proxied::PendingHeaders;
+use super::read_barrier::ReadError;
 use super::replica::{Proposal, StateReadRequest};
 use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
 use super::task_calls::TaskCalls;
-use crate::grpc_api::audit;
 use crate::grpc_api::unary::{self, UnaryOutcome};
+use crate::grpc_api::{audit, observe};
 use crate::probe::Prober;
 use crate::problems;
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
+use nacre_proto::request::Kind;
 use nacre_runtime::clock::Clock;
 use nacre_runtime::engine::{CloseCause, ClosePolicy, Handler, SendQueues, Socket};
 use nacre_runtime::heap;
@@ -162,26 +164,43 @@ impl CoreState {
         self.run_effects(sends);
     }
 
+    fn translate_again<'a>(
+        &mut self,
+        call: &'a DeferredCall,
+        decision: &DeferredOutcome,
+    ) -> Result<(Kind, UnaryOutcome<'a>), ReadError> {
+        let request = (call.conn, &*call.bytes);
+        let user;
+        let mut gate = decision.gate(&self.authenticator, self.now)?;
+        if self.authenticator.is_observing() {
+            let shard = (&mut self.shard, &mut self.effects);
+            user = observe::identify(shard, &self.authenticator, request, Some(gate), self.now);
+            gate = gate.observed(&self.authenticator, user.as_ref());
+        }
+
+        let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
+        let (kind, outcome) =
+            unary::translate(call.conn, call.stream, started, mode, gate, &call.bytes);
+        if let Some(denial) = outcome.denial() {
+            problems::record_sdk_denial(&self.shard, &self.authenticator, request, denial);
+        }
+        Ok((kind, outcome))
+    }
+
     /// Resumes deferred calls whose authentication or read has finished. Returns their number.
     pub fn resume_deferred(&mut self, sends: &mut SendQueues) -> usize {
         let mut resumed = self.authenticator.wake_waiting_tasks();
         while let Some((call, decision)) = self.deferred.pop_ready() {
             resumed += 1;
-            let gate = match decision.gate(&self.authenticator, self.now) {
-                Ok(gate) => gate,
+            let (conn, stream) = (call.conn, call.stream);
+            let (kind, outcome) = match self.translate_again(&call, &decision) {
+                Ok(translated) => translated,
                 Err(error) => {
-                    self.effects.push(failed_read_reply(call.conn, call.stream, error));
+                    self.effects.push(failed_read_reply(conn, stream, error));
                     self.run_effects(sends);
                     continue;
                 }
             };
-            let (conn, stream, started) = (call.conn, call.stream, self.shard.is_started());
-            let mode = self.shard.function_mode();
-            let (kind, outcome) = unary::translate(conn, stream, started, mode, gate, &call.bytes);
-            if let Some(denial) = outcome.denial() {
-                let request = (conn, &*call.bytes);
-                problems::record_sdk_denial(&self.shard, &self.authenticator, request, denial);
-            }
             let message = match (kind, outcome) {
                 (kind, UnaryOutcome::Message(message)) => {
                     match self.deferred.barrier_for(kind, &message) {
@@ -515,6 +534,7 @@ impl Handler for CoreState {
             self.dispatch(sends, Message::Aborted { conn });
         }
         self.dispatch(sends, Message::Disconnected { conn });
+        self.authenticator.forget_connection(conn);
     }
 }
 

@@ -6,7 +6,7 @@ use super::moderation::WakeModerator;
 use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::unary::AuthGate;
-use crate::grpc_api::{audit, route, standard, stream, unary};
+use crate::grpc_api::{audit, observe, route, standard, stream, unary};
 use crate::problems;
 use crate::rate_limit::watched::MessageDirection;
 use crate::rate_limit::{Point, RateLimits};
@@ -157,10 +157,21 @@ impl Service for IncomingHandler<'_> {
 }
 
 impl IncomingHandler<'_> {
-    fn on_unary(&mut self, stream: u32, bytes: &[u8]) {
+    #[inline]
+    fn translate<'b>(&mut self, stream: u32, bytes: &'b [u8]) -> (Kind, unary::UnaryOutcome<'b>) {
         let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
-        let gate = AuthGate::Authenticator(self.authenticator, self.now);
-        let (kind, unary) = unary::translate(self.conn, stream, started, mode, gate, bytes);
+        let user;
+        let mut gate = AuthGate::Authenticator(self.authenticator, self.now);
+        if self.authenticator.is_observing() {
+            let shard = (&mut *self.shard, &mut *self.effects);
+            user = observe::identify(shard, self.authenticator, (self.conn, bytes), None, self.now);
+            gate = gate.observed(self.authenticator, user.as_ref());
+        }
+        unary::translate(self.conn, stream, started, mode, gate, bytes)
+    }
+
+    fn on_unary(&mut self, stream: u32, bytes: &[u8]) {
+        let (kind, unary) = self.translate(stream, bytes);
         let call = PendingUnaryCall { stream, kind, at_ns: self.now_ns, is_recorded: false };
         self.new_calls.push(call);
         if let unary::UnaryOutcome::Message(message) = &unary {

@@ -137,6 +137,10 @@ impl fmt::Debug for ConnectionHandle {
 }
 
 impl ConnectionHandle {
+    pub fn key(&self) -> ConnKey {
+        self.conn
+    }
+
     fn send(&self, stream: u32, output: PayloadOutput) {
         self.calls.0.output.borrow_mut().push_back((self.conn, stream, output));
         self.calls.0.core_waker.wake_if_asleep();

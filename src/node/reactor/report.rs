@@ -71,7 +71,10 @@ impl MetricsReporter {
         if core_state.home.0.0 == 0 {
             metrics.set_gauge(
                 Gauge::ClientAuthDisabled,
-                u64::from(!core_state.authenticator.policy().clients),
+                u64::from(
+                    !core_state.authenticator.policy().clients
+                        || core_state.authenticator.is_observing(),
+                ),
             );
             let all = core_state.authenticator.identities().load();
             let users = core_state.authenticator.policy().known_passwords.affected_users(&all);

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 const PREFIXES: &[(&str, &str)] = &[
     ("nacre.auth.ext-authz.", "authorization"),
     ("nacre.auth.", "authentication"),
+    ("nacre.observe", "authentication"),
     ("nacos.core.auth.", "authentication"),
     ("nacre.cluster.secret", "authentication"),
     ("nacre.webhook.secret", "authentication"),

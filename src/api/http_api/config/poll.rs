@@ -39,12 +39,16 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = form::decode(text.as_bytes()).map_err(|_| malformed())?;
     let mut watched = parse_items(&text, &api.info.config)?;
     drop(text);
+    let reason = || {
+        let error = input.claims.as_ref().and_then(|it| it.user.authentication_error());
+        error.unwrap_or(Denial::Forbidden)
+    };
     if let Some(claims) = &input.claims {
         watched.retain(|item| {
             let is_allowed = may_read(api, &claims.user, &item.key);
             if !is_allowed {
                 let permission = Some((Action::Read, for_config(&item.key)));
-                client_problems::record_denial(api, input, permission, Denial::Forbidden);
+                client_problems::record_denial(api, input, permission, reason());
             }
             is_allowed
         });
@@ -53,7 +57,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         Some(_) => Box::pin(filter_by_authz_policy(api, input, &mut watched)).await.err(),
         None => None,
     };
-    if let Some(denial) = denial.or(watched.is_empty().then_some(Denial::Forbidden)) {
+    if let Some(denial) = denial.or(watched.is_empty().then(reason)) {
         pause(REJECT_DELAY).await;
         return Err(HandlerError::Response(Box::new(identity::denial_reply(denial, input.path))));
     }

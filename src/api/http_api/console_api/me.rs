@@ -2,6 +2,7 @@
 //! uses them to hide unavailable actions; the server still authorizes each request.
 
 use super::{Api, CallError};
+use crate::enforcement::unenforced_namespaces;
 use crate::http_api::input::Input;
 use crate::http_api::namespace;
 use nacre_auth::Scope;
@@ -51,10 +52,17 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         true => api.authenticator.policy().known_passwords.affected_users(&identities),
         false => Vec::new(),
     };
+    let is_administrator = granted.as_ref().is_none_or(UserPermissions::is_administrator);
+    let unenforced = match is_administrator && api.authenticator.is_observing() {
+        true => unenforced_namespaces(identities.enforcement(), all.iter().map(|(id, ..)| &**id)),
+        false => Vec::new(),
+    };
     Ok(json!({
         "username": user,
         "knownPasswords": known_passwords,
-        "administrator": granted.as_ref().is_none_or(UserPermissions::is_administrator),
+        "administrator": is_administrator,
+        "observeMode": api.authenticator.policy().observations.is_some(),
+        "unenforced": unenforced,
         "loginsOn": api.authenticator.is_enabled_for(Scope::Console),
         "functionMode": api.function_mode().name(),
         "aiEnabled": api.has_ai_routes(),

@@ -36,6 +36,7 @@ fn node_queries_and_replies_keep_their_json() {
             NodeQuery::ServiceUsage { .. } => round_trip::<sites::failover::usage::Usage>,
             NodeQuery::Sites => round_trip::<sites::NodeReport>,
             NodeQuery::NodeHealth { .. } => round_trip::<crate::health::NodeHealth>,
+            NodeQuery::Enforcement { .. } => round_trip::<crate::enforcement::Evidence>,
             NodeQuery::Rules => round_trip::<rules::NodeRules>,
             NodeQuery::Plugins => round_trip::<BTreeMap<String, bool>>,
             NodeQuery::PutRule { .. } => round_trip::<rules::RuleOutcome>,

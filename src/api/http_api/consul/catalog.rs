@@ -47,6 +47,14 @@ async fn serve_namespace_query(request: &Request<'_>, lists_checks: bool) -> Out
     let any_service = request.service_key("any")?;
     let query = NamespaceQuery { request, namespace: any_service.namespace(), lists_checks };
     query.check_policy().await?;
+    if let Some(claims) = &request.claims {
+        request.api.authenticator.observe_listing(
+            &claims.user,
+            query.namespace,
+            ResourceKind::Naming,
+        );
+    }
+
     let wait = WaitParams::from_request(request)?;
     let (mut state, mut cached) = query.load_document(Freshness::Current).await?;
     if blocking::consul_index([&cached.document]) == wait.index {
@@ -108,7 +116,7 @@ impl NamespaceQuery<'_> {
         let identities = request.api.tables.identities().load_full();
         let user = request.claims.as_ref().map(|claims| &claims.user);
         let user = user.filter(|user| !identities.is_administrator(user));
-        let reader = user.map(|user| (user.clone(), identities.epoch()));
+        let reader = user.map(|user| (user.without_observer(), identities.epoch()));
         let key = CacheKey::Namespace { namespace: namespace.into(), lists_checks, reader };
         let build = async || {
             let granted = user.map(|user| identities.permissions_of(user));

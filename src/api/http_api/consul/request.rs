@@ -139,6 +139,8 @@ impl<'a> Request<'a> {
         if self.api.authenticator.is_enabled_for(Scope::Clients) {
             let credentials = extract_credentials(self.head, self.param("token"));
             let claims = self.api.authenticator.verify_credentials(&credentials, self.source).await;
+            let claims =
+                self.api.authenticator.observe(claims, &credentials, || Client::at(self.source));
             self.claims = claims.as_ref().ok().cloned();
             self.apply_decision((Action::Read, Resource::Named("consul")), claims.map(drop))?;
         }
