@@ -53,6 +53,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
             ("role", "Give users roles"),
             ("permission", "Let roles read and write namespaces"),
             ("token", "Manage API tokens for pipelines"),
+            ("auth", "Turn authentication on, one namespace at a time"),
         ],
     ),
     (
@@ -158,8 +159,8 @@ const SOURCES: &str = "
 In the environment, write a key as it is or in upper case with underscores for dots and dashes:
 nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
 Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
-Every ignored setting is logged at startup and listed by nacre check-config. An unknown key under
-nacos.core.auth. aborts startup, because authentication may depend on it.
+Every ignored setting is logged at startup and listed by nacre check-config. A near miss of a key
+for authentication, TLS, external authorization or encryption aborts startup.
 ";
 
 /// Lists the keys that have an effect, and whose name or description contains `filter`.

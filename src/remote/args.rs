@@ -1,6 +1,7 @@
 //! The command lines of the remote commands.
 
 pub mod access;
+pub mod auth;
 pub mod sharing;
 pub mod site;
 
@@ -142,6 +143,17 @@ pub enum RemoteCommand {
         #[command(subcommand)]
         command: access::PermissionCommand,
     },
+    /// Turn authentication on, one namespace at a time
+    #[command(after_help = auth::EXAMPLE)]
+    Auth {
+        /// Print JSON
+        #[arg(long, global = true)]
+        json: bool,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+        #[command(subcommand)]
+        command: auth::AuthCommand,
+    },
     /// Log in to a server and print an access token for NACRE_TOKEN
     Login {
         /// Print JSON
@@ -166,6 +178,7 @@ impl RemoteCommand {
             | Self::Token { connection, .. }
             | Self::Site { connection, .. }
             | Self::Problems { connection, .. }
+            | Self::Auth { connection, .. }
             | Self::Role { connection, .. }
             | Self::Permission { connection, .. }
             | Self::Login { connection, .. } => connection,
@@ -197,6 +210,7 @@ impl RemoteCommand {
                     | site::SiteCommand::Status { .. }
                     | site::SiteCommand::Check { .. }
             ),
+            Self::Auth { command, .. } => !matches!(command, auth::AuthCommand::Check { .. }),
             Self::Role { command, .. } => *command != access::RoleCommand::List,
             Self::Permission { command, .. } => {
                 !matches!(command, access::PermissionCommand::List { .. })

@@ -12,6 +12,7 @@ mod change;
 pub mod client;
 mod config;
 mod diagnosis;
+mod enforcement;
 mod error;
 mod explain;
 pub mod http;
@@ -108,16 +109,31 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         RemoteCommand::Permission { json, connection, command } => {
             access::run_permission(connect(connection, context)?, Output { json: *json }, command)?;
         }
+        RemoteCommand::Auth { json, connection, command } => {
+            return enforcement::run(
+                &connect(connection, context)?,
+                Output { json: *json },
+                command,
+            );
+        }
         RemoteCommand::Login { connection, json } => {
-            if !matches!(context.login, Auth::Password { .. }) {
-                return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
-            }
-            let token = connect(connection, context)?.login_token()?;
-            Output { json: *json }
-                .print(&json!({ "accessToken": token }), || format!("{token}\n"))?;
+            print_token(connection, Output { json: *json }, context)?;
         }
     }
     Ok(SUCCESS)
+}
+
+fn print_token(
+    connection: &ConnectionArgs,
+    output: Output,
+    context: &Context<'_>,
+) -> Result<(), Error> {
+    if !matches!(context.login, Auth::Password { .. }) {
+        return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
+    }
+
+    let token = connect(connection, context)?.login_token()?;
+    output.print(&json!({ "accessToken": token }), || format!("{token}\n"))
 }
 
 /// Runs `nacre status --server`. `nodes` reads each node's status, if the user is allowed to.
