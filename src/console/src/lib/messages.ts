@@ -659,6 +659,33 @@ export interface CreatedApiToken {
    */
   token: string;
 }
+export interface DeniedAccess {
+  /**
+   * `r` or `w`.
+   */
+  action: string;
+  /**
+   * Empty if the client had the permission when it last used it.
+   */
+  address: string;
+  appName: string;
+  /**
+   * The kind of a client problem, `not-logged-in` or `unverified`.
+   */
+  cause: string;
+  connected: boolean;
+  lastTime: number;
+  /**
+   * Empty if the client's requests need only a login.
+   */
+  namespaceId: string;
+  reportedAddress: string;
+  /**
+   * As in a permission. Of a client without a login, only its first resource of each kind.
+   */
+  resource: string;
+  user: string;
+}
 export interface DependentLink {
   groupName: string;
   name: string;
@@ -698,6 +725,42 @@ export interface ItemRequest {
   schema?: string | null;
   type?: string | null;
   use?: string | null;
+}
+export interface EnforcementCheck {
+  /**
+   * The accesses within the window that enforcement denies; up to 1,000 from each node.
+   */
+  denied: DeniedAccess[];
+  /**
+   * The number of such accesses that ended before the window.
+   */
+  earlier: number;
+  /**
+   * Whether that namespace is already enforced, or all are.
+   */
+  enforced: boolean;
+  /**
+   * The responding node's client authentication: `off`, `observe` or `on`.
+   */
+  mode: string;
+  namespaces: NamespaceEnforcement[];
+  /**
+   * The number of such accesses, including those that are not listed.
+   */
+  total: number;
+  /**
+   * The evidence that is missing, in English.
+   */
+  unknown: string[];
+  /**
+   * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+   */
+  verdict: "yes" | "unknown" | "no";
+}
+export interface NamespaceEnforcement {
+  enforced: boolean;
+  namespaceId: string;
+  verdict: Verdict;
 }
 export interface ExplainedInstance {
   clusterName: string;

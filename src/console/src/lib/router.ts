@@ -23,6 +23,7 @@ export type Section =
   | "limits"
   | "users"
   | "roles"
+  | "enforcement"
   | "tokens";
 
 export interface PageProps {

@@ -32,6 +32,9 @@ interface MeResponse {
   aiEnabled: boolean;
   /** Users with a well-known password; reported to administrators only. */
   knownPasswords: string[];
+  observeMode?: boolean;
+  /** The namespaces that are only observed; `*` is any new one. For administrators only. */
+  unenforced?: string[];
   namespaces: NamespaceAccess[];
 }
 

@@ -18,6 +18,7 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
   const { writesRejected } = useStore(nodeAlerts);
   const viewed = useStore(viewingAs);
   const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
+  const unenforced = me.unenforced?.map((id) => (id === "*" ? t.anyNewNamespace : id)).join(", ");
   const origin = namespace && me.mirrorOf(namespace);
   const openSites = me.administrator && (
     <Button small href="#/sites">
@@ -41,6 +42,20 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
       {namespace && <UnknownNamespace namespace={namespace} section={section} />}
       {origin && <Alert action={openSites}>{t.mirror(origin)}</Alert>}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
+      {unenforced && (
+        <Alert
+          tone="warning"
+          action={
+            section !== "enforcement" && (
+              <Button small href="#/enforcement">
+                {t.sections.enforcement}
+              </Button>
+            )
+          }
+        >
+          {t.unenforced(unenforced)}
+        </Alert>
+      )}
       {me.knownPasswords.length > 0 && (
         <Alert
           tone="warning"

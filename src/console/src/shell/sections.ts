@@ -2,6 +2,7 @@ import Trash from "~icons/trash";
 import Bot from "~icons/bot";
 import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
+import Eye from "~icons/eye";
 import Gauge from "~icons/gauge";
 import GitCompare from "~icons/git-compare";
 import GitPullRequest from "~icons/git-pull-request";
@@ -52,6 +53,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   users: { icon: Users, url: "#/people", adminOnly: true },
   roles: { icon: ShieldCheck, url: "#/roles", adminOnly: true },
   tokens: { icon: KeyRound, url: "#/tokens", adminOnly: true },
+  enforcement: { icon: Eye, url: "#/enforcement", adminOnly: true },
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
@@ -70,6 +72,7 @@ export const GROUPS: { title: string; sections: Section[] }[] = [
       "users",
       "roles",
       "tokens",
+      "enforcement",
     ],
   },
 ];
@@ -83,4 +86,6 @@ export function isEnabled(section: Section | undefined, me: Me): boolean {
 }
 
 export const isListed = (section: Section, me: Me) =>
-  isEnabled(section, me) && (me.administrator || !SECTIONS[section].adminOnly);
+  isEnabled(section, me) &&
+  (me.administrator || !SECTIONS[section].adminOnly) &&
+  (section !== "enforcement" || me.observeMode === true);

@@ -36,6 +36,29 @@ async function submit({ page, click }, label) {
 }
 
 module.exports = {
+  "a namespace is enforced despite a listed client, and switched back": {
+    settings: { "nacos.core.auth.enabled": false, "nacre.auth.observe": true },
+    async run(tab) {
+      const { server, open, see, click, dialog, checkPage } = tab;
+      const read = async () => (await fetch(`${server.url}/v1/cs/configs?dataId=a&group=G`)).status;
+      assert.equal(await read(), 404);
+      await open("#/enforcement");
+      await see("Clients need no login in: public, any new namespace.");
+      await checkPage("r public:G:config/a", "enforcement");
+
+      await click("Enforce public");
+      await see("Some clients lack a permission, and will be denied.");
+      await dialog.getByRole("textbox").fill("public");
+      await submit(tab, "Enforce");
+      await see("Clients need no login in: any new namespace.");
+      assert.equal(await read(), 403);
+
+      await click("Stop enforcing public");
+      await submit(tab, "Stop enforcing");
+      assert.equal(await read(), 404);
+    },
+  },
+
   "a new user neither widens a role nor inherits one": {
     async run(tab) {
       const { page, server, open, see, click, fill, dialog } = tab;

@@ -1,0 +1,160 @@
+import { api } from "@/lib/api";
+import type { DeniedAccess, EnforcementCheck, NamespaceEnforcement } from "@/lib/messages";
+import { refreshAll, useQuery } from "@/lib/query";
+import { type PageProps, setQuery } from "@/lib/router";
+import { reloadMe } from "@/lib/session";
+import { common } from "@/lib/texts";
+import {
+  Alert,
+  Async,
+  Badge,
+  Button,
+  Card,
+  type Column,
+  Empty,
+  Page,
+  SelectField,
+  Table,
+  Time,
+  Toolbar,
+  confirm,
+} from "@/ui";
+import { t } from "./enforcementTexts";
+
+const PATH = "auth/enforcement";
+const TONES = { yes: "success", no: "danger", unknown: "warning" } as const;
+const WINDOWS = Object.entries(t.windows).map(([value, label]) => ({ value, label }));
+
+async function save(namespaceId: string, enforced: boolean) {
+  await api.put(PATH, { namespaceId, enforced });
+  await reloadMe();
+  refreshAll();
+}
+
+async function enforce(namespaceId: string, windowSeconds: string) {
+  // The page's own verdict may be outdated.
+  const { verdict } = await api.get<EnforcementCheck>(PATH, { namespaceId, windowSeconds });
+  void confirm({
+    title: t.enforceTitle(namespaceId === "*" ? t.all : namespaceId),
+    reach: t.enforceReach[verdict],
+    action: t.enforce,
+    danger: verdict !== "yes",
+    typeToConfirm: verdict === "yes" ? undefined : namespaceId,
+    run: () => save(namespaceId, true),
+  });
+}
+
+const observe = (namespaceId: string) =>
+  void confirm({
+    title: t.observeTitle(namespaceId),
+    reach: t.observeReach,
+    action: t.observe,
+    danger: true,
+    run: () => save(namespaceId, false),
+  });
+
+const namespaceColumns = (windowSeconds: string): Column<NamespaceEnforcement>[] => [
+  { header: t.namespace, kind: "name", cell: (row) => row.namespaceId },
+  {
+    header: t.state,
+    cell: ({ enforced }) => (
+      <Badge tone={enforced ? "success" : "warning"}>{enforced ? t.enforced : t.observed}</Badge>
+    ),
+  },
+  {
+    header: t.ready,
+    cell: ({ verdict }) => <Badge tone={TONES[verdict]}>{t.verdicts[verdict]}</Badge>,
+  },
+  {
+    header: common.actions,
+    kind: "actions",
+    cell: ({ namespaceId: id, enforced }) =>
+      enforced ? (
+        <Button small label={`${t.observe} ${id}`} onClick={() => observe(id)}>
+          {t.observe}
+        </Button>
+      ) : (
+        <Button small label={`${t.enforce} ${id}`} onClick={() => enforce(id, windowSeconds)}>
+          {t.enforce}
+        </Button>
+      ),
+  },
+];
+
+const deniedColumns: Column<DeniedAccess>[] = [
+  { header: t.application, cell: (row) => row.appName },
+  {
+    header: t.address,
+    cell: ({ address, reportedAddress: own }) => (own ? `${address} (${own})` : address),
+  },
+  { header: t.user, cell: (row) => row.user },
+  { header: t.cause, cell: (row) => <code>{row.cause}</code> },
+  {
+    header: t.needs,
+    kind: "name",
+    cell: (row) => (row.resource ? `${row.action} ${row.resource}` : t.login),
+  },
+  { header: t.seen, cell: (row) => (row.connected ? t.connected : <Time value={row.lastTime} />) },
+];
+
+function Report({ check, windowSeconds }: { check: EnforcementCheck; windowSeconds: string }) {
+  if (check.mode !== "observe") return <Alert>{check.mode === "on" ? t.modeOn : t.modeOff}</Alert>;
+  return (
+    <>
+      {check.unknown.length > 0 && (
+        <Alert tone="warning" title={t.unknown}>
+          {check.unknown.map((gap) => (
+            <div key={gap}>{gap}</div>
+          ))}
+        </Alert>
+      )}
+      <Card flush>
+        <Toolbar>
+          <SelectField
+            label={t.window}
+            options={WINDOWS}
+            value={windowSeconds}
+            onChange={(since) => setQuery({ since })}
+          />
+        </Toolbar>
+        <Table
+          label={t.namespaces}
+          columns={namespaceColumns(windowSeconds)}
+          rows={check.namespaces}
+          rowKey={(row) => row.namespaceId}
+        />
+      </Card>
+      <Card flush title={t.denied}>
+        <Table
+          label={t.denied}
+          columns={deniedColumns}
+          rows={check.denied}
+          rowKey={(row) => String(check.denied.indexOf(row))}
+          empty={<Empty title={t.noneDenied} />}
+        />
+      </Card>
+      {check.total > check.denied.length && (
+        <Alert>{t.more(check.total - check.denied.length)}</Alert>
+      )}
+      {check.earlier > 0 && <Alert>{t.earlier(check.earlier)}</Alert>}
+    </>
+  );
+}
+
+export function EnforcementPage({ query }: PageProps) {
+  const windowSeconds = query.get("since") ?? "3600";
+  const check = useQuery(
+    (signal) => api.get<EnforcementCheck>(PATH, { windowSeconds }, { signal }),
+    [windowSeconds],
+  );
+  const actions = check.data?.mode === "observe" && !check.data.enforced && (
+    <Button variant="primary" onClick={() => enforce("*", windowSeconds)}>
+      {t.enforceAll}
+    </Button>
+  );
+  return (
+    <Page title={t.title} subtitle={t.subtitle} actions={actions}>
+      <Async query={check}>{(data) => <Report check={data} windowSeconds={windowSeconds} />}</Async>
+    </Page>
+  );
+}
