@@ -7,12 +7,14 @@ use crate::{Action, Context, Error, Result, Rpc, metrics, work};
 use futures_util::future::LocalBoxFuture;
 use nacre_api::http_api::extension::Backend;
 use nacre_auth::credentials::OwnedCredentials;
-use nacre_auth::{Credentials, Scope};
+use nacre_auth::token::Claims;
+use nacre_auth::{Authenticator, Credentials, Scope};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::payload_calls::{ConnectionHandle, PayloadCall, PayloadCalls};
 use nacre_proto::quirks::Quirks;
 use nacre_runtime::executor;
+use nacre_shards::auth::Denial;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::problems::Client;
@@ -102,23 +104,29 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
     .detach();
 }
 
+async fn authenticate(
+    authenticator: &Authenticator,
+    credentials: &Credentials<'_>,
+    peer: IpAddr,
+    connection: &ConnectionHandle,
+) -> std::result::Result<Option<Rc<Claims>>, Denial> {
+    if !authenticator.is_enabled_for(Scope::Clients) {
+        return Ok(None);
+    }
+
+    let verified = authenticator.verify_credentials(credentials, peer).await;
+    match authenticator.connection_user(connection.key(), &verified) {
+        Some(user) => Ok(Some(user.claims().clone())),
+        None => authenticator.observe(verified, credentials, || Client::at(peer)).map(Some),
+    }
+}
+
 /// Authenticates a request before reading its body, and authorizes it before parsing any value.
 async fn handle_request(backend: Backend, request: AiRequest) -> Result<Json> {
     let AiRequest { rpc, body, credentials, peer, quirks, client_ip, connection } = request;
     let (authenticator, credentials) =
         (backend.authenticator.clone(), credentials.as_credentials());
-    let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
-        true => {
-            let verified = authenticator.verify_credentials(&credentials, peer).await;
-            match authenticator.connection_user(connection.key(), &verified) {
-                Some(user) => Ok(Some(user.claims().clone())),
-                None => {
-                    authenticator.observe(verified, &credentials, || Client::at(peer)).map(Some)
-                }
-            }
-        }
-        false => Ok(None),
-    };
+    let authenticated = authenticate(&authenticator, &credentials, peer, &connection).await;
     let (mut denial, claims) =
         (authenticated.as_ref().err().copied(), authenticated.ok().flatten());
     let user = claims.as_ref().map_or("", |claims| &claims.user.name);

@@ -110,11 +110,8 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
             access::run_permission(connect(connection, context)?, Output { json: *json }, command)?;
         }
         RemoteCommand::Auth { json, connection, command } => {
-            return enforcement::run(
-                &connect(connection, context)?,
-                Output { json: *json },
-                command,
-            );
+            let client = connect(connection, context)?;
+            return enforcement::run(&client, Output { json: *json }, command);
         }
         RemoteCommand::Login { connection, json } => {
             print_token(connection, Output { json: *json }, context)?;

@@ -122,13 +122,16 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let start_error = await_start(&shared, (&starts, &signals), || {
         banner::announce_ready(&shared, data.path(), has_console)
     });
-    let signal_error = |error| startup_error("failed to read signals", &error);
     let reason = stop.supervise(&signals, || shared.announce_stop()).map_err(signal_error)?;
     let ended = join_cores(threads);
     webhook.stop();
     socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));
     shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
+}
+
+fn signal_error(error: io::Error) -> FatalError {
+    startup_error("failed to read signals", &error)
 }
 
 fn spawn_error(error: io::Error) -> FatalError {

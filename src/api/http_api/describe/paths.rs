@@ -18,8 +18,8 @@ and, for programs, in `/nacos/openapi.json`.
 | path | `{*path}`: any suffix that no other row matches |
 | right | the permission on the named resource, if authentication is enabled for \
 clients (`open`), administrators (`admin`) or the console (`console`). `-`: reading requires \
-authentication, and writing the write permission; health, state, metrics and login require neither. \
-The v1 and v2 routes of operators also follow \
+authentication, and writing the write permission; health, state, metrics and login require \
+neither. The v1 and v2 routes of operators also follow \
 [their own setting](../../../docs/authentication.md#scopes) |
 | switch | `nacos.core.api.compatibility.<switch>.enabled`; when it is off, the response is 410 |
 
