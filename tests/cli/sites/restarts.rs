@@ -43,7 +43,8 @@ fn an_unloaded_mirror_gives_errors_instead_of_empty_lists() {
     assert!(beijing.ports("prod", "Dubbo-Nacos-Test").is_empty());
 
     shanghai.server.start_again();
-    let first_pushes = subscribers.map(|it| it.wait_for_push(WAIT, |_| true).unwrap().hosts.len());
+    let first_pushes =
+        subscribers.map(|it| it.wait_for_push(WAIT, |_| true).unwrap().1.hosts.len());
     assert_eq!(first_pushes, [1, 0]);
 }
 
