@@ -153,7 +153,6 @@ fn console_has_its_own_port() {
     assert!(server.terminate().success());
 }
 
-/// On the main port, the same routes use the client auth setting instead.
 #[test]
 fn console_port_uses_the_console_auth_setting() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];
@@ -167,9 +166,9 @@ fn console_port_uses_the_console_auth_setting() {
     ] {
         assert_eq!(get_http_status(port, path), 403, "{path}");
     }
-    assert_eq!(get_http_status(port, "/v1/console/namespaces"), 200, "public, as in Nacos");
+    assert_eq!(get_http_status(port, "/v1/console/namespaces"), 403);
     let path = "/nacos/v2/console/namespace?namespaceId=public";
-    assert_eq!(get_http_status(server.http_port(), path), 200);
+    assert_eq!(get_http_status(server.http_port(), path), 403);
 }
 
 #[test]
