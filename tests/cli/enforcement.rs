@@ -20,6 +20,8 @@ fn check_covers_all_nodes_and_guards_the_audited_switch() {
         |line: &str| until(line, || cli.spawn(line, "").wait_exit_code() == Some(0));
     let status = || first.run_command(&["status"]).text;
     assert_contains(&status(), "NOT ENFORCED: public, any new namespace");
+    wait_for_success("status");
+    assert_contains(&cli.ok("status"), "NOT ENFORCED: public");
     assert_contains(&cli.exits(2, "auth check").stdout, "of 3600 s");
 
     let forgotten = subscribe(&cluster.nodes[2], "");

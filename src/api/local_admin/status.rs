@@ -378,6 +378,9 @@ pub fn format_nodes(nodes: &[Value]) -> String {
         let lines =
             mirrors.collect::<String>() + &warning_lines(status) + &near_limit_lines(status);
         warnings.extend(lines.lines().map(|line| format!("{address}: {line}\n")));
+        if status["unenforced_namespaces"].is_array() {
+            let _ = writeln!(warnings, "{address}: authentication: {}", auth_line(status));
+        }
     }
     display::align_columns(&rows) + &warnings
 }
