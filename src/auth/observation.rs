@@ -42,7 +42,7 @@ pub struct ObservedClient {
 pub struct Access {
     pub by: Arc<ObservedClient>,
     pub action: Action,
-    /// For an unauthenticated client, only its first resource of this namespace and kind. A target
+    /// For an unauthenticated client, only its first read of this namespace and kind. A target
     /// without a kind stands for the requests that need only a login.
     pub target: Target,
     /// If true, the entry stands for all addresses of its application and user.
@@ -199,9 +199,11 @@ impl Session {
     fn key(&self, action: Action, resource: &Resource<'_>, is_permitted: bool) -> u64 {
         let ObservedClient { client, user, failure } = &*self.by;
         let address = (!is_permitted).then_some((client.address, &client.reported_address));
+        // What a client registers tells apart the unnamed applications of one host.
+        let is_exact = failure.is_none() || action == Action::Write;
         let resource = match *resource {
             Resource::Item { namespace, group, kind, name } => {
-                Some((namespace, kind, failure.is_none().then_some((group, name))))
+                Some((namespace, kind, is_exact.then_some((group, name))))
             }
             Resource::Named(_) => None,
         };

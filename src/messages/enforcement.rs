@@ -46,7 +46,7 @@ pub struct DeniedAccess {
     pub user: String,
     /// The kind of a client problem, `not-logged-in` or `unverified`.
     pub cause: String,
-    /// As in a permission. Of a client without a login, only its first resource of each kind.
+    /// As in a permission. Of a client without a login, only its first read of each kind.
     pub resource: String,
     /// `r` or `w`.
     pub action: String,

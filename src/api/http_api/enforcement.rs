@@ -8,7 +8,7 @@ use super::operation::prelude::*;
 use super::{Api, CallError};
 use crate::changes::propose;
 use crate::enforcement::{Evidence, EvidenceQuery, collect_evidence};
-use nacre_messages::enforcement::{EnforcementCheck, NamespaceEnforcement};
+use nacre_messages::enforcement::{DeniedAccess, EnforcementCheck, NamespaceEnforcement};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::executor::run_blocking;
@@ -16,7 +16,7 @@ use nacre_shards::auth::Identities;
 use nacre_shards::auth::enforcement::{ALL_NAMESPACES, namespace_id};
 use nacre_shards::durable::command::Command;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const DEFAULT_WINDOW_S: i64 = 3_600;
@@ -97,6 +97,17 @@ async fn check(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(run_blocking(move || to_json(&cluster.assess())).await)
 }
 
+/// Sorts the accesses, and lists once what a client has sent to several nodes.
+fn merge_accesses<'a>(accesses: impl Iterator<Item = &'a DeniedAccess>) -> Vec<DeniedAccess> {
+    let mut merged = BTreeMap::new();
+    for access in accesses {
+        let key = DeniedAccess { connected: false, last_time: 0, ..access.clone() };
+        let latest = merged.entry(key).or_insert(access);
+        *latest = std::cmp::max(*latest, access);
+    }
+    merged.into_values().cloned().collect()
+}
+
 struct ClusterEvidence {
     query: EvidenceQuery,
     nodes: Vec<(String, Evidence)>,
@@ -132,16 +143,16 @@ impl ClusterEvidence {
                 &self.gaps(id),
             ),
         };
-        let mut denied: Vec<_> = all().flat_map(|it| it.denied.iter().cloned()).collect();
-        denied.sort();
+        let denied = merge_accesses(all().flat_map(|it| &it.denied));
+        let unlisted: usize = all().map(|it| it.total.saturating_sub(it.denied.len())).sum();
         EnforcementCheck {
             mode: self.mode.to_owned(),
             verdict: Verdict::from_search(!denied.is_empty(), &unknown),
             enforced: describe(selected).enforced,
             unknown,
             namespaces: ids.into_iter().map(describe).collect(),
+            total: denied.len() + unlisted,
             denied,
-            total: all().map(|it| it.total).sum(),
             earlier: all().map(|it| it.earlier).sum(),
         }
     }

@@ -681,7 +681,7 @@ export interface DeniedAccess {
   namespaceId: string;
   reportedAddress: string;
   /**
-   * As in a permission. Of a client without a login, only its first resource of each kind.
+   * As in a permission. Of a client without a login, only its first read of each kind.
    */
   resource: string;
   user: string;
