@@ -70,9 +70,7 @@ mod tests {
 
             let differences = compare(&reports);
             assert_eq!(
-                differences
-                    .first()
-                    .map(|it| (&*it.finding.message, it.check == ROLLING_CHANGE_CHECK)),
+                differences.first().map(|it| (&*it.message, it.check == ROLLING_CHANGE_CHECK)),
                 expected
             );
         }

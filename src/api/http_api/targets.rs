@@ -170,6 +170,7 @@ mod tests {
     use super::*;
     use nacre_proto::naming::Instance;
     use nacre_proto::text::Pairs;
+    use nacre_shards::key::Core;
     use nacre_shards::naming::host::IdGenerator;
     use nacre_shards::time::Now;
     use serde_json::{Value, json};
