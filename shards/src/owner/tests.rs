@@ -357,7 +357,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
     }
     let (changes, _) = drain_due(&mut state, at(25), &mut unlimited_credit());
     assert_eq!(changes.len(), 2);
-    assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
+    assert!(view_ips(&changes[0].2).contains(&"new-24".to_owned()), "the latest state");
     assert!(!state.has_pending_output());
     // If a query has already rebuilt the instance list, the list is pushed without delay.
     state.handle(at(25), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
