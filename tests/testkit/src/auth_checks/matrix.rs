@@ -116,7 +116,9 @@ fn without_own_denials(response: &str) -> String {
     for list in ["/data/rows", "/data/problems"] {
         if let Some(rows) = json.pointer_mut(list).and_then(|rows| rows.as_array_mut()) {
             rows.retain(|it| {
-                it["kind"] != "permission-denied" || it["resource"]["groupName"] != "g"
+                let is_invalid = it["kind"] == "invalid-request" && it["user"] == "reader";
+                let is_echo = is_invalid || it["kind"] == "permission-denied";
+                !is_echo || it["resource"]["groupName"] != "g"
             });
         }
     }
