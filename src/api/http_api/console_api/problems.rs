@@ -113,10 +113,10 @@ fn resource_kind(resource: &ProblemResource) -> ResourceKind {
     others.into_iter().find(|kind| kind.text() == resource.r#type).unwrap_or(ResourceKind::Config)
 }
 
-/// Whether the caller may read a name. With an empty name, anything in the namespace suffices.
+/// Whether the caller may read a name. For a whole namespace, anything in it suffices.
 fn may_see(api: &Api, input: &Input<'_>, kind: ResourceKind, name: [&str; 3]) -> bool {
     let [namespace, group, name] = name;
-    if !name.is_empty() {
+    if !name.is_empty() || !group.is_empty() {
         return may_read(api, input, &Resource::Item { namespace, group, kind, name });
     }
     input.namespace_access.may_read_in(namespace)
