@@ -256,7 +256,7 @@ fn ignores_query(path: &str, method: &str) -> bool {
         || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks", "/nacre/alerts"])
         || ends(&["/change/attention", "/nacre/problems", "/core/sites"])
         || path.contains("/nacre/verdict")
- || path.starts_with("/actuator")
+        || path.starts_with("/actuator")
         || method == "GET"
             && (ends(&["/switches", "/v1/console/namespaces", "/client/list", "/v1/cs/health"])
                 || ends(&["/self", "/cluster/health", "/self/health", "/nodes", "/node/list"])
