@@ -318,7 +318,9 @@ impl RolloutGate {
         let is_baked = remaining_ms == 0 && no_data.is_none() && disturbance.is_none();
         self.stage.baked_at_ms = is_baked.then(|| self.stage.baked_at_ms.unwrap_or(now_ms));
 
-        let is_overdue = !is_baked && self.stage.baked_ms >= BAKE_TIMES_MAX * round.bake_ms;
+        let is_late = self.stage.baked_ms >= BAKE_TIMES_MAX * round.bake_ms;
+        let is_overdue =
+            !is_baked && (is_late || self.groups.values().any(|it| it.is_cycling(round)));
         let restarting = || Finding::new(FindingCode::Restarting, &[&name]);
         let overdue = is_overdue.then(|| disturbance.clone().unwrap_or_else(restarting));
         let (next, obstacle) = is_baked.then(|| self.next_stage(change, round)).unzip();

@@ -36,8 +36,10 @@ pub struct Group {
     last_departed: Option<String>,
     /// The stops of selected applications, less those of the others.
     excess_stops: i32,
-    /// New applications that have soon stopped. If others follow them, they are restarting again.
+    /// New applications that have soon stopped. If they come back, they are restarting again.
     early_stops: Vec<(u64, Application)>,
+    /// The last of those stops that was followed by a start at another address.
+    cycled_ms: Option<u64>,
     pub failures: Failures,
     /// The addresses of the selected applications that have failed, by position.
     pub failed: BTreeMap<u64, String>,
@@ -170,9 +172,13 @@ impl Group {
 
         let last_start_ms = self.members.values().map(|it| it.started_ms).max();
         for (position, member) in std::mem::take(&mut self.early_stops) {
-            if last_start_ms > Some(member.listened_ms) {
+            let mut same_address = self.members.range((position, 0)..=(position, u32::MAX));
+            if same_address.any(|(_, it)| it.started_ms > member.listened_ms) {
                 self.count_failure(position, member, others);
             } else if round.now_ms < member.listened_ms + SHUTDOWN_MS {
+                if member.is_selected && last_start_ms > Some(member.listened_ms) {
+                    self.cycled_ms = self.cycled_ms.max(Some(member.listened_ms));
+                }
                 self.early_stops.push((position, member));
             }
         }
@@ -273,6 +279,11 @@ impl Group {
         let timeout_ms = if self.expected > stopping { RECONNECT_MS } else { SHUTDOWN_MS };
         let is_due = |served_ms| round.now_ms >= served_ms + timeout_ms.max(round.replace_ms);
         self.missing() > 0 && !self.is_uncertain && self.served_ms.is_some_and(is_due)
+    }
+
+    /// Whether replacements are being replaced. Both an autoscaler and a bad change can do that.
+    pub fn is_cycling(&self, round: &Round<'_>) -> bool {
+        self.cycled_ms.is_some_and(|at_ms| round.now_ms < at_ms + 2 * round.bake_ms)
     }
 
     /// Whether it shrinks mostly by selected applications, so that the content may be ending them.

@@ -134,6 +134,21 @@ fn crashes_during_a_scale_up_pause_unless_the_plan_expects_replacements() {
 }
 
 #[test]
+fn repeated_autoscaling_pauses_until_it_ends() {
+    let mut fleet = baking(6);
+    for _ in 0..3 {
+        fleet.apps.reverse();
+        fleet.stop(3, true);
+        fleet.run(10);
+        fleet.start(3, "orders", Reaction::Works);
+        fleet.run(10);
+    }
+
+    assert_eq!(fleet.state().0, ChangeState::Paused);
+    assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
+}
+
+#[test]
 fn exceptions_of_a_large_service_do_not_cover_workers() {
     for (service, outcome) in [("orders", COMPLETED), ("", paused(Reason::InstancesLost))] {
         let mut fleet = Fleet::new(plan(&[(0, 100)], 10));

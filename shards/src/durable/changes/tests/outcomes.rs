@@ -61,6 +61,8 @@ fn simulate(seed: u64, is_bad: bool) -> (ChangeState, String) {
         changes_address: random.chance(50),
         loops_gracefully: random.chance(25),
     };
+    // Graceful stops with new addresses look like autoscaling, and only pause a rollout.
+    fleet.style.loops_gracefully &= !fleet.style.changes_address;
     fleet.start(size - affected, "orders", Reaction::Works);
     for _ in 0..affected {
         let up = random.in_range(1, bake - 2);
