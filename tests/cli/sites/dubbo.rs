@@ -25,6 +25,8 @@ fn only_the_metadata_of_shared_applications_crosses_and_is_not_delayed() {
         ("mapping", "demo.Payroll", "payroll", false),
         (REVISION, "payroll", &metadata, false),
         ("mapping", "db.properties", "shop-a", false),
+        ("mapping", "demo.API", "shop-a", true),
+        ("mapping", "demo.Order_Service", "shop-a", true),
         ("mapping", "API_KEY", "shop-123", false),
         ("mapping", "Settings", "shop-password=secret", false),
         (REVISION, "shop-secrets", "secret", false),

@@ -23,10 +23,10 @@ pub const PROBE_SERVICE: &str = "Dubbo-Nacos-Test";
 pub fn is_metadata_name(group: &str, data_id: &str) -> bool {
     if group == MAPPING_GROUP {
         let class = data_id.rsplit('.').next().unwrap_or_default();
-        // Dubbo writes the `$` of a nested interface as `___`.
+        // Without a package, a name such as `API_KEY` is more likely a constant than an interface.
         return class.starts_with(|it: char| it.is_ascii_uppercase())
-            && class.contains(|it: char| it.is_ascii_lowercase())
-            && class.split("___").all(|part| part.bytes().all(|it| it.is_ascii_alphanumeric()));
+            && class.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_')
+            && data_id.contains(|it: char| it.is_ascii_lowercase());
     }
     group.len() == 32 && group.bytes().all(|it| it.is_ascii_hexdigit())
 }
