@@ -133,11 +133,18 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     let revision =
         revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
 
-    // A request to create an export replaces none. The command-line client of nacre 0.3 checks
-    // exports itself, and does not send its `--force`.
+    // The command-line client of nacre 0.3 checks exports itself, and does not send its `--force`.
+    // It does not know that it would drop their Dubbo metadata.
     let force = input.flag("force")?;
-    let is_exempt = edit.target_record().0 == Side::Export
-        && (revision == Some(0) || force.is_none() && input.agent == "nacre-cli");
+    let (side, namespace, name) = edit.target_record();
+    let rules = api.tables.sharing().rules();
+    let old = rules.exports_of(namespace).iter().find(|it| it.header.name == name);
+    let replaces_dubbo =
+        matches!(edit, Edit::PutExport { .. }) && old.is_some_and(|it| it.includes_dubbo.0);
+    let is_checked = force.is_none() && input.agent == "nacre-cli" && !replaces_dubbo;
+
+    // A request to create an export replaces none.
+    let is_exempt = side == Side::Export && (revision == Some(0) || is_checked);
     if force != Some(true) && !is_exempt {
         coverage::check_edit(api, &edit).await?;
     }
