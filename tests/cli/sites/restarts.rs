@@ -72,7 +72,7 @@ fn a_mirror_behind_haproxy_leaves_a_node_without_a_quorum() {
     let (bed, _) = Testbed::start_cluster(&["nacre.cluster.bootstrap=all"]);
     let origin = Cli::new(&bed[0].endpoint().http_address().to_string());
     let beijing = Site::start();
-    origin.ok("sharing export all --config * --to-role site");
+    origin.ok("sharing export all -g * --config * --to-role site");
     beijing.cli.write("token", origin.ok("token create site --role site"));
 
     // Node 0 gets the first five connections, as it would if the others had five clients each.
