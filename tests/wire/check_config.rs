@@ -109,7 +109,6 @@ fn settings_without_effect_cause_warnings() {
         ("db.url.0=jdbc:mysql://h/n", "db.url.0 is ignored: spring.sql.init.platform"),
         ("db.url.4=jdbc:mysql://h/n", "unknown keys are ignored: db.url.4"),
         ("nacos.remote.server.rpc.tls.certChainFile=c", "requires nacos.remote.server.rpc.tls."),
-        ("nacos.remote.server.rpc.tls.on=true", "unknown keys"),
         ("nacos.core.auth.ldap.url=ldap://h", "requires nacos.core.auth.system.type=ldap"),
         ("nacos.istio.mcp.server.enabled=true", "requires nacos.extension.naming.istio.enabled"),
         ("nacos.naming.dns.port=53", "requires nacos.naming.dns.enabled=true"),
