@@ -40,7 +40,7 @@ pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8,
         AuthCommand::Observe(_) => false,
     };
     if check.namespaces.is_empty() {
-        note(&format!("namespace {namespace} does not exist, and no client has used it"));
+        return Err(Error::Input(format!("namespace {namespace} does not exist")));
     }
 
     let pairs = [("namespaceId", namespace), ("enforced", &*is_enforced.to_string())];

@@ -36,6 +36,7 @@ fn check_covers_all_nodes_and_guards_the_audited_switch() {
     let read = || send(&cluster.nodes[2], "GET", "/nacos/v1/cs/configs?dataId=a&group=g").status;
     until("another node enforces", || read() == 403);
 
+    cli.fails(2, "auth observe pubilc", "does not exist");
     cli.ok("auth observe public");
     until("another node serves again", || read() == 404);
 
