@@ -68,7 +68,11 @@ pub fn collect_evidence(
             || id.is_some_and(|id| id == ALL_NAMESPACES || id == query.namespace);
         let Some(cause) = cause.filter(|_| is_selected) else { continue };
         let is_new_client = reported.insert((client.address, &client.app, cause, is_recent));
-        if id.is_none() && !is_new_client {
+        // Enforcing the remaining namespaces changes nothing for a client that is already denied.
+        let is_unaffected = query.namespace == ALL_NAMESPACES
+            && id
+                .is_some_and(|id| id != ALL_NAMESPACES && identities.enforcement().is_enforced(id));
+        if is_unaffected || (id.is_none() && !is_new_client) {
             continue;
         }
 

@@ -87,6 +87,8 @@ fn silent_subscriber_counts_until_it_disconnects_and_follows_the_switch() {
     register(&auth, 1);
     until_metric(&auth.server, "nacre_standing_withheld_total", 1.0);
     assert_eq!(subscribe(&silent, "dev", &[])["message"], UNKNOWN_USER);
+    assert_eq!(check(&auth, "dev", 1)["verdict"], "no");
+    assert_eq!(check(&auth, "*", 1)["verdict"], "yes");
 
     switch(&auth, "dev", false);
     wait_for_port(&silent, 1);
