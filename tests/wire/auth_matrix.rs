@@ -324,6 +324,10 @@ fn needs_login(row: &Route, method: &str, [clients, admin, console]: [bool; 3]) 
     let is_below = |prefixes: &[&str]| prefixes.iter().any(|it| row.path.starts_with(it));
     match row.path {
         _ if is_below(&["/v1/auth", "/v3/auth"]) => admin,
+        // Sites hold credentials, so they are managed like users.
+        _ if is_below(&["/v3/console/core/site", "/v3/console/core/mirror"]) && method != "GET" => {
+            admin
+        }
         _ if row.access.is_none() && method != "GET" => admin,
         "/v1/cs/configs/listener" if method == "POST" => clients,
         path if CLIENT_PATHS.contains(&path) => clients,
