@@ -39,12 +39,12 @@ module.exports = {
   "a namespace is enforced despite a listed client, and switched back": {
     settings: { "nacos.core.auth.enabled": false, "nacre.auth.observe": true },
     async run(tab) {
-      const { server, open, see, click, dialog, checkPage } = tab;
+      const { server, open, see, click, dialog } = tab;
       const read = async () => (await fetch(`${server.url}/v1/cs/configs?dataId=a&group=G`)).status;
       assert.equal(await read(), 404);
       await open("#/enforcement");
       await see("Clients need no login in: public, any new namespace.");
-      await checkPage("r public:G:config/a", "enforcement");
+      await see("r public:G:config/a");
 
       await click("Enforce public");
       await see("Some clients lack a permission, and will be denied.");
