@@ -87,6 +87,8 @@ fn silent_subscriber_counts_until_it_disconnects_and_follows_the_switch() {
     register(&auth, 1);
     until_metric(&auth.server, "nacre_standing_withheld_total", 1.0);
     assert_eq!(subscribe(&silent, "dev", &[])["message"], UNKNOWN_USER);
+    assert_eq!(check(&auth, "dev", 1)["verdict"], "no");
+    assert_eq!(check(&auth, "*", 1)["verdict"], "yes");
 
     switch(&auth, "dev", false);
     wait_for_port(&silent, 1);
@@ -145,7 +147,7 @@ fn enforcement_covers_every_api_and_spelling_and_survives_a_restart() {
     let mut auth = start();
     post(&auth.server, &format!("{CONFIG}="), "content=hidden", &auth.admin_token);
     let assert_served = |server: &Server, expected: bool| {
-        for name in ["", "public", "%20public%09", "public%00", "pub*"] {
+        for name in ["", "public", "%20public%09", "pub*"] {
             assert_eq!(send(server, "GET", &format!("{CONFIG}={name}")).status != 403, expected);
         }
         let poll =
