@@ -4,6 +4,7 @@
 use super::availability::{register_provider, wait_listed};
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for};
 use nacre_testkit::tool::run_ok;
+use nacre_testkit::wait::until;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -103,6 +104,7 @@ fn runbook_recovers_from_quorum_loss() {
     bed[other].kill();
     bed[leader].wipe();
     bed[leader].start();
+    until("the node has created its data directory", || bed[leader].data.is_dir());
     assert!(bed[survivor].endpoint().publish("lost", "v1").is_err());
 
     run_runbook(&mut bed, "Recover from quorum loss", survivor);
