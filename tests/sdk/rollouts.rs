@@ -95,7 +95,7 @@ fn metric_conditions_roll_back_pause_and_pass() {
 
     let rollout = Rollout::start(server, &plan);
     let event = rollout.wait_for(server, "rolled-back", || assert!(fleet.export(0.5) <= 1));
-    assert_eq!(event["finding"]["arguments"], json!([CONDITION, "0.5 (orders)"]));
+    assert_eq!(event["finding"]["arguments"], json!([CONDITION, "0.5 (JUDGED@@orders)"]));
     assert_eq!(event["stage"], 1);
 
     drop(prometheus);
