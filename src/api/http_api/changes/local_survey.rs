@@ -84,7 +84,7 @@ pub struct LocalSurvey {
     /// The status of the gate, if this node is the leader.
     pub gate: Option<GateStatus>,
     /// The name of a signal's kind, its client and its Unix time.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub signals: Vec<(String, ClientRow, u64)>,
 }
 
@@ -96,7 +96,7 @@ pub struct ListenerCounts {
     /// The Unix time of the newest connection.
     pub connected_ms: Option<u64>,
     /// Whether that connection has read no config.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_resumed: bool,
 }
 
