@@ -54,7 +54,7 @@ fn route_permission_targets_match_the_module_in_their_path() {
         let parts: &[&str] = match row.target {
             AuthTarget::Path | AuthTarget::Named(_) => continue,
             AuthTarget::Config | AuthTarget::ConfigOrImport => &["/cs/", "/console/nacre/"],
-            AuthTarget::ImportedConfigs | AuthTarget::ClonedConfigs => &["/cs/"],
+            AuthTarget::ImportedConfigs | AuthTarget::ClonedConfigs => &["/cs/", "/preview/"],
             AuthTarget::Ai(_) => &["/ai/"],
             _ => &["/ns/", "/console/nacre/", "/prometheus"],
         };
