@@ -5,7 +5,7 @@ use crate::startup::cluster::Node;
 use crate::startup::monitor::ClusterMonitor;
 use crate::startup::saved_instances::REDO_WINDOW;
 use futures_lite::future;
-use nacre_node::cluster::bootstrap::{BootstrapCandidate, Decision};
+use nacre_node::cluster::bootstrap::{BootstrapCandidate, Decision, LOST_QUORUM_REMEDY};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::cluster::limits::{BOOTSTRAP_DELAY, WARN_INTERVAL};
 use nacre_node::cluster::probe::PeerProbeOutcome;
@@ -215,11 +215,6 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         sleep(if node.is_member.get() { JOIN_INTERVALS.1 } else { JOIN_INTERVALS.0 }).await;
     }
 }
-
-/// A joining node needs this too: the leader may still have claimed its quorum when it was chosen.
-const LOST_QUORUM_REMEDY: &str = "If most members have lost their data directories, as recreated \
-    containers without volumes do, the quorum is permanently lost: stop all nodes, run `nacre \
-    cluster recover` on a surviving member, and start the others with empty data directories";
 
 /// Waits until this node is a voter and may serve the replicated state.
 ///

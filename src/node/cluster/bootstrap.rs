@@ -64,15 +64,19 @@ pub enum WaitReason {
     Nominated(String),
 }
 
+/// Advice for a node without data that finds no leader, or whose leader cannot add it.
+pub const LOST_QUORUM_REMEDY: &str = "If most members have lost their data directories, as \
+    recreated containers without volumes do, the quorum is permanently lost: stop all nodes, run \
+    `nacre cluster recover` on a surviving member, and start the others with empty data \
+    directories";
+
 impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoLeader => f.write_str(
+            Self::NoLeader => write!(
+                f,
                 "the listed nodes belong to a cluster that has no leader, and this node has none \
-                 of its data, so it cannot vote. If most members have lost their data directories, \
-                 as recreated containers without volumes do, the quorum is permanently lost: stop \
-                 all nodes, run `nacre cluster recover` on a surviving member, and start the \
-                 others with empty data directories",
+                 of its data, so it cannot vote. {LOST_QUORUM_REMEDY}"
             ),
             Self::SeveralClusters => f.write_str(
                 "the listed nodes belong to different clusters; stop those that are not needed",
