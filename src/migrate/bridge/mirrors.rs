@@ -11,6 +11,7 @@
 //! A gRPC client has its own entry, so a mirror at its address can be removed on any server. The
 //! two share an override; see [`super::overrides`].
 
+use super::options::SIDE_NAMES;
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey};
 use nacre_shards::naming::host::mirror::{
@@ -406,7 +407,7 @@ fn with_reset_override(original: &Instance, record: &MirrorRecord, side: &str) -
     let is_out = !mirror.enabled || mirror.weight == 0.0;
     let is_reset = !original.overridden.is_complete() && original.hold.is_none();
 
-    (side == "old" && is_copied && is_out && is_reset)
+    (side == SIDE_NAMES[0] && is_copied && is_out && is_reset)
         .then(|| Instance { overridden: Override::from_instance(original), ..original.clone() })
 }
 
