@@ -86,3 +86,23 @@ fn quote_plain_values(lines: &[&str]) -> String {
     };
     lines.iter().map(quote_line).collect::<Vec<_>>().join("\n")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Tests are unoptimized, so their stack frames are the largest of any build.
+    #[test]
+    fn depth_limit_applies_within_half_of_a_default_stack() {
+        let parse_nested = |depth: usize| {
+            let lines: Vec<_> = (0..depth).map(|level| " ".repeat(level) + "a:").collect();
+            parse(&format!("---\n{} 1\n---\n", lines.join("\n")))
+        };
+        let test = move || {
+            assert!(parse_nested(DEPTH_MAX).is_ok());
+            assert!(matches!(parse_nested(200), Err(FrontMatterError::Yaml(_))));
+        };
+
+        std::thread::Builder::new().stack_size(1 << 20).spawn(test).unwrap().join().unwrap();
+    }
+}
