@@ -12,7 +12,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   maxUnavailable: 1
   selector:
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   application.properties: |
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
@@ -46,7 +46,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   type: ClusterIP
   selector:
@@ -65,7 +65,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -86,7 +86,7 @@ metadata:
   labels:
     app.kubernetes.io/name: nacre
     app.kubernetes.io/instance: nacre
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   replicas: 3
   serviceName: nacre-nodes
@@ -103,7 +103,7 @@ spec:
       labels:
         app.kubernetes.io/name: nacre
         app.kubernetes.io/instance: nacre
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         checksum/settings: 8e013d45e94b5b7e654cba4d720483f531d5fbfeddd566c39d2213ab3d6adfca
     spec:
@@ -121,7 +121,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: nacre
-          image: "nacre:0.3.0"
+          image: "nacre:0.4.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: POD_NAME
