@@ -23,6 +23,11 @@ pub struct PreparedNode {
 /// Checks the host, locks the data directory, and sets up logging, ports and signal handling.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     process::record_start_time();
+
+    // mimalloc only refrains from requesting huge pages, which does not help on a host that always
+    // uses them. With 64 KiB pages, each takes 512 MiB. Linux before 3.15 lacks this option.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+
     let report =
         host_check::check(&HostCapabilities::detect(), settings.cores.len(), &mut settings.engine);
     if !report.problems.is_empty() {

@@ -221,3 +221,12 @@ fn a_panic_in_replicated_state_stops_the_node() {
     let status = server.wait_exit(WAIT).expect("the node stops");
     assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(libc::SIGABRT));
 }
+
+#[test]
+fn node_disables_transparent_huge_pages() {
+    let server = memory_limited_server();
+
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}

@@ -300,7 +300,7 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> HostSettingRow {
 
 fn huge_pages_row(host: &HostInfo) -> HostSettingRow {
     let name = "transparent huge pages";
-    let advice = "any: the server does not request huge pages";
+    let advice = "any; madvise or never before Linux 3.15";
     info_row(name, host.huge_pages.clone(), advice)
 }
 
