@@ -15,8 +15,8 @@ const BUFFER_BYTES: usize = 4_096;
 /// The id of the buffer group. Each io_uring has only this one.
 pub(super) const GROUP_ID: u16 = 0;
 
-/// Size of a kernel page; the ring must be page-aligned.
-const PAGE_BYTES: usize = 4_096;
+/// The largest page size of any platform; the ring must be page-aligned.
+const PAGE_BYTES: usize = 65_536;
 
 /// The buffers and the ring of free buffer ids. Must outlive the io_uring it is registered with.
 pub(super) struct BufferRing {
