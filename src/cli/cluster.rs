@@ -36,7 +36,14 @@ pub fn status_findings(statuses: &[NodeResult]) -> Vec<HealthFinding> {
             Ok(status) => read_health(status).findings,
             Err(error) => vec![HealthFinding::unreadable(&error.text)],
         };
-        all.extend(findings.into_iter().map(|finding| finding.on_node(node)));
+
+        // Each upgraded node also reports on the settings of the others.
+        for finding in findings {
+            let finding = if finding.node.is_empty() { finding.on_node(node) } else { finding };
+            if !all.contains(&finding) {
+                all.push(finding);
+            }
+        }
     }
     all
 }
@@ -267,4 +274,21 @@ fn mark_rows(rows: &mut Value, field: &str, value: &Value) {
 
 fn add_number(sum: &mut Value, more: &Value) {
     *sum = (sum.as_u64().unwrap_or(0) + more.as_u64().unwrap_or(0)).into();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finding_about_another_node_keeps_its_address_and_appears_once() {
+        let own = HealthFinding::unreadable("own");
+        let other = HealthFinding::unreadable("other").on_node("old");
+        let status = serde_json::json!({"fine": false, "findings": [own, other]});
+        let statuses = ["a", "b"].map(|node| (node.to_owned(), Ok(status.clone())));
+
+        let nodes: Vec<_> = status_findings(&statuses).into_iter().map(|it| it.node).collect();
+
+        assert_eq!(nodes, ["a", "old", "b"]);
+    }
 }
