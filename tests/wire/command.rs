@@ -82,6 +82,7 @@ fn near_miss_of_a_protective_key_is_an_error_in_every_source() {
         ("nacre.ext-authz.address", "authorization"),
         ("nacre.data.ksm", "encryption"),
         ("nacos.config.encryption", "encryption"),
+        ("nacre.cluster.max-verison", "cluster version"),
     ] {
         let (reason, line) = (format!("unknown {topic} key"), format!("{name}=true"));
         assert_fails(&["-D", &line], EXIT_SETTING, &[&reason]);

@@ -18,6 +18,7 @@ const PREFIXES: &[(&str, &str)] = &[
     ("nacre.http.tls.", "TLS"),
     ("nacre.data.kms", "encryption"),
     ("nacre.config.encrypt", "encryption"),
+    ("nacre.cluster.max-version", "cluster version"),
 ];
 
 /// A shorter name without one of its segments may be an unrelated variable.
