@@ -3,6 +3,7 @@
 //! Names match Nacos (`ops.md` 3), so an existing `application.properties` works; `nacre.*` keys
 //! are nacre's own. `--help` is generated from this table and lists only keys that have an effect.
 
+mod lookup;
 mod newer;
 pub mod notifications;
 mod protective;
@@ -10,13 +11,14 @@ pub mod reference;
 mod suggest;
 mod value_type;
 
+pub use lookup::{KeyLookup, lookup};
 pub use newer::NACOS_3_3_NAMES;
 pub use protective::intended_protection;
 pub use suggest::nearest_key;
 pub use value_type::{ValueType, parse_bool};
 
 use crate::settings::text::is_invisible;
-use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
+use reference::IGNORED_PREFIXES;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Key {
@@ -706,60 +708,6 @@ keys! {
     AI_IMPORT_ENDPOINT = "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint", [],
         ValueType::Text("an address such as https://host/v0/servers"), "",
         "URL of that MCP registry.";
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyLookup {
-    /// A key that has an effect. `rank` is 0 for the key's own name; a lower rank takes precedence.
-    Used {
-        key: &'static Key,
-        rank: isize,
-    },
-    /// A Nacos key that has no effect in nacre. If a type is given, the value is still validated.
-    Tolerated(Option<ValueType>),
-    /// A key that enables an unsupported feature if its value is `true` or non-empty text.
-    Unsupported(&'static str, ValueType),
-    Unknown,
-}
-
-/// Looks up a name with Spring's relaxed rules: case, dots, dashes and underscores are ignored, so
-/// `NACOS_SERVER_MAIN_PORT` and `nacos.server.main-port` mean `nacos.server.main.port`. Invisible
-/// characters are ignored as well.
-pub fn lookup(name: &str) -> KeyLookup {
-    // `LDAP_TEMPLATE` differs from `LDAP_BIND_DN` only in case, so it must match exactly.
-    if name == LDAP_TEMPLATE.name {
-        return KeyLookup::Used { key: &LDAP_TEMPLATE, rank: 0 };
-    }
-    let normalized = relaxed_name(name);
-    let is_match = |candidate: &&str| relaxed_name(candidate) == normalized;
-    if let Some(at) = NACOS_3_3_NAMES.iter().position(|(candidate, _)| is_match(candidate)) {
-        let key = NACOS_3_3_NAMES[at].1;
-        let remaining =
-            NACOS_3_3_NAMES[at..].iter().filter(|(_, other)| other.name == key.name).count();
-        return KeyLookup::Used { key, rank: -(remaining as isize) };
-    }
-    for key in all() {
-        let mut names = std::iter::once(&key.name).chain(key.aliases);
-        if let Some(rank) = names.position(is_match) {
-            return KeyLookup::Used { key, rank: rank as isize };
-        }
-    }
-    if let Some((candidate, value_type)) =
-        UNSUPPORTED.iter().find(|(candidate, _)| is_match(candidate))
-    {
-        return KeyLookup::Unsupported(candidate, *value_type);
-    }
-    if let Some((_, value_type)) = TOLERATED.iter().find(|(candidate, _)| is_match(candidate)) {
-        return KeyLookup::Tolerated(Some(*value_type));
-    }
-    let lower = name.to_ascii_lowercase();
-    // An ignored prefix must not hide a misspelling of a supported key.
-    if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        && suggest::intended_key_if_typo(name).is_none()
-    {
-        return KeyLookup::Tolerated(None);
-    }
-    KeyLookup::Unknown
 }
 
 /// The name to report for an ignored key. A library's keys (e.g. Tomcat's) share one: `PREFIX*`.

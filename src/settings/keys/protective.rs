@@ -24,8 +24,9 @@ const PREFIXES: &[(&str, &str)] = &[
 /// A shorter name without one of its segments may be an unrelated variable.
 const SEGMENTS_MIN: usize = 4;
 
-/// The relaxed names and aliases of the protective keys, also without one inner segment.
-static SPELLINGS: LazyLock<Vec<(String, &str)>> = LazyLock::new(|| {
+/// The relaxed names and aliases of the protective keys, also without one inner segment. Each has
+/// its [`character_set`] and its topic.
+static SPELLINGS: LazyLock<Vec<(u128, String, &str)>> = LazyLock::new(|| {
     let mut spellings = Vec::new();
     for (name, key) in supported_names() {
         let Some(&(_, topic)) = PREFIXES.iter().find(|(prefix, _)| key.starts_with(prefix)) else {
@@ -39,8 +40,13 @@ static SPELLINGS: LazyLock<Vec<(String, &str)>> = LazyLock::new(|| {
             spellings.push((relaxed_name(&shorter), topic));
         }
     }
-    spellings
+    spellings.into_iter().map(|(name, topic)| (character_set(&name), name, topic)).collect()
 });
+
+/// One bit for each character that occurs. An edit changes at most two bits.
+fn character_set(name: &str) -> u128 {
+    name.chars().fold(0, |set, character| set | 1 << (u32::from(character) % u128::BITS))
+}
 
 /// The topic of the protective key that an unknown name was probably meant to be.
 pub fn intended_protection(name: &str) -> Option<&'static str> {
@@ -57,9 +63,12 @@ pub fn intended_protection(name: &str) -> Option<&'static str> {
         return Some(topic);
     }
 
-    let is_near = |known: &str| {
+    // Every environment variable gets here, so the cheap conditions come first.
+    let characters = character_set(&name);
+    let is_near = |known_characters: u128, known: &str| {
         known.len().abs_diff(name.len()) <= TYPO_EDITS_MAX
+            && (known_characters ^ characters).count_ones() as usize <= 2 * TYPO_EDITS_MAX
             && strsim::osa_distance(known, &name) <= TYPO_EDITS_MAX
     };
-    SPELLINGS.iter().find(|(known, _)| is_near(known)).map(|(_, topic)| *topic)
+    SPELLINGS.iter().find(|(set, known, _)| is_near(*set, known)).map(|(.., topic)| *topic)
 }

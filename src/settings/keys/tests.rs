@@ -1,3 +1,4 @@
+use super::reference::{TOLERATED, UNSUPPORTED};
 use super::*;
 use std::collections::HashSet;
 
