@@ -242,6 +242,9 @@ fn assert_no_instance_is_lost(
     java.subscribe("orders");
     java.wait_push("orders", &all);
 
+    // A JVM that is still loading its classes may abandon its first handshake.
+    let setup_lengths = Vec::from_iter(cluster.nodes.nodes.iter().map(|node| node.log().len()));
+
     let should_stop = AtomicBool::new(false);
     let watched = Vec::from_iter(cluster.nodes.nodes.iter().map(|node| cluster.https(node)));
     let token = cluster.token.clone();
@@ -260,8 +263,12 @@ fn assert_no_instance_is_lost(
 
     assert_eq!(losses, [] as [usize; 0]);
     assert!(java.take_pushes("orders").iter().all(|pushed| *pushed == all));
-    for node in &cluster.nodes.nodes {
-        assert!(!node.log().contains("TLS handshake failed"), "{}", node.log_tail());
+    for (node, setup_length) in cluster.nodes.nodes.iter().zip(setup_lengths) {
+        assert!(
+            !node.log()[setup_length..].contains("TLS handshake failed"),
+            "{}",
+            node.log_tail()
+        );
         assert!(!node.log().contains("rejected a connection"), "{}", node.log_tail());
     }
 }
