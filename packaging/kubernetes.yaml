@@ -105,7 +105,7 @@ spec:
         app.kubernetes.io/instance: nacre
         app.kubernetes.io/version: "0.4.0"
       annotations:
-        checksum/settings: 8e013d45e94b5b7e654cba4d720483f531d5fbfeddd566c39d2213ab3d6adfca
+        checksum/settings: 20832306ca50d096a0b6ee0efba857312518294b87973c107894eebfdb42f403
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
