@@ -1,4 +1,4 @@
-//! Tests a staged config rollout during which the Raft leader fails.
+//! Tests staged config rollouts during which a node fails.
 
 use crate::cluster::upgrade::wait_for_highest_cluster_version;
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -11,6 +11,18 @@ use nacre_testkit::wait::until;
 use serde_json::json;
 
 const CHANGE: &str = "/nacos/v3/admin/cs/change";
+
+/// Rolls out a new content of the config `a`, first to one client.
+fn start_rollout(nodes: &Nodes, bake_seconds: u32) {
+    let mut item = json!({ "action": "publish", "groupName": "g", "dataId": "a" });
+    (item["content"], item["baseMd5"]) = ("new".into(), Md5::digest("good").to_hex().into());
+    let stages = json!([{ "clients": 1, "bakeSeconds": bake_seconds }]);
+    let draft = json!({ "items": [item], "plan": { "stages": stages } }).to_string();
+    let create =
+        request(&nodes.nodes[1], "POST", CHANGE).header("content-type", "application/json");
+    create.body(draft).send_ok();
+    send(&nodes.nodes[2], "POST", &format!("{CHANGE}/action?id=1&action=publish")).data();
+}
 
 #[test]
 fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
@@ -38,14 +50,7 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
         let list = send(&nodes.nodes[0], "GET", "/nacos/v1/ns/instance/list?serviceName=orders");
         list.json()["hosts"].as_array().unwrap().len() == 4
     });
-    let mut item = json!({ "action": "publish", "groupName": "g", "dataId": "a" });
-    (item["content"], item["baseMd5"]) = ("bad".into(), Md5::digest("good").to_hex().into());
-    let stages = json!([{ "clients": 1, "bakeSeconds": 600 }]);
-    let draft = json!({ "items": [item], "plan": { "stages": stages } }).to_string();
-    let create =
-        request(&nodes.nodes[1], "POST", CHANGE).header("content-type", "application/json");
-    create.body(draft).send_ok();
-    send(&nodes.nodes[2], "POST", &format!("{CHANGE}/action?id=1&action=publish")).data();
+    start_rollout(&nodes, 600);
     let is_good = |(config, _): &(Client, _)| {
         call(config, "ConfigQueryRequest", &name, "")["content"] == "good"
     };
@@ -57,4 +62,35 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
         send(&nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data()["state"] == "rolled-back"
     });
     assert_eq!(applications.len(), 3);
+}
+
+/// The Python SDK registers again only after up to 30 s.
+#[test]
+fn a_canary_whose_instance_is_retained_has_not_failed() {
+    let mut nodes = Nodes::start(3);
+    wait_for_highest_cluster_version(&nodes);
+    assert!(nodes.publish(1, "a", "good"));
+    let ip = "127.0.1.1";
+    let [config, naming] = [(1, "config"), (2, "naming")].map(|(node, module)| {
+        let version = "Nacos-Python-Client:v3.2.0".into();
+        let profile = Profile { version, client_ip: ip.into(), ..Profile::for_module(module) };
+        grpc::client_as(&nodes.nodes[node], profile)
+    });
+    let name = json!({ "group": "g", "dataId": "a", "md5": Md5::digest("new").to_hex() });
+    let listen = json!({ "listen": true, "configListenContexts": [name] });
+    call(&config, "ConfigBatchListenRequest", &listen, "");
+    naming.register(&ServiceName::public("orders"), &instance(ip, 80, &[])).unwrap();
+
+    start_rollout(&nodes, 10);
+    until("the canary has the content", || {
+        call(&config, "ConfigQueryRequest", &name, "")["content"] == "new"
+    });
+    call(&config, "ConfigBatchListenRequest", &listen, "");
+    nodes.nodes[2].kill_and_restart();
+
+    until("the rollout is complete", || {
+        let change = send(&nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data();
+        assert_ne!(change["state"], "rolled-back", "{change}");
+        change["state"] == "completed"
+    });
 }

@@ -12,7 +12,8 @@ use nacre_shards::config::change::observation::{
 };
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
-use std::collections::HashMap;
+use nacre_shards::message::inspection::clients::Address;
+use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
 /// Returns the observation, and the gate's status if the leader has responded with one.
@@ -57,6 +58,7 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
     }
 
     let mut listed = HashMap::new();
+    let mut remote = Vec::new();
     for (index, node) in nodes.into_iter().enumerate() {
         survey.listeners.extend(node.listeners.into_iter().map(
             |((address, source), item, counts)| Listeners {
@@ -79,6 +81,7 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
             let [namespace, group, name] = &service.name;
             let Ok(key) = ServiceKey::new(namespace, group, name) else { continue };
             *listed.entry(key.clone()).or_default() += if index == 0 { service.listed } else { 0 };
+            remote.extend(service.remote.into_iter().map(|address| (key.clone(), address)));
 
             for (ip, port, client) in service.instances {
                 let origin = || origins.get(&(ip.clone(), port)).map(|(_, source)| *source);
@@ -91,4 +94,17 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
         }
     }
     survey.services = listed.into_iter().collect();
+    add_retained(&mut survey.instances, remote);
+}
+
+/// Adds the listed instances that no node has reported, each for the client at its address. A
+/// client may listen again long before it registers again.
+fn add_retained(instances: &mut Vec<Instance>, mut remote: Vec<(ServiceKey, Address)>) {
+    let reported: HashSet<_> = instances.iter().map(|it| (&it.service, &*it.ip, it.port)).collect();
+    remote.retain(|(service, address)| !reported.contains(&(service, &*address.ip, address.port)));
+
+    instances.extend(remote.into_iter().map(|(service, Address { ip, port })| {
+        let client = ClientId { address: ip.to_string(), source: None };
+        Instance { service, ip: ip.into(), port, registrar: Registrar::Connection(client) }
+    }));
 }
