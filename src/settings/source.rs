@@ -173,6 +173,10 @@ impl SettingLayers {
             self.add_assignment(ENV_LAYER, key, value, Origin::Environment { name });
         }
         for (name, value) in variables {
+            // Kubernetes sets such a variable for each Service, also for one named `nacos-console`.
+            if name.ends_with("_PORT") && value.starts_with("tcp://") {
+                continue;
+            }
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
                 let value = image::mode_to_standalone_value(value).to_owned();
@@ -439,6 +443,7 @@ mod tests {
         let swapped = "server.port=2\nnacos.server.main.port=1";
         for (file, environment, flags, expected) in [
             (own, &[][..], &[][..], "1"),
+            (own, &[("SERVER_PORT", "tcp://10.0.0.1:80")], &[], "1"),
             (both, &[], &[], "1"),
             (swapped, &[], &[], "1"),
             ("server.port=1\nserver.port=2", &[], &[], "2"),
