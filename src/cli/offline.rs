@@ -219,13 +219,15 @@ fn write_certificates(directory: &Path, created: &[tls::GeneratedCert]) -> io::R
     Ok(())
 }
 
-fn check_data_dir_exists(path: &Path) -> Result<(), CommandError> {
+fn check_data_dir_exists(tool: &NodeCommand, path: &Path) -> Result<(), CommandError> {
     if path.is_dir() {
         return Ok(());
     }
+
+    let alternative = if tool.is_local() { "" } else { ", or use --server" };
     Err(CommandError::cannot_run(format!(
-        "data directory {}: not found; run the command where the node was started, specify its \
-         directory with --data, or use --server",
+        "data directory {}: not found; run the command where the node was started, or specify its \
+         directory with --data{alternative}",
         path.display()
     )))
 }
@@ -259,7 +261,7 @@ fn run_local_command(
             | NodeCommand::Inspect { action: Some(InspectAction::Backups { .. }), .. }
     );
     if !is_about_backups {
-        check_data_dir_exists(path)?;
+        check_data_dir_exists(tool, path)?;
     }
     match tool {
         NodeCommand::Status { ready: true, .. } => check_readiness(path),
