@@ -201,6 +201,10 @@ impl Client {
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
             _ if error.is_not_found() && error.code != 0 => Error::NotFound(text),
+            404 if error.text.starts_with("unknown path: HTTP API") => Error::Request(format!(
+                "{}: the server lacks this command (HTTP 404); it may run an earlier release",
+                http.base_url()
+            )),
             _ => Error::Request(text),
         }
     }
