@@ -9,6 +9,7 @@ use nacre_testkit::http::{metric, request, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::wait::until;
 use serde_json::json;
+use std::time::Duration;
 
 const CHANGE: &str = "/nacos/v3/admin/cs/change";
 
@@ -66,20 +67,27 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
 
 /// The Python SDK registers again only after up to 30 s.
 #[test]
-fn a_canary_whose_instance_is_retained_has_not_failed() {
+fn a_stage_waits_while_the_instance_of_its_canary_is_retained() {
     let mut nodes = Nodes::start(3);
     wait_for_highest_cluster_version(&nodes);
     assert!(nodes.publish(1, "a", "good"));
-    let ip = "127.0.1.1";
-    let [config, naming] = [(1, "config"), (2, "naming")].map(|(node, module)| {
+    let connect = |nodes: &Nodes, node: usize, module: &str| {
         let version = "Nacos-Python-Client:v3.2.0".into();
-        let profile = Profile { version, client_ip: ip.into(), ..Profile::for_module(module) };
+        let client_ip = "127.0.1.1".into();
+        let profile = Profile { version, client_ip, ..Profile::for_module(module) };
         grpc::client_as(&nodes.nodes[node], profile)
-    });
+    };
+    // A container registers the address of its host.
+    let register = |nodes: &Nodes| {
+        let naming = connect(nodes, 2, "naming");
+        naming.register(&ServiceName::public("orders"), &instance("127.0.2.1", 80, &[])).unwrap();
+        naming
+    };
+    let config = connect(&nodes, 1, "config");
     let name = json!({ "group": "g", "dataId": "a", "md5": Md5::digest("new").to_hex() });
     let listen = json!({ "listen": true, "configListenContexts": [name] });
     call(&config, "ConfigBatchListenRequest", &listen, "");
-    naming.register(&ServiceName::public("orders"), &instance(ip, 80, &[])).unwrap();
+    let _before = register(&nodes);
 
     start_rollout(&nodes, 10);
     until("the canary has the content", || {
@@ -88,9 +96,15 @@ fn a_canary_whose_instance_is_retained_has_not_failed() {
     call(&config, "ConfigBatchListenRequest", &listen, "");
     nodes.nodes[2].kill_and_restart();
 
-    until("the rollout is complete", || {
+    let is_complete = || {
         let change = send(&nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data();
         assert_ne!(change["state"], "rolled-back", "{change}");
         change["state"] == "completed"
-    });
+    };
+    // Longer than the bake time, and than the 15 s in which any client may reconnect.
+    std::thread::sleep(Duration::from_secs(20));
+    assert!(!is_complete());
+
+    let _after = register(&nodes);
+    until("the rollout is complete", is_complete);
 }

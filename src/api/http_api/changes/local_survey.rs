@@ -108,9 +108,6 @@ pub struct ServiceRow {
     pub listed: u32,
     /// Each healthy instance, with the client whose connection to this node registered it.
     pub instances: Vec<(String, i32, Option<ClientRow>)>,
-    /// The healthy instances of other nodes' connections, and the retained ones.
-    #[serde(skip)]
-    pub remote: Vec<Address>,
 }
 
 type Services = Vec<(ServiceKey, Vec<(Address, Publisher)>)>;
@@ -153,22 +150,15 @@ pub async fn survey_this_node(
 
     for_each(services, |(key, all)| {
         let listed = all.len() as u32;
-        let mut instances = Vec::new();
-        let mut remote = Vec::new();
-        for (Address { ip, port }, publisher) in all {
-            match publisher {
-                Publisher::Connection(conn) => {
-                    instances.push((ip.into(), port, clients.get(&conn).cloned()));
-                }
-                _ if !is_collector => {}
-                Publisher::Connectionless => instances.push((ip.into(), port, None)),
-                Publisher::Remote => remote.push(Address { ip, port }),
-            }
-        }
-
+        let row = |(Address { ip, port }, publisher)| match publisher {
+            Publisher::Connection(conn) => Some((ip.into(), port, clients.get(&conn).cloned())),
+            Publisher::Connectionless if is_collector => Some((ip.into(), port, None)),
+            _ => None,
+        };
+        let instances: Vec<_> = all.into_iter().filter_map(row).collect();
         if is_collector || !instances.is_empty() {
             let name = [key.namespace(), key.group(), key.service()].map(str::to_owned);
-            survey.services.push(ServiceRow { name, listed, instances, remote });
+            survey.services.push(ServiceRow { name, listed, instances });
         }
     })
     .await;

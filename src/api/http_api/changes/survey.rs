@@ -8,11 +8,10 @@ use nacre_messages::changes::GateStatus;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::config::change::Change;
 use nacre_shards::config::change::observation::{
-    Instance, Listeners, Observation, Registrar, Signal, SignalKind, Survey,
+    Instance, Listeners, Observation, Registrar, Signal, SignalKind, SubjectKind, Survey,
 };
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::inspection::clients::Address;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
@@ -44,7 +43,11 @@ pub async fn observe(api: &Api, change: &Change) -> (Observation, Option<GateSta
 
         let status = nodes.iter_mut().find_map(|node| node.gate.take());
         merge(&mut survey, nodes);
-        (Observation::new(&change, survey), status)
+
+        let retaining = services_with_retained_instances(&survey);
+        let mut observed = Observation::new(&change, survey);
+        observed.has_incomplete_lists |= awaits_registration(&change, &observed, &retaining);
+        (observed, status)
     })
     .await
 }
@@ -58,7 +61,6 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
     }
 
     let mut listed = HashMap::new();
-    let mut remote = Vec::new();
     for (index, node) in nodes.into_iter().enumerate() {
         survey.listeners.extend(node.listeners.into_iter().map(
             |((address, source), item, counts)| Listeners {
@@ -81,7 +83,6 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
             let [namespace, group, name] = &service.name;
             let Ok(key) = ServiceKey::new(namespace, group, name) else { continue };
             *listed.entry(key.clone()).or_default() += if index == 0 { service.listed } else { 0 };
-            remote.extend(service.remote.into_iter().map(|address| (key.clone(), address)));
 
             for (ip, port, client) in service.instances {
                 let origin = || origins.get(&(ip.clone(), port)).map(|(_, source)| *source);
@@ -94,17 +95,40 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
         }
     }
     survey.services = listed.into_iter().collect();
-    add_retained(&mut survey.instances, remote);
 }
 
-/// Adds the listed instances that no node has reported, each for the client at its address. A
-/// client may listen again long before it registers again.
-fn add_retained(instances: &mut Vec<Instance>, mut remote: Vec<(ServiceKey, Address)>) {
-    let reported: HashSet<_> = instances.iter().map(|it| (&it.service, &*it.ip, it.port)).collect();
-    remote.retain(|(service, address)| !reported.contains(&(service, &*address.ip, address.port)));
+/// A retained instance is listed, but no node reports who has registered it.
+fn services_with_retained_instances(survey: &Survey) -> HashSet<ServiceKey> {
+    let mut reported = HashMap::<&ServiceKey, u32>::new();
+    for instance in &survey.instances {
+        *reported.entry(&instance.service).or_default() += 1;
+    }
 
-    instances.extend(remote.into_iter().map(|(service, Address { ip, port })| {
-        let client = ClientId { address: ip.to_string(), source: None };
-        Instance { service, ip: ip.into(), port, registrar: Registrar::Connection(client) }
-    }));
+    let services = survey.services.iter();
+    let retaining = services.filter(|(key, listed)| listed > reported.get(key).unwrap_or(&0));
+    retaining.map(|(key, _)| key.clone()).collect()
+}
+
+/// Whether a selected client listens without an instance, while a service may only be retaining
+/// the one that it lacks. Its health is then unknown: the Python SDK registers again only after up
+/// to 30 s, but a process that has crashed may never do so.
+fn awaits_registration(
+    change: &Change,
+    observed: &Observation,
+    retaining: &HashSet<ServiceKey>,
+) -> bool {
+    let mut clients = observed.clients.values();
+    let has_waiting_client = clients.any(|it| it.instance_ips.is_empty() && change.selects(&it.id));
+
+    let subjects = observed.subjects.iter();
+    let mut services = subjects
+        .filter(|it| matches!(&it.kind, SubjectKind::Service(key) if retaining.contains(key)));
+    has_waiting_client
+        && services.any(|service| {
+            let baseline = change.progress.baselines.iter().find(|it| it.subject == service.id);
+            baseline.is_some_and(|it| {
+                service.listed >= it.listed
+                    && observed.selected_count(change, service) < it.selected
+            })
+        })
 }
