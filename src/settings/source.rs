@@ -172,11 +172,7 @@ impl SettingLayers {
         for (name, key, value) in database {
             self.add_assignment(ENV_LAYER, key, value, Origin::Environment { name });
         }
-        for (name, value) in variables {
-            // Kubernetes sets such a variable for each Service, also for one named `nacos-console`.
-            if name.ends_with("_PORT") && value.starts_with("tcp://") {
-                continue;
-            }
+        for (name, value) in without_service_links(variables) {
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
                 let value = image::mode_to_standalone_value(value).to_owned();
@@ -198,7 +194,7 @@ impl SettingLayers {
 
     /// Makes environment variables available to placeholders, without setting any key.
     pub(super) fn add_placeholder_values(&mut self, variables: &[(String, String)]) {
-        for (name, value) in variables {
+        for (name, value) in without_service_links(variables) {
             self.names.insert(name.clone(), (ENV_LAYER, value.clone()));
         }
     }
@@ -409,6 +405,16 @@ fn is_intended_as_setting(name: &str) -> bool {
     is_ours || keys::is_misspelt_variable(name)
 }
 
+/// Kubernetes sets `NAME_PORT` to a URL for each Service, also for one named `nacos-console`.
+fn without_service_links(
+    variables: &[(String, String)],
+) -> impl Iterator<Item = &(String, String)> {
+    variables.iter().filter(|(name, value)| {
+        let is_url = value.starts_with("tcp://") || value.starts_with("udp://");
+        !(is_url && name.ends_with("_PORT"))
+    })
+}
+
 /// This process's environment, without non-UTF-8 variables, which cannot be settings.
 pub fn environment() -> Vec<(String, String)> {
     std::env::vars_os()
@@ -444,6 +450,7 @@ mod tests {
         for (file, environment, flags, expected) in [
             (own, &[][..], &[][..], "1"),
             (own, &[("SERVER_PORT", "tcp://10.0.0.1:80")], &[], "1"),
+            ("server.port=${A_PORT:1}", &[("A_PORT", "udp://10.0.0.1:53")], &[], "1"),
             (both, &[], &[], "1"),
             (swapped, &[], &[], "1"),
             ("server.port=1\nserver.port=2", &[], &[], "2"),
