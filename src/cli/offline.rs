@@ -224,7 +224,7 @@ fn check_data_dir_exists(tool: &NodeCommand, path: &Path) -> Result<(), CommandE
         return Ok(());
     }
 
-    let alternative = if tool.is_local() { "" } else { ", or use --server" };
+    let alternative = if tool.is_local() { "" } else { "; for a remote node, use --server" };
     Err(CommandError::cannot_run(format!(
         "data directory {}: not found; run the command where the node was started, or specify its \
          directory with --data{alternative}",
