@@ -151,7 +151,10 @@ pub async fn survey_this_node(
     for_each(services, |(key, all)| {
         let listed = all.len() as u32;
         let row = |(Address { ip, port }, publisher)| match publisher {
-            Publisher::Connection(conn) => Some((ip.into(), port, clients.get(&conn).cloned())),
+            // The instance of a closed connection is only retained.
+            Publisher::Connection(conn) => {
+                Some((ip.into(), port, Some(clients.get(&conn)?.clone())))
+            }
             Publisher::Connectionless if is_collector => Some((ip.into(), port, None)),
             _ => None,
         };
