@@ -65,46 +65,92 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
     assert_eq!(applications.len(), 3);
 }
 
-/// The Python SDK registers again only after up to 30 s.
-#[test]
-fn a_stage_waits_while_the_instance_of_its_canary_is_retained() {
-    let mut nodes = Nodes::start(3);
-    wait_for_highest_cluster_version(&nodes);
-    assert!(nodes.publish(1, "a", "good"));
-    let connect = |nodes: &Nodes, node: usize, module: &str| {
+/// An application of the Python SDK, which registers again only after up to 30 s. It listens on
+/// node 1, and registers the address of its host on node 2.
+struct PythonApplication {
+    nodes: Nodes,
+    config: Client,
+    _naming: Client,
+}
+
+impl PythonApplication {
+    fn start() -> Self {
+        let nodes = Nodes::start(3);
+        wait_for_highest_cluster_version(&nodes);
+        assert!(nodes.publish(1, "a", "good"));
+
+        let config = Self::connect(&nodes, 1, "config");
+        let application = Self { config, _naming: Self::register(&nodes), nodes };
+        application.read_and_listen();
+        for node in &application.nodes.nodes {
+            until("the node lists the instance", || {
+                let list = send(node, "GET", "/nacos/v1/ns/instance/list?serviceName=orders");
+                list.text().contains("127.0.2.1")
+            });
+        }
+        application
+    }
+
+    fn connect(nodes: &Nodes, node: usize, module: &str) -> Client {
         let version = "Nacos-Python-Client:v3.2.0".into();
         let client_ip = "127.0.1.1".into();
         let profile = Profile { version, client_ip, ..Profile::for_module(module) };
         grpc::client_as(&nodes.nodes[node], profile)
-    };
-    // A container registers the address of its host.
-    let register = |nodes: &Nodes| {
-        let naming = connect(nodes, 2, "naming");
+    }
+
+    fn register(nodes: &Nodes) -> Client {
+        let naming = Self::connect(nodes, 2, "naming");
         naming.register(&ServiceName::public("orders"), &instance("127.0.2.1", 80, &[])).unwrap();
         naming
-    };
-    let config = connect(&nodes, 1, "config");
-    let name = json!({ "group": "g", "dataId": "a", "md5": Md5::digest("new").to_hex() });
-    let listen = json!({ "listen": true, "configListenContexts": [name] });
-    call(&config, "ConfigBatchListenRequest", &listen, "");
-    let _before = register(&nodes);
+    }
 
-    start_rollout(&nodes, 10);
-    until("the canary has the content", || {
-        call(&config, "ConfigQueryRequest", &name, "")["content"] == "new"
-    });
-    call(&config, "ConfigBatchListenRequest", &listen, "");
-    nodes.nodes[2].kill_and_restart();
+    /// Returns whether it has the new content.
+    fn read_and_listen(&self) -> bool {
+        let mut name = json!({ "group": "g", "dataId": "a" });
+        let config = call(&self.config, "ConfigQueryRequest", &name, "");
+        name["md5"] = config["md5"].clone();
 
-    let is_complete = || {
-        let change = send(&nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data();
+        let listen = json!({ "listen": true, "configListenContexts": [name] });
+        call(&self.config, "ConfigBatchListenRequest", &listen, "");
+        config["content"] == "new"
+    }
+
+    fn is_rollout_complete(&self) -> bool {
+        self.read_and_listen();
+        let change = send(&self.nodes.nodes[1], "GET", &format!("{CHANGE}?id=1")).data();
         assert_ne!(change["state"], "rolled-back", "{change}");
         change["state"] == "completed"
-    };
+    }
+}
+
+#[test]
+fn a_stage_waits_while_the_instance_of_its_canary_is_retained() {
+    let mut application = PythonApplication::start();
+    start_rollout(&application.nodes, 10);
+    until("the canary has the content", || application.read_and_listen());
+    application.nodes.nodes[2].kill_and_restart();
+
     // Longer than the bake time, and than the 15 s in which any client may reconnect.
     std::thread::sleep(Duration::from_secs(20));
-    assert!(!is_complete());
+    assert!(!application.is_rollout_complete());
 
-    let _after = register(&nodes);
-    until("the rollout is complete", is_complete);
+    let _naming = PythonApplication::register(&application.nodes);
+    until("the rollout is complete", || application.is_rollout_complete());
+}
+
+#[test]
+fn a_rollout_does_not_start_while_an_instance_is_retained() {
+    let mut application = PythonApplication::start();
+    application.nodes.nodes[2].kill_and_restart();
+    until("a leader", || application.nodes.publish(2, "b", "b"));
+    start_rollout(&application.nodes, 1);
+
+    until("the rollout is paused", || {
+        assert!(!application.read_and_listen());
+        let change = send(&application.nodes.nodes[2], "GET", &format!("{CHANGE}?id=1")).data();
+        change["state"] == "paused"
+    });
+
+    let _naming = PythonApplication::register(&application.nodes);
+    until("the rollout is complete", || application.is_rollout_complete());
 }

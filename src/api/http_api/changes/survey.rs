@@ -117,13 +117,16 @@ fn awaits_registration(
     observed: &Observation,
     retaining: &HashSet<ServiceKey>,
 ) -> bool {
-    let mut clients = observed.clients.values();
-    let has_waiting_client = clients.any(|it| it.instance_ips.is_empty() && change.selects(&it.id));
+    let mut unregistered = observed.clients.values().filter(|it| it.instance_ips.is_empty());
+    // The first stage may select any client, and would not watch a retained instance.
+    if change.progress.stage == 0 {
+        return !retaining.is_empty() && unregistered.next().is_some();
+    }
 
     let subjects = observed.subjects.iter();
     let mut services = subjects
         .filter(|it| matches!(&it.kind, SubjectKind::Service(key) if retaining.contains(key)));
-    has_waiting_client
+    unregistered.any(|it| change.selects(&it.id))
         && services.any(|service| {
             let baseline = change.progress.baselines.iter().find(|it| it.subject == service.id);
             baseline.is_some_and(|it| {
