@@ -22,6 +22,7 @@ mod first_admin;
 pub mod hooks;
 pub mod host;
 pub mod host_check;
+mod initial_version;
 mod join;
 pub mod kubernetes;
 pub mod listen;

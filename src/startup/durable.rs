@@ -3,6 +3,7 @@
 use crate::settings::{DatabaseSettings, Settings};
 use crate::startup::cluster::Node;
 use crate::startup::data_key::DataKey;
+use crate::startup::initial_version;
 use crate::startup::join::{self, run_unless_stopped};
 use crate::startup::saved_instances::SavedInstances;
 use nacre_api::local_admin::reset;
@@ -120,6 +121,9 @@ pub async fn open_raft_group(
     replica.set_group(group.clone());
     if cluster.is_none() && group.has_other_voters().await? {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
+    }
+    if let Some(node) = &cluster {
+        initial_version::start(node, &group, settings.consistency.max_version);
     }
     // Cancel loading on shutdown: it waits for the other cores, which exit then.
     let loaded = run_unless_stopped(stop, async {

@@ -71,9 +71,7 @@ fn wait_flag_accepts_a_linked_long_poll_that_returns_to_another_node() {
     let cli = Cli::new(&cluster.nodes[0].address());
     until("the cluster is healthy", || cli.spawn("status", "").wait_exit_code() == Some(0));
     cli.ok("namespace create dev");
-    until("the cluster version allows patterns", || {
-        cli.spawn("sharing export e --config * --to d*", "").wait_exit_code() == Some(0)
-    });
+    cli.ok("sharing export e --config * --to d*");
     cli.env("NACRE_NAMESPACE", "dev").ok("sharing link l --config * --from public");
     cli.spawn("config put p - --wait", "first").assert_exits(0);
     let poll_target = || {

@@ -7,7 +7,6 @@ use nacre_client::{AckMode, Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{get_json, request, send, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
-use nacre_testkit::tool::{data_dir, run_tool};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -105,11 +104,6 @@ fn drain_survives_a_restart_of_the_server_but_not_of_an_http_sdk() {
 #[test]
 fn wait_needs_the_subscribers_of_links_and_every_node() {
     let mut nodes = Nodes::start(3);
-    until("the cluster version has risen", || {
-        let status = run_tool(&data_dir(&nodes.nodes[0]), &["status", "--json"]).json();
-        status["cluster_version"] == status["cluster_version_supported"]
-    });
-
     let cli = Cli::new(&nodes.nodes[0].address());
     let _providers = [1, 2].map(|port| register(nodes.client(0), port));
     cli.ok("namespace create dev");

@@ -1,6 +1,5 @@
 //! Tests staged config rollouts during which a node fails.
 
-use crate::cluster::upgrade::wait_for_highest_cluster_version;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::call;
@@ -28,7 +27,6 @@ fn start_rollout(nodes: &Nodes, bake_seconds: u32) {
 #[test]
 fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
     let mut nodes = Nodes::start(3);
-    wait_for_highest_cluster_version(&nodes);
     until("a leader, which becomes node 0", || {
         let leader = nodes.nodes.iter().position(|it| metric(it, "nacre_raft_leader") == Some(1.0));
         leader.map(|leader| nodes.nodes.swap(0, leader)).is_some()
@@ -76,7 +74,6 @@ struct PythonApplication {
 impl PythonApplication {
     fn start() -> Self {
         let nodes = Nodes::start(3);
-        wait_for_highest_cluster_version(&nodes);
         assert!(nodes.publish(1, "a", "good"));
 
         let config = Self::connect(&nodes, 1, "config");

@@ -12,7 +12,7 @@ use nacre_storage::raft::types::{Payload, log_id};
 use nacre_storage::raft::{DIR, Directory};
 use nacre_testkit::http::{self, get_text, metric};
 use nacre_testkit::nodes::{Nodes, WAIT};
-use nacre_testkit::server::{Server, binary};
+use nacre_testkit::server::{self, Server, binary, free_port, setting_args};
 use nacre_testkit::wait::{until, until_some};
 use std::fs;
 use std::process::Command;
@@ -43,6 +43,60 @@ fn open_raft_store_context(node: &Server) -> StoreContext {
 fn await_digest_comparisons(node: &Server, count: u64) {
     let target = metric(node, CHECKS_METRIC).expect("the counter") + count as f64;
     until("the node compares its state", || metric(node, CHECKS_METRIC) >= Some(target));
+}
+
+fn publish_with_comment(node: &Server) {
+    let target = "/nacos/v3/admin/cs/config?dataId=app&groupName=g&content=a&comment=first";
+    http::request(node, "POST", target).send_ok();
+}
+
+#[test]
+fn a_new_cluster_has_every_feature_as_soon_as_it_is_ready() {
+    for bootstrap in ["nacre.cluster.bootstrap=all", "nacre.cluster.bootstrap=majority"] {
+        let mut nodes = Nodes::spawn_with(3, vec![bootstrap.to_owned()]);
+        for node in &mut nodes.nodes {
+            node.wait_ready();
+            publish_with_comment(node);
+        }
+    }
+}
+
+#[test]
+fn an_absent_node_does_not_hold_back_the_version_of_a_new_cluster() {
+    let mut nodes = Nodes::spawn(3);
+    nodes.nodes[2].kill();
+    for node in &mut nodes.nodes[..2] {
+        node.wait_ready();
+        publish_with_comment(node);
+    }
+
+    nodes.nodes[2].start_again();
+    publish_with_comment(&nodes.nodes[2]);
+}
+
+#[test]
+fn any_running_node_limits_the_version_of_a_new_cluster() {
+    for limited in 0..3 {
+        let ports = [free_port(), free_port(), free_port()];
+        let members = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
+        let home = server::Directory::new("secret");
+        let secret = home.path().join("secret");
+        fs::write(&secret, "a secret that all of them know").unwrap();
+
+        let spawn = |index: usize| {
+            let max_version = if index == limited { 3 } else { 0 };
+            let settings = [
+                format!("nacos.member.list={members}"),
+                format!("nacre.cluster.secret.file={}", secret.display()),
+                format!("nacre.cluster.max-version={max_version}"),
+            ];
+            Server::spawn_on(ports[index], &setting_args(&settings))
+        };
+        for node in &mut [0, 1, 2].map(spawn) {
+            node.wait_ready();
+            assert_eq!(node.run_command(&["status", "--json"]).json()["cluster_version"], 3);
+        }
+    }
 }
 
 #[test]

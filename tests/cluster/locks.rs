@@ -37,9 +37,6 @@ fn create_admin_clients(bed: &Testbed) -> [TypedClient; 3] {
     wait_until("all nodes accept the token", || {
         nodes.iter().all(|node| node.get_lock("a").is_ok())
     });
-    wait_until("the cluster version allows locks", || {
-        nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
-    });
     nodes
 }
 
@@ -248,9 +245,6 @@ pub fn assert_rejected_by_cluster_version(node: &TypedClient) {
 fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
     let (mut bed, _) = Testbed::start_cluster(&[]);
     let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), ""));
-    wait_until("the cluster version allows locks", || {
-        nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
-    });
     let token = nodes[0].acquire("job", "a", LONG_MS, 0).expect("a free lock");
     for signal in [Signal::STOP, Signal::KILL] {
         let leader = bed.wait_leader(&[0, 1, 2]);

@@ -221,9 +221,6 @@ fn agent_fails_over_from_an_isolated_node() {
 /// Applies the fault `rule` to each node's link to the next, so no node sees all instances.
 fn assert_lists_converge_in_ring(rule: Rule) {
     let (bed, _) = Testbed::start_cluster(&["nacre.naming.unreachable-retention-ms=1000"]);
-    wait_until("cluster version 3", || {
-        ALL.iter().all(|node| bed[*node].endpoint().metric("nacre_cluster_version") >= Some(3.0))
-    });
     let providers = ALL.map(|node| register_provider(&bed, node, &format!("dead-{node}")));
     let _live = register_provider(&bed, 0, "live");
     for service in ["dead-0", "dead-1", "dead-2", "live"] {

@@ -13,7 +13,7 @@ fn connect(driver: &mut SdkDriver, client: &str, server: &str) {
     let login =
         json!({"client": client, "server": server, "username": "nacos", "password": "secret-1"});
     driver.call_ok("connect_lock", login);
-    // A node may not have applied the user or the cluster version yet.
+    // A node may not have applied the user yet.
     until("the client works", || lock_op(driver, "unlock", client, "probe") == Ok(false));
 }
 

@@ -3,6 +3,7 @@
 use crate::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor::sleep;
 use nacre_shards::durable::command::Command;
+use nacre_shards::durable::version::INITIAL;
 use nacre_storage::raft::{Group, RaftRole};
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,6 +28,19 @@ pub async fn raise_cluster_version(replica: Rc<ReplicaHandle>, group: Group<Repl
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Gives a forming cluster the highest version that its first member and all learners allow.
+/// Returns false if it has to be repeated, because a learner did not respond or the write failed.
+pub async fn try_set_initial_version(group: &Group<Replica>) -> bool {
+    let roster = group.member_list();
+    let versions = group.query_max_versions(&roster.peers).await;
+    if versions.len() < roster.peers.len() || group.member_list() != roster {
+        return false;
+    }
+
+    let version = versions.into_values().fold(group.max_supported_version(), u16::min);
+    version == INITIAL || group.commit_while_forming(Command::RaiseVersion { version }.encode()).await
 }
 
 /// Tries to raise the cluster version. Returns the addresses of the members that prevent it.

@@ -28,6 +28,8 @@ pub(super) struct AdmissionState {
     /// Addresses that an operator has allowed to join, with the ids of the members they replace.
     invited: RefCell<BTreeMap<String, BTreeSet<u64>>>,
     is_changing: Cell<bool>,
+    /// While set, the learners of a new cluster are not promoted.
+    pub is_formation_paused: Cell<bool>,
 }
 
 impl AdmissionState {
@@ -210,6 +212,9 @@ impl<M: Machine> Inner<M> {
         let (count, required) = (ready.len() + 1, self.settings.initial_voters);
         if count < required {
             return Err(format!("{count} of the {required} nodes that form the cluster are ready"));
+        }
+        if self.admission.is_formation_paused.get() {
+            return Err("the new cluster is choosing its cluster version".into());
         }
         let absent = self.placeholder_nodes(members).map_err(|error| error.to_string())?;
         self.change_voters(raft, ready, replaced, vec![Change::AddNodes(absent)]).await

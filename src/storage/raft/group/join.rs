@@ -2,12 +2,14 @@
 
 use super::admission::{has_voter_at, nodes_at};
 use super::{Group, Inner};
+use crate::raft::encoding::pack_batch;
 use crate::raft::limits::{LEADER_RETRY, RPC_TIMEOUT, WRITE_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::marker::Marker;
 use crate::raft::messages::{Request, Response};
 use crate::raft::network::{CallError, MemberRoutes, PeerChannel};
 use crate::raft::types::LogId;
+use bytes::Bytes;
 use nacre_runtime::executor::{now, sleep};
 use std::io;
 
@@ -87,6 +89,19 @@ impl<M: Machine> Group<M> {
     /// Whether this node is the first member of a new cluster and is waiting for others to join.
     pub fn is_forming(&self) -> bool {
         self.0.is_forming_cluster()
+    }
+
+    /// While paused, a forming cluster accepts learners, but does not promote them.
+    pub fn set_formation_paused(&self, is_paused: bool) {
+        self.0.admission.is_formation_paused.set(is_paused);
+    }
+
+    /// Commits a command on the first member of a forming cluster, which rejects all proposals.
+    /// Every node applies it before it becomes a voter. Returns whether it was committed.
+    pub async fn commit_while_forming(&self, command: Bytes) -> bool {
+        let Some(raft) = self.0.raft.borrow().clone() else { return false };
+        let written = self.0.write_as_leader(&raft, pack_batch(&[command])).await;
+        matches!(written, Ok(Some(_)))
     }
 
     pub fn join_status(&self) -> JoinStatus {
