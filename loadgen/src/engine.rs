@@ -253,12 +253,20 @@ mod tests {
     /// wake-up for the rest, so the engine must not sleep while any are pending.
     #[test]
     fn connects_on_several_rings_do_not_stall() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(connected_engine(&listener).ring_count(), 2);
     }
 
     #[test]
     fn peers_are_disconnected_when_close_all_returns() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let engine = connected_engine(&listener);
         let peers: Vec<_> = listener.incoming().take(128).map(Result::unwrap).collect();

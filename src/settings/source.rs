@@ -399,6 +399,7 @@ fn is_intended_as_setting(name: &str) -> bool {
     let is_ours = name.starts_with("NACRE_")
         && !name.starts_with("NACRE_PORT")
         && !name.starts_with("NACRE_SERVICE_")
+        && !name.starts_with("NACRE_TEST_")
         && name != image::HOME
         && !nacre_remote::variable::ALL.contains(&name)
         && !TEST_VARIABLES.contains(&name);

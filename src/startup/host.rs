@@ -162,8 +162,12 @@ mod tests {
             forbid_io_uring();
             HostCapabilities::detect()
         };
-        let host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
+        let mut host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
         assert_eq!((host.ring, host.seccomp), (Err(libc::EPERM), true));
+
+        // On another host, the report could name an old kernel or the sysctl instead.
+        host.kernel = "6.13.0".to_owned();
+        host.io_uring_disabled = None;
         let configured = Some(IoApi::IoUring);
         let mut engine = EngineSettings { configured, kind: IoApi::IoUring, fallback_reason: None };
         let report = check(&host, 1, &mut engine);

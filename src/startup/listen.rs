@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn reservation_allows_own_listeners_and_blocks_other_nodes() {
-        for ip in ["127.0.0.1", "[::1]"] {
+        let ipv6 = nacre_prerequisites::has_ipv6().then_some("[::1]");
+        for ip in std::iter::once("127.0.0.1").chain(ipv6) {
             let (address, _holder) = free_address(ip);
             let reservation = reserve_address(address).unwrap();
             assert_eq!(reserve_address(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);

@@ -40,7 +40,8 @@ pub async fn try_set_initial_version(group: &Group<Replica>) -> bool {
     }
 
     let version = versions.into_values().fold(group.max_supported_version(), u16::min);
-    version == INITIAL || group.commit_while_forming(Command::RaiseVersion { version }.encode()).await
+    version == INITIAL
+        || group.commit_while_forming(Command::RaiseVersion { version }.encode()).await
 }
 
 /// Tries to raise the cluster version. Returns the addresses of the members that prevent it.

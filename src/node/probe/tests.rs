@@ -68,11 +68,19 @@ fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
 fn tcp_check_passes_on_open_port_and_fails_on_closed_port() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
-    let listener = TcpListener::bind("[::1]:0").unwrap();
-    assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
     let (address, _socket) = bind_closed_port();
     assert_eq!(run_probe(address, Probe::Connect), ProbeOutcome::Refused);
     assert_eq!(run_probe(address, http_probe()), ProbeOutcome::Refused);
+}
+
+#[test]
+fn tcp_check_passes_on_an_open_ipv6_port() {
+    if !nacre_prerequisites::has_ipv6() {
+        return;
+    }
+
+    let listener = TcpListener::bind("[::1]:0").unwrap();
+    assert_eq!(run_probe(listener.local_addr().unwrap(), Probe::Connect), ProbeOutcome::Passed);
 }
 
 #[test]

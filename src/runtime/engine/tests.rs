@@ -3,16 +3,18 @@
 /// Defines two tests, one per engine, for each listed function.
 macro_rules! on_both_engines {
     ($($name:ident),* $(,)?) => {
-        mod on_io_uring {
+        engine_tests!(on_io_uring, IoUring, $($name),*);
+        engine_tests!(on_epoll, Epoll, $($name),*);
+    };
+}
+
+/// Defines a module with one test on the engine `$kind` for each listed function.
+macro_rules! engine_tests {
+    ($module:ident, $kind:ident, $($name:ident),* $(,)?) => {
+        mod $module {
             $(#[test]
             fn $name() {
-                super::$name(crate::engine::IoApi::IoUring);
-            })*
-        }
-        mod on_epoll {
-            $(#[test]
-            fn $name() {
-                super::$name(crate::engine::IoApi::Epoll);
+                crate::engine::tests::run_test(crate::engine::IoApi::$kind, super::$name);
             })*
         }
     };
@@ -30,6 +32,20 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Runs one test at a time: some open 800 sockets, and a host may allow only 1,024 files.
+#[allow(clippy::disallowed_types, clippy::disallowed_methods)] // No core waits for this lock.
+fn run_test(kind: IoApi, test: fn(IoApi)) {
+    static RUNNING: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
+    nacre_prerequisites::raise_limits();
+    if kind == IoApi::IoUring && !nacre_prerequisites::has_io_uring() {
+        return;
+    }
+
+    let _running = RUNNING.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+    test(kind);
+}
 
 #[derive(Debug, Default)]
 pub(super) struct ConnectionLog {

@@ -1,6 +1,5 @@
 //! The only way to skip a test: the reason is printed, and with `CI=true` the test fails.
 
-use std::io::Write;
 use std::process::Command;
 
 /// Reports that the calling test is skipped. The caller then returns.
@@ -8,10 +7,8 @@ use std::process::Command;
 /// # Panics
 /// If `CI=true`, because no test may be skipped in CI.
 pub fn skipped(reason: &str) {
-    let thread = std::thread::current();
-    let line = format!("skipped: {} ({})\n", reason.trim(), thread.name().unwrap_or("a test"));
-    // Write to stderr directly: libtest captures `eprintln!` and discards it when the test passes.
-    let _ = std::io::stderr().write_all(line.as_bytes());
+    nacre_prerequisites::report_skip(reason);
+
     let is_ci = std::env::var_os("CI").is_some_and(|ci| ci == "true");
     assert!(!is_ci, "a test must not be skipped with CI=true: {reason}");
 }

@@ -1,9 +1,12 @@
 //! Tests how a core sleeps and wakes, with a real executor and socket engine.
 
 use super::*;
+use nacre_prerequisites::{allowed_cpus, probe_io_uring};
 use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{CloseCause, EngineConfig, Handler, SendQueues, Socket, event_fd};
+use nacre_runtime::engine::{
+    CloseCause, EngineConfig, Handler, IoApi, SendQueues, Socket, event_fd,
+};
 use nacre_runtime::executor::Pollable;
 use nacre_runtime::process::cores::spawn_core;
 use nacre_shards::key::Core;
@@ -41,8 +44,11 @@ fn core_waker() -> Arc<CoreWaker> {
     Arc::new(CoreWaker::new(event_fd().unwrap()))
 }
 
+/// Like the server, falls back to epoll on a host without io_uring.
 fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
-    let mut engine = Engine::new(&EngineConfig::default(), &*core_waker).unwrap();
+    let kind = if probe_io_uring().is_ok() { IoApi::IoUring } else { IoApi::Epoll };
+    let config = EngineConfig { kind, ..EngineConfig::default() };
+    let mut engine = Engine::new(&config, &*core_waker).unwrap();
     let parker = Parker::new(core_waker, Epoch::now(), &mut engine).unwrap();
     (engine, parker)
 }
@@ -50,7 +56,7 @@ fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
 #[test]
 fn echo_server_core_sleeps_between_requests_and_answers_all_of_them() {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-    let core = spawn_core(0, move || async move {
+    let core = spawn_core(nth_cpu(0), move || async move {
         let (mut engine, parker) = engine_and_parker(core_waker());
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
         sender.send(address).unwrap();
@@ -78,7 +84,7 @@ fn echo_server_core_sleeps_between_requests_and_answers_all_of_them() {
 
 #[test]
 fn idle_core_sleeps_until_its_deadline() {
-    let core = spawn_core(0, || async {
+    let core = spawn_core(nth_cpu(0), || async {
         let (mut engine, parker) = engine_and_parker(core_waker());
         engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap();
         let mut clock = Clock::new(parker.epoch);
@@ -132,8 +138,8 @@ fn messages_wake_a_sleeping_core() {
         }
     };
     let cores = [
-        spawn_core(0, ping_pong(first, Core(1))).unwrap(),
-        spawn_core(1 % available_cpus(), ping_pong(second, Core(0))).unwrap(),
+        spawn_core(nth_cpu(0), ping_pong(first, Core(1))).unwrap(),
+        spawn_core(nth_cpu(1), ping_pong(second, Core(0))).unwrap(),
     ];
     let sleeps: u32 = cores.map(|core| core.join().unwrap()).iter().sum();
     assert!(sleeps > 0, "no core slept, so no wake-up was tested");
@@ -143,7 +149,7 @@ fn messages_wake_a_sleeping_core() {
 fn a_wake_up_from_another_core_ends_a_nap() {
     let waker = core_waker();
     let own_waker = waker.clone();
-    let core = spawn_core(0, move || async move {
+    let core = spawn_core(nth_cpu(0), move || async move {
         let (mut engine, mut parker) = engine_and_parker(own_waker);
         parker.nap = Some(Duration::from_secs(3_600));
         parker.park(&mut engine, TurnProgress::default(), 0, None, || true).await
@@ -153,14 +159,15 @@ fn a_wake_up_from_another_core_ends_a_nap() {
     assert!(!waker.clear_eventfd(), "the wake-up would also end the next nap");
 }
 
-fn available_cpus() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
+fn nth_cpu(index: usize) -> usize {
+    let cpus = allowed_cpus();
+    cpus[index % cpus.len()]
 }
 
 #[test]
 fn tasks_run_on_busy_and_idle_cores() {
     for is_busy in [true, false] {
-        let core = spawn_core(0, move || async move {
+        let core = spawn_core(nth_cpu(0), move || async move {
             let (mut engine, parker) = engine_and_parker(core_waker());
             let on_event = Rc::new(Cell::new(0));
             let counting = on_event.clone();

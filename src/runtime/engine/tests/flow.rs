@@ -92,9 +92,8 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: IoApi) {
     assert_eq!(bed.engine.sends().unsent_bytes(), 0);
 }
 
-#[test]
-fn slow_reader_starts_no_kernel_worker() {
-    let mut bed = Harness::with_slots(IoApi::IoUring, 10);
+fn slow_reader_starts_no_kernel_worker(kind: IoApi) {
+    let mut bed = Harness::with_slots(kind, 10);
     for listener in &bed.engine.as_uring().listeners {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
         set_socket_send_buffer_size(&listener.fd, 4_096).unwrap();
@@ -120,9 +119,7 @@ fn slow_reader_starts_no_kernel_worker() {
     assert_eq!(workers, 0);
 }
 
-#[test]
-fn receive_is_rearmed_after_buffer_exhaustion() {
-    let kind = IoApi::IoUring;
+fn receive_is_rearmed_after_buffer_exhaustion(kind: IoApi) {
     let config = EngineConfig { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..50).map(|_| bed.connect_pair()).collect();
@@ -139,10 +136,9 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
 
 /// When many sockets get input at once, a receive may find no free buffer and be retried. The total
 /// number of retries must stay linear in the number of sockets.
-#[test]
-fn receive_retries_grow_linearly_with_the_number_of_busy_sockets() {
+fn receive_retries_grow_linearly_with_the_number_of_busy_sockets(kind: IoApi) {
     let sockets = 400;
-    let config = EngineConfig { receive_buffers: 8, ..config_for(IoApi::IoUring) };
+    let config = EngineConfig { receive_buffers: 8, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..sockets).map(|_| bed.connect_pair()).collect();
     for round in 1..=3 {
@@ -202,9 +198,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: IoApi) {
 }
 
 /// Each wake-up source has one pending poll request, however often the core sleeps.
-#[test]
-fn sleeping_does_not_accumulate_poll_requests() {
-    let kind = IoApi::IoUring;
+fn sleeping_does_not_accumulate_poll_requests(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     let (tasks, _writer) = std::os::unix::net::UnixStream::pair().unwrap();
     bed.engine.watch_executor_fd(tasks.into()).unwrap();
@@ -225,4 +219,13 @@ on_both_engines!(
     slow_reader_has_a_backlog_and_receives_everything,
     kernel_accepts_the_quick_ack_option,
     quick_ack_avoids_the_nagle_delay,
+);
+
+engine_tests!(
+    only_on_io_uring,
+    IoUring,
+    slow_reader_starts_no_kernel_worker,
+    receive_is_rearmed_after_buffer_exhaustion,
+    receive_retries_grow_linearly_with_the_number_of_busy_sockets,
+    sleeping_does_not_accumulate_poll_requests,
 );

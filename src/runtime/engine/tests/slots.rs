@@ -33,9 +33,7 @@ fn full_table_rejects_until_a_slot_is_free(kind: IoApi) {
     assert_eq!(bed.engine.connection_count(), 10);
 }
 
-#[test]
-fn rings_are_added_before_connections_are_rejected() {
-    let kind = IoApi::IoUring;
+fn rings_are_added_before_connections_are_rejected(kind: IoApi) {
     let config =
         EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
@@ -58,9 +56,7 @@ fn rings_are_added_before_connections_are_rejected() {
 }
 
 /// Input on any ring wakes a sleeping core immediately, not when its timeout ends.
-#[test]
-fn input_on_any_ring_wakes_the_core() {
-    let kind = IoApi::IoUring;
+fn input_on_any_ring_wakes_the_core(kind: IoApi) {
     let config =
         EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
@@ -140,6 +136,10 @@ fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: IoApi) {
 }
 
 fn ipv4_and_ipv6_share_a_port(kind: IoApi) {
+    if !nacre_prerequisites::has_ipv6() {
+        return;
+    }
+
     let mut engine = Engine::new(&config_for(kind), event_fd().unwrap()).unwrap();
     let v4 = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], v4.port()));
@@ -178,4 +178,11 @@ on_both_engines!(
     stale_socket_handle_has_no_effect_after_slot_reuse,
     ipv4_and_ipv6_share_a_port,
     stop_accepting_keeps_existing_connections,
+);
+
+engine_tests!(
+    only_on_io_uring,
+    IoUring,
+    rings_are_added_before_connections_are_rejected,
+    input_on_any_ring_wakes_the_core,
 );
