@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 /// Timeout for all waits. It only guards against hangs, and is generous for a busy machine.
 pub const WAIT: Duration = Duration::from_secs(90);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 
 /// Waits until a condition holds. Returns how long that took.
 pub fn until(what: &str, mut holds: impl FnMut() -> bool) -> Duration {
     let started_at = Instant::now();
     while !holds() {
         assert!(started_at.elapsed() < WAIT, "never: {what}");
-        std::thread::sleep(POLL_INTERVAL);
+        // Back off, because some conditions start a process each time.
+        std::thread::sleep((started_at.elapsed() / 20).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX));
     }
     started_at.elapsed()
 }
