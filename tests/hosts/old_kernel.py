@@ -6,36 +6,15 @@
 
 import ctypes
 import os
-import struct
 import sys
-from errno import EINVAL, EISDIR, ENOPROTOOPT, ENOSYS, EOPNOTSUPP
+from errno import EISDIR, ENOPROTOOPT, ENOSYS, EOPNOTSUPP
 
-# Classic BPF instructions, and seccomp actions.
-LOAD, EQUALS, EXCEEDS, HAS_BITS, RETURN = 0x20, 0x15, 0x25, 0x45, 0x06
-ALLOW, FAIL, KILL = 0x7FFF0000, 0x00050000, 0x80000000
-PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS, SECCOMP_MODE_FILTER = 22, 38, 2
+from seccomp import EQUALS, EXCEEDS, FAIL, HAS_BITS, KILL, Rule, argument, call, install, reject
 
 OPEN, MMAP, MREMAP, MADVISE, SENDTO, SENDMSG = 2, 9, 25, 28, 44, 46
 SETSOCKOPT, GETSOCKOPT, CLONE, FCNTL, PRCTL, WAITID = 54, 55, 56, 72, 157, 247
 OPENAT, FALLOCATE, GETRANDOM, EPOLL_PWAIT2 = 257, 285, 318, 441
 LAST_CALL = 313
-
-# An offset in `struct seccomp_data`, a comparison, and its operand.
-Condition = tuple[int, int, int]
-Rule = tuple[list[Condition], int]
-
-
-def call(number: int) -> Condition:
-    return 0, EQUALS, number
-
-
-def argument(index: int, comparison: int, value: int) -> Condition:
-    return 16 + 8 * index, comparison, value
-
-
-def reject(number: int, index: int, comparison: int, value: int, errno: int = EINVAL) -> Rule:
-    return [call(number), argument(index, comparison, value)], FAIL | errno
-
 
 NEWER_SOCKET_OPTIONS = [
     (0, EQUALS, 24),  # IP_BIND_ADDRESS_NO_PORT
@@ -72,33 +51,13 @@ RULES: list[Rule] = [
 ]
 
 
-def compile_filter() -> list[bytes]:
-    """Returns a program that takes the action of the first rule whose conditions all hold."""
-    code = []
-    for conditions, action in [*RULES, ([], ALLOW)]:
-        for position, (offset, comparison, value) in enumerate(conditions):
-            rest_of_rule = 2 * (len(conditions) - position) - 1
-            code += [(LOAD, 0, 0, offset), (comparison, 0, rest_of_rule, value)]
-        code.append((RETURN, 0, 0, action))
-    return [struct.pack("HBBI", *instruction) for instruction in code]
-
-
 def main() -> None:
     if len(sys.argv) < 2 or os.uname().machine != "x86_64":
         sys.exit(__doc__)
 
-    code = compile_filter()
-    instructions = ctypes.create_string_buffer(b"".join(code))
-    header = struct.pack("HP", len(code), ctypes.addressof(instructions))
-    program = ctypes.create_string_buffer(header)
+    install(RULES)
 
     libc = ctypes.CDLL(None, use_errno=True)
-    libc.prctl.argtypes = [ctypes.c_int] + [ctypes.c_ulong] * 4
-    if libc.prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) or libc.prctl(
-        PR_SET_SECCOMP, SECCOMP_MODE_FILTER, ctypes.addressof(program), 0, 0
-    ):
-        sys.exit(f"failed to install the filter: {os.strerror(ctypes.get_errno())}")
-
     # A filter that rejects nothing would pass every test. Without it, the second error is EBADF.
     assert libc.syscall(GETRANDOM, None, 0, 0) == -1 and ctypes.get_errno() == ENOSYS
     assert libc.setsockopt(-1, 6, 25, None, 0) == -1 and ctypes.get_errno() == ENOPROTOOPT
