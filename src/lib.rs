@@ -9,3 +9,6 @@
 pub mod cli;
 pub mod settings;
 pub mod startup;
+
+// These dependencies only select features; see Cargo.toml.
+use {getrandom as _, scopeguard as _, smallvec as _};
