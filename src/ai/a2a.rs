@@ -280,7 +280,7 @@ async fn list_agents(cx: &Context) -> Result<Response> {
             if cx.quirks().requires_flat_security {
                 security::flatten_requirements(&mut summary);
             }
-            items.push(summary);
+            items.push(crate::work::to_raw_json(&summary)?);
         }
     }
     Ok(Response::page(total, page, items))

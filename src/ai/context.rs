@@ -14,15 +14,15 @@ use nacre_shards::auth::resource::{for_ai, for_service};
 use nacre_shards::auth::{Denial, Resource, Subject};
 use nacre_shards::key::PUBLIC;
 use nacre_transport::http1::form::MultipartPart;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use serde_json::value::RawValue;
 use std::rc::Rc;
 
 /// A parsed parameter may use at most the buffer memory divided by this. The margin lets stored
 /// data be read back even when less memory is free.
 const MEMORY_DIVISOR: u64 = 8;
-
-const PAGE_SIZE_MAX: usize = 500;
 
 #[derive(Debug)]
 pub enum Caller {
@@ -59,6 +59,15 @@ impl Page {
     pub fn slice<T>(self, items: Vec<T>) -> Vec<T> {
         let start = (self.number - 1).saturating_mul(self.size);
         items.into_iter().skip(start).take(self.size).collect()
+    }
+
+    /// Encodes the items of this page one at a time, within the memory budget.
+    pub fn encode<T, J: Serialize>(
+        self,
+        items: Vec<T>,
+        to_json: impl Fn(&T) -> J,
+    ) -> Result<Vec<Box<RawValue>>> {
+        self.slice(items).into_iter().map(|item| work::to_raw_json(&to_json(&item))).collect()
     }
 }
 
@@ -210,7 +219,7 @@ impl Context {
                 "Required parameter '{name}' should be positive integer, current is {value}"
             ))),
         };
-        let size = positive("pageSize", default_size)?.min(PAGE_SIZE_MAX);
+        let size = positive("pageSize", default_size)?;
         Ok(Page { number: positive("pageNo", 1)?, size })
     }
 

@@ -102,7 +102,7 @@ pub async fn search_page<T: ResourceType>(cx: &Context, query_name: &str) -> Res
             "updateTime": record.update_time,
         })
     };
-    let items: Vec<_> = page.slice(records).iter().map(item).collect();
+    let items = page.encode(records, item)?;
     Ok(Response::page(total, page, items))
 }
 

@@ -75,7 +75,8 @@ async fn list(cx: &Context) -> Result<Response> {
     }
     let total = keys.len();
     let entries = page.slice(keys).into_iter().filter_map(|key| store.entry(namespace, &key));
-    let items: Vec<_> = entries.filter_map(|entry| describe_entry(&entry, false)).collect();
+    let items = entries.filter_map(|entry| describe_entry(&entry, false));
+    let items = items.map(|item| crate::work::to_raw_json(&item)).collect::<Result<Vec<_>>>()?;
     Ok(Response::page(total, page, items))
 }
 

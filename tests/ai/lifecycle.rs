@@ -196,3 +196,16 @@ fn deleted_resource_leaves_a_tombstone_and_its_name_is_reusable() {
     prompt.release("1.0.0", "again").data();
     assert_eq!(prompt.stored_template("1.0.0").as_deref(), Some("again"));
 }
+
+#[test]
+fn a_page_has_more_than_500_resources() {
+    let node = TestCluster::start_node(&[]);
+    let admin = node.admin(0);
+    for number in 0..510 {
+        Prompt(&admin, &format!("p{number}")).create_draft("1.0.0", "t").data();
+    }
+
+    let page = admin.get("/v3/admin/ai/prompt/list", &[("pageSize", "2147483647")]).data();
+    assert_eq!([&page["totalCount"], &page["pagesAvailable"]], [510, 1]);
+    assert_eq!(page["pageItems"].as_array().map(Vec::len), Some(510));
+}

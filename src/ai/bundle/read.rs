@@ -139,7 +139,6 @@ pub async fn describe_resource<T: BundleType>(cx: &Context) -> Result<Response> 
 pub async fn list<T: BundleType>(cx: &Context) -> Result<Response> {
     let (page, records) = (cx.page_params(100)?, search::filter_records::<T>(cx).await?);
     let total = records.len();
-    let items: Vec<_> =
-        page.slice(records).iter().map(|each| lifecycle::summary_fields(cx, each)).collect();
+    let items = page.encode(records, |each| lifecycle::summary_fields(cx, each))?;
     Ok(Response::page(total, page, items))
 }

@@ -69,7 +69,7 @@ fn version_summaries(record: &Record) -> Vec<Value> {
 
 fn page_response(cx: &Context, records: Vec<Record>) -> Result<Response> {
     let (page, total) = (cx.page_params(100)?, records.len());
-    let items: Vec<_> = page.slice(records).iter().map(|record| summary_json(cx, record)).collect();
+    let items = page.encode(records, |record| summary_json(cx, record))?;
     Ok(Response::page(total, page, items))
 }
 

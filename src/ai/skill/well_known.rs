@@ -9,15 +9,15 @@ use crate::bundle::{Bundle, BundleType};
 use crate::cache::Entry;
 use crate::lifecycle::{Repository, ResourceType};
 use crate::record::{Record, Scope, Version};
-use crate::{Context, Error, Response, Result, Route, document, search};
+use crate::{Context, Error, Response, Result, Route, document, search, work};
 use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 const SCHEMA: &str = "https://schemas.agentskills.io/discovery/0.2.0/schema.json";
 /// The Agent Skills specification's description limit. Clients skip skills that exceed it.
 const DESCRIPTION_CHARS_MAX: usize = 1_024;
 const RESULTS_DEFAULT: i64 = 10;
-const RESULTS_MAX: i64 = 100;
 
 pub fn routes() -> Vec<Route> {
     if !crate::settings().skill_registry {
@@ -115,7 +115,7 @@ async fn get_file(cx: &Context) -> Result<Response> {
 }
 
 async fn search(cx: &Context) -> Result<Response> {
-    let limit = cx.int_param("limit")?.unwrap_or(RESULTS_DEFAULT).clamp(1, RESULTS_MAX);
+    let limit = cx.int_param("limit")?.unwrap_or(RESULTS_DEFAULT).max(1);
     let namespace = cx.required("ns")?;
     let scheme = if cx.header("x-forwarded-proto") == Some("https") { "https" } else { "http" };
     let host = cx.header("host").unwrap_or("localhost");
@@ -124,5 +124,6 @@ async fn search(cx: &Context) -> Result<Response> {
     let records =
         records.iter().filter(|record| served_version(record).is_some()).take(limit as usize);
     let item = |record: &Record| json!({"id": record.name, "name": record.name, "installs": 0, "source": source});
-    Ok(Response::json(json!({"skills": records.map(item).collect::<Vec<_>>()})))
+    let skills = records.map(|record| work::to_raw_json(&item(record)));
+    Ok(Response::json(BTreeMap::from([("skills", skills.collect::<Result<Vec<_>>>()?)])))
 }
