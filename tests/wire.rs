@@ -77,7 +77,7 @@ mod restart;
 mod rollouts;
 mod scheduled_backups;
 mod sdk_models;
-mod sharing;
+pub mod sharing;
 mod shortages;
 mod starting;
 pub mod support;

@@ -244,13 +244,13 @@ impl Client {
         pairs: &[Pair<'_>],
         limit: usize,
     ) -> Result<Vec<T>, Error> {
-        let (size, mut items) = (limit.min(PAGE_SIZE).to_string(), Vec::new());
+        let (size, mut items) = (limit.min(PAGE_SIZE) as u64, Vec::new());
         for number in 1_u64.. {
-            let paging = [("pageNo", &*number.to_string()), ("pageSize", &*size)];
+            let paging = [("pageNo", &*number.to_string()), ("pageSize", &*size.to_string())];
             let mut page: Value = self.get(path, &[pairs, &paging].concat())?;
             let more: Vec<T> = parse_response(path, page["pageItems"].take())?;
             items.extend(more);
-            if items.len() >= limit || page["pagesAvailable"].as_u64().unwrap_or(0) <= number {
+            if items.len() >= limit || page["totalCount"].as_u64().unwrap_or(0) <= number * size {
                 break;
             }
         }

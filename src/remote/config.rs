@@ -130,7 +130,11 @@ pub fn delete(
 
 pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
     let key = Key::from(name);
-    let entries = api::get_history(session, &key, limit as usize)?;
+    let mut entries = api::get_history(session, &key, limit as usize + 1)?;
+    if entries.len() > limit as usize {
+        entries.pop();
+        note(&format!("{key} has more than {limit} history entries; raise --limit to list them"));
+    }
     if entries.is_empty() {
         return Err(Error::NotFound(format!("{key} has no history")));
     }
@@ -185,7 +189,11 @@ pub fn rollback_config(
             .into_iter()
             .find(|it| is_formal(it) && current.as_ref().is_none_or(|config| config.md5 != it.md5))
             .map(|entry| entry.id)
-            .ok_or_else(|| Error::NotFound(format!("{key} has no earlier content")))?,
+            .ok_or_else(|| {
+                Error::NotFound(format!(
+                    "{key} has no earlier content in its last {ROLLBACK_ENTRIES_MAX} history entries"
+                ))
+            })?,
     };
     let entry = api::history_entry(session, &key, &id)?;
     if !is_formal(&entry) {

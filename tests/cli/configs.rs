@@ -197,3 +197,26 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
     );
     cli.spawn("config put p - --wait", "third").assert_exits(0);
 }
+
+#[test]
+fn history_says_when_its_limit_omits_entries() {
+    let (_server, cli) = start();
+    cli.put_config("app", "v: 1");
+    cli.put_config("app", "v: 2");
+
+    cli.fails(0, "config history app --limit 1", "raise --limit");
+    assert_eq!(cli.json("config history app --limit 1").as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+fn apply_reads_all_pages_of_the_linked_configs() {
+    let (server, cli) = start();
+    crate::wire::sharing::export_and_link(&server, "", ["base", "dev"], "*");
+    for number in 0..510 {
+        cli.write(&format!("d/g/c{number:03}.txt"), "x");
+    }
+    cli.ok("config apply d -n base");
+
+    cli.write("own/g/c509.txt", "y");
+    cli.fails(0, "config apply own -n dev", "c509.txt overrides the config of");
+}
