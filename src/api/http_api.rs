@@ -37,6 +37,7 @@ mod nodes;
 pub mod operation;
 mod operator;
 pub mod ops;
+mod pages;
 mod permissions;
 mod plugin;
 mod provenance;

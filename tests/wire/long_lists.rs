@@ -1,5 +1,7 @@
 //! Tests that long lists are streamed or paged, and are truncated only after filtering.
 
+mod pages;
+
 use crate::wire::memory::{TWO_SHARDS, service_in};
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;

@@ -51,7 +51,11 @@ pub enum CallResult {
     /// The configs that changed since a long poll began; empty if it timed out.
     Changed(Vec<message::config::ChangedConfig>),
     /// The metrics that clients of one core reported, each as a JSON document.
-    Metrics(Vec<Bytes>),
+    Metrics {
+        responses: Vec<Bytes>,
+        /// Whether a client was not queried, or its response was late or too large.
+        is_partial: bool,
+    },
     StateReply(Box<StateReply>),
     Lock(Box<message::lock::LockReply>),
     Proposed(Result<crate::durable::answer::CommandReply, CommitError>),

@@ -2,7 +2,9 @@
 //!
 //! The directory core returns a page of names; the owner cores are then queried in parallel.
 
+use super::document::Document;
 use super::input::Input;
+use super::pages::{self, ListEncoder};
 use super::route::Version;
 use super::service::{fetch_service_json, hide_passwords, items_hidden_from_caller};
 use super::service_detail::ServiceFormat;
@@ -10,9 +12,7 @@ use super::service_pattern::{self, ServicePattern};
 use super::top::TopK;
 use super::{Api, CallError, Outcome};
 use super::{memory, response};
-use bytes::Bytes;
 use nacre_node::reactor::scan;
-use nacre_proto::json;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
@@ -20,9 +20,8 @@ use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, CaseSensitivity, ExistenceCheck, Page, RawName};
 use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::result::{CallResult, ErrorKind};
+use nacre_shards::naming::view::{Filter, View};
 use std::cmp::Ordering;
-
-const PAGE_SIZE_MAX: i64 = 500;
 
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
     list_services(api, input, false).await
@@ -44,7 +43,7 @@ async fn find_services(
         group: input.string("groupNameParam"),
         service: input.string("serviceNameParam"),
     };
-    let (page_no, page_size) = input.paging(20, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(20)?;
     let skip_param = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
     let skips_empty = input.flag(skip_param)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
@@ -62,7 +61,8 @@ async fn find_services(
     let size = usize::try_from(page_size).unwrap_or_default();
     let from = usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
     let by_health = skips_empty || has_unhealthy;
-    if pattern.is_none() && !readable_only {
+    let hidden = items_hidden_from_caller(api, input);
+    if pattern.is_none() && !readable_only && hidden.is_none() {
         return match by_health {
             true => list_services_by_health(api, &name, case, has_unhealthy, (from, size)).await,
             false => Ok(unfiltered),
@@ -75,7 +75,10 @@ async fn find_services(
     };
     let mut listed = Vec::new();
     for_each(candidates, |service| {
-        if !readable_only || api.is_allowed(input, Action::Read, &for_service(&service)) {
+        let is_hidden = hidden.as_ref().is_some_and(|hidden| hidden.has_service(&service));
+        if !is_hidden
+            && (!readable_only || api.is_allowed(input, Action::Read, &for_service(&service)))
+        {
             listed.push(service);
         }
     })
@@ -88,37 +91,22 @@ async fn find_services(
 
 async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Outcome {
     let version = input.version;
-    let (page_no, page_size) = input.paging(20, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(20)?;
     let with_instances = input.flag("withInstances")?.unwrap_or(false);
-    let (mut count, mut services) = find_services(api, input, readable_only).await?;
+    let (count, services) = find_services(api, input, readable_only).await?;
     let form = match (with_instances, version) {
         (false, _) if input.path.contains("/v3/console/") => ServiceFormat::ConsoleSummary,
         (false, _) => ServiceFormat::Summary,
         (true, Version::V3) => ServiceFormat::Full,
         (true, _) => ServiceFormat::Hosts,
     };
-    if let Some(hidden) = items_hidden_from_caller(api, input) {
-        let listed = services.len();
-        services.retain(|service| !hidden.has_service(service));
-        count -= listed - services.len();
-    }
-    let encoded = encode_services(api, input, &services, form).await?;
-    let bytes = encoded.iter().map(|line| line.len() + 1).sum::<usize>() + 2;
-    let _reservation = memory::reserve(bytes)?;
-    let mut lines = Vec::with_capacity(bytes);
-    lines.push(b'[');
-    for line in encoded {
-        if lines.len() > 1 {
-            lines.push(b',');
-        }
-        lines.extend_from_slice(&line);
-    }
-    lines.push(b']');
-    Ok(match (version, with_instances) {
-        (Version::V3, _) => response::page_reply(count, page_no, page_size, &lines),
-        (_, true) => response::json_for_version(version, lines.into()),
-        (_, false) => counted_list_reply(version, count, "serviceList", &lines),
-    })
+    let items = encode_services(api, input, services, form).await?;
+    let page = match (version, with_instances) {
+        (Version::V3, _) => pages::page(count, page_no as usize, page_size as usize, items),
+        (_, true) => items,
+        (_, false) => pages::counted_list(count, "serviceList", items),
+    };
+    pages::respond(input, page)
 }
 
 /// Returns the count and one page of the non-empty services that match `name`, in search order.
@@ -179,15 +167,13 @@ const CONCURRENT_CALLS: usize = 64;
 async fn encode_services(
     api: &Api,
     input: &Input<'_>,
-    services: &[ServiceKey],
+    services: Vec<ServiceKey>,
     form: ServiceFormat,
-) -> Result<Vec<Vec<u8>>, CallError> {
-    let mut lines = Vec::with_capacity(services.len());
+) -> Result<Document, CallError> {
+    let mut items = ListEncoder::new(api);
     // Use small batches if instances are included, because each reply then copies a whole service.
-    let (batch_size, mut bytes) = (if form.has_hosts() { 2 } else { CONCURRENT_CALLS }, 0);
+    let batch_size = if form.has_hosts() { 2 } else { CONCURRENT_CALLS };
     for services in services.chunks(batch_size) {
-        // Fail early if there is no memory to concatenate the encoded services.
-        drop(memory::reserve(bytes)?);
         let send = |service: &ServiceKey| {
             let name = RawName::from_key(service);
             api.call_shard(Call::Service { name, with_instances: form.has_hosts() })
@@ -198,25 +184,25 @@ async fn encode_services(
             match call.await {
                 Ok(CallResult::Service(mut service)) => {
                     hide_passwords(api, input, &mut service);
-                    let line = form.encode(&service);
-                    bytes += line.len();
-                    lines.push(line);
+                    items.push_encoded(&form.encode(&service)).await?;
                 }
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 _ => {}
             }
         }
     }
-    Ok(lines)
+    for_each(services, drop).await;
+    Ok(items.finish())
 }
 
-fn counted_list_reply(version: Version, count: usize, key: &str, list: &[u8]) -> super::Reply {
-    let mut out = b"{\"count\":".to_vec();
-    json::write_i64(&mut out, count as i64);
-    out.extend_from_slice(format!(",\"{key}\":").as_bytes());
-    out.extend_from_slice(list);
-    out.push(b'}');
-    response::json_for_version(version, Bytes::from(out))
+/// Returns the number of selected instances, and one page of them.
+fn encode_hosts(view: &View, filter: &Filter, page: Page) -> Result<(usize, Document), CallError> {
+    let (start, items) = page.offset_and_count();
+    let estimate = view.json_len() / view.len().max(1) * items.min(view.len());
+    let _reservation = memory::reserve(estimate).map_err(|_| pages::out_of_memory_error())?;
+
+    let (count, hosts) = view.hosts_page(filter, start, items);
+    Ok((count, Document::default().raw(hosts)))
 }
 
 pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
@@ -226,14 +212,13 @@ pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
 
 pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (input.string("clusterName"), input.service_name()?);
-    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(100)?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call =
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = api.fetch_view(call).await?;
-    let (start, items) = Page { page_no, page_size }.offset_and_count();
-    let (count, hosts) = view.hosts_page(&filter, start, items);
-    Ok(response::page_reply(count, page_no, page_size, &hosts))
+    let (count, hosts) = encode_hosts(&view, &filter, Page { page_no, page_size })?;
+    pages::respond(input, pages::page(count, page_no as usize, page_size as usize, hosts))
 }
 
 /// `/catalog/instances`: one page of a service's instances, including disabled ones.
@@ -244,17 +229,17 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let (clusters, name) = (clusters.to_owned(), input.grouped_service_name()?);
     let page_no = input.required_int("pageNo")?;
-    let page_size = input.required_int("pageSize")?.min(PAGE_SIZE_MAX);
+    let page_size = input.required_int("pageSize")?;
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let call =
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = match api.fetch_view(call).await {
         Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
-            return Ok(counted_list_reply(input.version, 0, key, b"[]"));
+            let empty = Document::default().raw("[]");
+            return pages::respond(input, pages::counted_list(0, key, empty));
         }
         result => result?,
     };
-    let (start, items) = Page { page_no, page_size }.offset_and_count();
-    let (count, hosts) = view.hosts_page(&filter, start, items);
-    Ok(counted_list_reply(input.version, count, key, &hosts))
+    let (count, hosts) = encode_hosts(&view, &filter, Page { page_no, page_size })?;
+    pages::respond(input, pages::counted_list(count, key, hosts))
 }

@@ -9,7 +9,7 @@ mod find;
 mod gray;
 mod history;
 mod listeners;
-mod metrics;
+pub(super) mod metrics;
 mod permits;
 mod poll;
 mod read;

@@ -22,7 +22,7 @@ mod watchers;
 
 use super::changes::local_survey;
 use super::client::subscribers;
-use super::config::own_listeners;
+use super::config::{metrics, own_listeners};
 use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
@@ -77,9 +77,12 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
             to_large_json(api.info.availability.exchange(query).await).await
         }
         NodeQuery::Subscribers { of, from, rows } => {
-            to_json(&subscribers::local_page(api, of, *from, *rows).await?)
+            to_large_json(subscribers::local_page(api, of, *from, *rows).await?).await
         }
         NodeQuery::Listeners(target) => own_listeners(api, target).await?.into(),
+        NodeQuery::ClientMetrics(query) => {
+            to_large_json(metrics::local_client_metrics(api, query).await?).await
+        }
         NodeQuery::RolloutSurvey(query) => {
             to_large_json(local_survey::survey_this_node(api, query, false).await?).await
         }

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 /// Target chunk size: a few tenths of a millisecond of encoding. Only a response that fits in one
 /// chunk or is fully pre-encoded has a `Content-Length`.
-const CHUNK_BYTES: usize = 32 << 10;
+pub(super) const CHUNK_BYTES: usize = 32 << 10;
 
 /// The bytes that the connection and the compressor can buffer for a client that is not reading.
 const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
@@ -93,7 +93,7 @@ impl Document {
         self.prepend(r#"{"code":0,"message":"success","data":"#).raw("}")
     }
 
-    pub fn prepend(mut self, text: &'static str) -> Self {
+    pub fn prepend(mut self, text: impl Into<Bytes>) -> Self {
         self.parts.push_front(Part::Text(text.into()));
         self
     }

@@ -3,6 +3,7 @@
 pub(super) mod import;
 
 use super::input::Input;
+use super::pages::{self, ListEncoder};
 use super::route::Version;
 use super::{Api, CallError, Outcome};
 use super::{client_problems, response};
@@ -12,6 +13,7 @@ use nacre_auth::authenticator::Grant;
 use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
 use nacre_proto::code::Code;
+use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_shards::auth::Denial;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, PermissionAction, Secret};
 use nacre_shards::durable::answer;
@@ -22,8 +24,6 @@ use nacre_transport::http1::header::{self, HeaderValue};
 use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::{Method, StatusCode};
 use serde_json::{Value, json};
-
-const PAGE_ENTRIES_MAX: usize = 1_000;
 
 pub(super) fn denial_reply(denial: Denial, path: &str) -> Reply {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
@@ -148,7 +148,7 @@ fn admin_exists_reply(version: Version) -> Reply {
 pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcome {
     let name = || input.required("username");
     match input.method {
-        Method::GET | Method::HEAD => list_users(api, input),
+        Method::GET | Method::HEAD => list_users(api, input).await,
         Method::POST => {
             let name = name()?;
             if input.version == Version::V1 && name == FIRST_ADMINISTRATOR {
@@ -202,24 +202,25 @@ fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {
     Err(CallError::invalid(format!("the password of {name} is managed by the {provider}")))
 }
 
-pub(super) fn list_users(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_users(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let all = api.authenticator.identities().load_full();
     let names = all.users().map(|(name, _)| name).filter(|name| filter.matches(name));
     // Hashes are never returned; Nacos' console shows none either.
     let rows = names.map(|name| json!({ "username": name, "password": "" }));
-    Ok(page_reply(input, &filter, rows))
+    page_reply(api, input, &filter, rows).await
 }
 
-pub(super) fn search_users(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn search_users(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("username")?;
     let all = api.authenticator.identities().load_full();
-    Ok(names_reply(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
+    let names = all.users().map(|(name, _)| name).filter(|name| name.contains(part));
+    names_reply(api, input, names).await
 }
 
 pub(super) async fn handle_roles_request(api: &Api, input: &Input<'_>) -> Outcome {
     match input.method {
-        Method::GET | Method::HEAD => list_roles(api, input),
+        Method::GET | Method::HEAD => list_roles(api, input).await,
         Method::POST => {
             let (role, user) = (input.required("role")?, input.required("username")?);
             let change = IdentityChange::AddRole { role, user };
@@ -241,7 +242,7 @@ pub(super) async fn handle_roles_request(api: &Api, input: &Input<'_>) -> Outcom
     }
 }
 
-pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let role_filter = ListFilter { text: input.string("role"), ..filter.clone() };
     let all = api.authenticator.identities().load_full();
@@ -249,24 +250,24 @@ pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
         .role_bindings()
         .filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
     let rows = rows.map(|(role, user)| json!({ "role": role, "username": user }));
-    Ok(page_reply(input, &filter, rows))
+    page_reply(api, input, &filter, rows).await
 }
 
-pub(super) fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
     let all = api.authenticator.identities().load_full();
     let mut roles: Vec<&str> = all.role_bindings().map(|(role, _)| role).collect();
     roles.retain(|role| role.contains(part));
     roles.sort_unstable();
     roles.dedup();
-    Ok(names_reply(input, roles.into_iter()))
+    names_reply(api, input, roles.into_iter()).await
 }
 
 pub(super) async fn handle_permissions_request(api: &Api, input: &Input<'_>) -> Outcome {
     let is_get = matches!(input.method, Method::GET | Method::HEAD);
     let is_list = input.get("search").is_some() || input.get("resource").is_none();
     if is_get && input.version == Version::V1 && is_list {
-        return list_permissions(api, input);
+        return list_permissions(api, input).await;
     }
     let (role, resource) = (input.required("role")?, input.required("resource")?);
     let action = input.required("action")?;
@@ -313,14 +314,14 @@ async fn ensure_oidc_role(api: &Api, role: &str) -> Result<(), CallError> {
     propose(api, IdentityChange::AddRole { role, user: name }).await
 }
 
-pub(super) fn list_permissions(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_permissions(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "role")?;
     let all = api.authenticator.identities().load_full();
     let rows = all.permissions().filter(|(role, _, _)| filter.matches(role));
     let rows = rows.map(|(role, resource, actions)| {
         json!({ "role": role, "resource": resource, "action": actions.text() })
     });
-    Ok(page_reply(input, &filter, rows))
+    page_reply(api, input, &filter, rows).await
 }
 
 #[derive(Clone)]
@@ -336,7 +337,7 @@ struct ListFilter {
 impl ListFilter {
     fn from_input(input: &Input<'_>, name: &str) -> Result<Self, CallError> {
         let number = input.required_int("pageNo")?.max(1) as usize;
-        let size = input.required_int("pageSize")?.clamp(1, PAGE_ENTRIES_MAX as i64) as usize;
+        let size = input.required_int("pageSize")?.max(1) as usize;
         let part = input.get("search") == Some("blur");
         Ok(Self { text: input.string(name), is_substring: part, page_no: number, page_size: size })
     }
@@ -350,23 +351,36 @@ impl ListFilter {
     }
 }
 
-fn page_reply(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item = Value>) -> Reply {
-    let rows: Vec<Value> = rows.collect();
-    let total = rows.len();
+async fn page_reply(
+    api: &Api,
+    input: &Input<'_>,
+    filter: &ListFilter,
+    rows: impl Iterator<Item = Value>,
+) -> Outcome {
     let from = (filter.page_no - 1).saturating_mul(filter.page_size);
-    let items: Vec<Value> = rows.into_iter().skip(from).take(filter.page_size).collect();
-    let page = json!({
-        "totalCount": total,
-        "pageNumber": filter.page_no,
-        "pagesAvailable": total.div_ceil(filter.page_size),
-        "pageItems": items,
-    });
-    response::json_for_version(input.version, page.to_string().into())
+    let wanted = from..from.saturating_add(filter.page_size);
+
+    let (mut items, mut total) = (ListEncoder::new(api), 0);
+    for row in rows {
+        match wanted.contains(&total) {
+            true => items.push(&row).await?,
+            false => yield_if_slice_ended().await,
+        }
+        total += 1;
+    }
+    pages::respond(input, pages::page(total, filter.page_no, filter.page_size, items.finish()))
 }
 
-fn names_reply<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> Reply {
-    let names: Vec<&str> = names.take(PAGE_ENTRIES_MAX).collect();
-    response::json_for_version(input.version, json!(names).to_string().into())
+async fn names_reply<'a>(
+    api: &Api,
+    input: &Input<'_>,
+    names: impl Iterator<Item = &'a str>,
+) -> Outcome {
+    let mut items = ListEncoder::new(api);
+    for name in names {
+        items.push(&name).await?;
+    }
+    pages::respond(input, items.finish())
 }
 
 fn success_reply(input: &Input<'_>, text: &str) -> Reply {

@@ -148,11 +148,11 @@ impl Input<'_> {
         parse_int(self.required(name)?.trim())
     }
 
-    /// Reads `pageNo` and `pageSize`, and caps the size at `size_max`.
+    /// Reads `pageNo` and `pageSize`.
     ///
     /// # Errors
     /// In v3, if either value is below 1. The other API versions have no format for this error.
-    pub fn paging(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
+    pub fn paging(&self, default_size: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
         for (name, value) in [("pageNo", page_no), ("pageSize", page_size)] {
@@ -163,7 +163,7 @@ impl Input<'_> {
                 return Err(CallError::invalid(text));
             }
         }
-        Ok((page_no, page_size.min(size_max)))
+        Ok((page_no, page_size))
     }
 
     pub fn float(&self, name: &str) -> Result<Option<f64>, CallError> {
@@ -325,23 +325,19 @@ mod tests {
     }
 
     #[test]
-    fn page_size_is_capped_and_v3_rejects_page_zero() {
+    fn page_size_is_not_capped_and_v3_rejects_page_zero() {
         for (query, version, page) in [
             ("", Version::V3, Some((1, 20))),
-            ("pageNo=3&pageSize=999", Version::V3, Some((3, 500))),
+            ("pageNo=3&pageSize=999", Version::V3, Some((3, 999))),
             ("pageNo=0", Version::V3, None),
             ("pageSize=0", Version::V3, None),
             ("pageNo=-1&pageSize=-1", Version::V3, None),
             ("pageNo=-1&pageSize=-1", Version::V1, Some((-1, -1))),
             ("pageNo=x", Version::V1, None),
         ] {
-            assert_eq!(
-                test_input(query, version).paging(20, 500).ok(),
-                page,
-                "{query} {version:?}"
-            );
+            assert_eq!(test_input(query, version).paging(20).ok(), page, "{query} {version:?}");
         }
-        let error = test_input("pageNo=-1", Version::V3).paging(20, 500).unwrap_err();
+        let error = test_input("pageNo=-1", Version::V3).paging(20).unwrap_err();
         let text = "Required parameter 'pageNo' should be positive integer, current is -1";
         assert_eq!((error.reason, &*error.text), (ErrorKind::Invalid, text));
     }

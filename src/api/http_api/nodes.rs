@@ -5,6 +5,7 @@ use crate::enforcement::EvidenceQuery;
 use crate::http_api::changes::local_survey::SurveyQuery;
 use crate::http_api::client::subscribers::SubscriberQuery;
 use crate::http_api::config::ListenerQuery;
+use crate::http_api::config::metrics::ClientMetricsQuery;
 use crate::http_api::console_api::WatchKind;
 use crate::http_api::drain::query::DeliveryQuery;
 use crate::http_api::service_alerts::query::OutageQuery;
@@ -66,6 +67,8 @@ pub enum NodeQuery {
     },
     /// The listeners of a config, or the configs that a client listens to.
     Listeners(ListenerQuery),
+    /// The metrics that the config clients at one address report.
+    ClientMetrics(ClientMetricsQuery),
     RolloutSurvey(SurveyQuery),
     DrainDelivery(DeliveryQuery),
     /// The problems of the node's clients.
@@ -124,11 +127,6 @@ impl<T> Gathered<T> {
     /// Returns each reply with its node's address, and the nodes without a readable reply.
     pub fn into_parts(self) -> (Vec<(String, T)>, Vec<String>) {
         (self.replies, self.missing)
-    }
-
-    /// Only for Nacos' response formats, which cannot say that they are partial.
-    pub fn ignoring_missing(self) -> impl Iterator<Item = T> {
-        self.replies.into_iter().map(|(_, reply)| reply)
     }
 }
 

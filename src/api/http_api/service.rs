@@ -2,10 +2,10 @@
 
 use super::document::Document;
 use super::input::Input;
-use super::response;
 use super::route::Version;
 use super::service_detail::ServiceFormat;
 use super::{Api, Reply};
+use super::{pages, response};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_proto::json;
@@ -121,9 +121,8 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
-            let document = Document::default().raw(format!(r#"{{"count":{count},"{key}":"#));
-            let document = document.array(services, |it| Some(it.service().into())).raw("}");
-            document.in_success_envelope_if(input.version != Version::V1).into_reply(input.deadline)
+            let names = Document::default().array(services, |it| Some(it.service().into()));
+            pages::respond(input, pages::counted_list(count, key, names))
         }
         other => Err(super::unexpected_result(&other)),
     }

@@ -19,6 +19,8 @@ struct PendingQuery {
     /// The connections that have not responded yet, each with the ID of the request sent to it.
     pending: Vec<(ConnKey, u64)>,
     responses: Vec<Bytes>,
+    /// Whether a client was not queried, or its response was too large.
+    has_omissions: bool,
 }
 
 #[cfg(test)]

@@ -2,23 +2,23 @@
 
 use super::find::format_address;
 use super::service::{may_read, service_key};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, ResourceName, query_node};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, Outcome, response};
+use crate::http_api::{Api, CallError, Outcome, pages};
 use nacre_node::reactor::scan;
-use nacre_node::telemetry::members::MemberStatus;
+use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
-use nacre_transport::http1::{StatusCode, reply};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
-/// Maximum subscribers per page, and the default page size of the v1 API.
-const PAGE_SIZE_MAX: i64 = 1_000;
+/// Maximum subscribers per query to another node, so that a reply fits into one peer message.
+const ROWS_PER_QUERY_MAX: usize = 4_096;
 
 /// Maximum subscribers that are deduplicated for a page, which takes some tens of milliseconds.
 /// Above this, connections of the same client are listed separately.
@@ -124,8 +124,8 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let _permit = api.searches.acquire()?;
     let key = service_key(api, input)?;
     let aggregate = input.flag("aggregation")?.unwrap_or(true);
-    let default_size = if input.version == Version::V1 { PAGE_SIZE_MAX } else { 100 };
-    let (page_no, page_size) = input.paging(default_size, PAGE_SIZE_MAX)?;
+    let default_size = if input.version == Version::V1 { 1_000 } else { 100 };
+    let (page_no, page_size) = input.paging(default_size)?;
     let (page_no, page_size) = (page_no.max(1), page_size.max(1));
     let is_console = input.path.contains("/v3/console/");
     let search = SubscriberQuery {
@@ -141,23 +141,18 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
         true => cluster_page(api, &search, from, size).await?,
         false => local_page(api, &search, from, size).await?,
     };
-    let rows: Vec<Value> = page.rows.iter().map(|row| row.to_json(input.version)).collect();
-    if is_console && !page.missing.is_empty() {
-        let partial = json!({
-            "totalCount": page.count,
-            "pageNumber": page_no,
-            "pagesAvailable": page.count.div_ceil(page_size as u64),
-            "pageItems": rows,
-            "silent": page.missing,
-        });
-        return Ok(response::ok_envelope(partial.to_string().as_bytes()));
-    }
-    if input.version != Version::V1 {
-        let items = Value::from(rows).to_string();
-        return Ok(response::page_reply(page.count as usize, page_no, page_size, items.as_bytes()));
-    }
-    let body = json!({ "subscribers": rows, "count": page.count });
-    Ok(reply::json(StatusCode::OK, body.to_string()))
+
+    let (SubscriberPage { count, rows, missing }, version) = (page, input.version);
+    let items = Document::default().array(rows, move |row| Some(row.to_json(version)));
+    let items = match is_console && !missing.is_empty() {
+        true => items.raw(r#","silent":"#).append_value(json!(missing)),
+        false => items,
+    };
+    let document = match version {
+        Version::V1 => pages::counted_list(count as usize, "subscribers", items),
+        Version::V2 | Version::V3 => pages::page(count as usize, page_no as usize, size, items),
+    };
+    Ok(pages::mark_truncated_if(!missing.is_empty(), pages::respond(input, document)?))
 }
 
 /// One page of all responding nodes' subscribers. Nodes are ordered by address for stable paging.
@@ -179,17 +174,39 @@ async fn cluster_page(
         let page = if member.status == MemberStatus::Local {
             local_page(api, search, from, rows).await?
         } else {
-            let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
-            let Some(page) = query_node(api, member, &query).await else {
-                all.missing.push(member.address.clone());
-                continue;
-            };
-            page
+            remote_page(api, member, search, from, rows).await?
         };
         all.count += page.count;
         all.rows.extend(page.rows);
+        all.missing.extend(page.missing);
     }
     Ok(all)
+}
+
+/// One page of another node's subscribers. It is empty, and names the node, if a query fails.
+async fn remote_page(
+    api: &Api,
+    member: &Member,
+    search: &SubscriberQuery,
+    from: u64,
+    size: usize,
+) -> Result<SubscriberPage, CallError> {
+    let mut all = Vec::new();
+    loop {
+        let (from, rows) = (from + all.len() as u64, ROWS_PER_QUERY_MAX.min(size - all.len()));
+        let query = NodeQuery::Subscribers { of: search.clone(), from, rows };
+        let Some(part) = query_node::<SubscriberPage>(api, member, &query).await else {
+            let missing = vec![member.address.clone()];
+            return Ok(SubscriberPage { missing, ..SubscriberPage::default() });
+        };
+
+        let is_last = part.rows.len() < rows;
+        all.extend(part.rows);
+        if is_last || all.len() >= size {
+            return Ok(SubscriberPage { count: part.count, rows: all, missing: Vec::new() });
+        }
+        pages::check_memory(all.len())?;
+    }
 }
 
 pub async fn local_page(
@@ -223,6 +240,7 @@ pub async fn local_page(
             && let Some(more) = pages.next_page().await?
         {
             rows.extend(more.into_iter().take(size - rows.len()).map(Subscriber::new));
+            pages::check_memory(rows.len())?;
         }
     }
     Ok(SubscriberPage { count: all, rows, missing: Vec::new() })
@@ -262,6 +280,7 @@ async fn deduplicated_page(
                     rows.push(Subscriber::new(row));
                 }
             }
+            pages::check_memory(rows.len())?;
         }
     }
     Ok(SubscriberPage { count: seen.len() as u64, rows, missing: Vec::new() })

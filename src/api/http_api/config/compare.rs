@@ -5,7 +5,7 @@
 
 use super::HandlerResult;
 use super::reader::ReadAccess;
-use super::search::{namespace_param, page_params};
+use super::search::{capped_page_params, namespace_param};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::encryption;
@@ -36,7 +36,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     reader.require_namespace(input, namespace_param(input))?;
     let namespaces = [namespace_param(input).to_owned(), input.required("with")?.trim().to_owned()];
     reader.require_namespace(input, &namespaces[1])?;
-    let (_, rows_max) = page_params(input)?;
+    let (_, rows_max) = capped_page_params(input)?;
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
         parts.ok_or_else(|| {

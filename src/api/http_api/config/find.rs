@@ -6,7 +6,7 @@
 
 use super::history::query_state;
 use super::reader::ReadAccess;
-use super::search::page_params;
+use super::search::capped_page_params;
 use super::{HandlerError, HandlerResult};
 use crate::http_api::input::Input;
 use crate::http_api::operation::IntoOutcome;
@@ -54,7 +54,7 @@ struct ConfigSearch {
 pub async fn find_in_all_namespaces(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = input.required("text")?.trim().to_ascii_lowercase();
     let in_contents = input.flag("contents")?.unwrap_or(false);
-    let (_, rows_max) = page_params(input)?;
+    let (_, rows_max) = capped_page_params(input)?;
     let from = input.get("from").map(parse_cursor).transpose()?;
     check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);

@@ -1,15 +1,14 @@
 //! History of configs: `/v1|v2|v3/…/cs/history` (`http-api.md` 2.4, 5, 7.2).
 
 use super::reader::ReadAccess;
-use super::search::{self, page_json, page_params};
+use super::search::{self, capped_page_params, page_params};
 use super::{HandlerError, HandlerResult, NameParams, render, required_param};
 use crate::http_api::input::Input;
-use crate::http_api::operation::IntoOutcome;
+use crate::http_api::pages::{self, ListEncoder};
 use crate::http_api::route::Version;
 use crate::http_api::unsent::out_of_memory_error;
 use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_proto::code::Code;
-use nacre_runtime::executor::for_each;
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::query::{HistoryRow, OlderRows, StateQuery, StateReply};
@@ -17,19 +16,14 @@ use nacre_shards::key::ConfigKey;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::validate;
-use nacre_transport::http1::header::HeaderName;
 use nacre_transport::http1::{StatusCode, reply};
-use serde_json::Value;
 use std::collections::HashSet;
 
-/// History rows read per page while searching for the change that followed an update.
+/// History rows read per query of a scan.
 const SCAN_PAGE_SIZE: usize = 500;
 
 /// Maximum rows scanned per request for recent changes, including rows hidden from the user.
 const RECENT_ROWS_MAX: usize = 20_000;
-
-/// Response header that marks a list as incomplete: the scan stopped before the oldest row.
-const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 
 /// Handles v1 history queries: returns a page if `search=accurate`, otherwise a single row.
 pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
@@ -42,12 +36,14 @@ pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Returns one page of a config's history, newest first, without the contents.
 pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
-    let (number, size) = page_params(input)?;
+    let (number, size) = capped_page_params(input)?;
     match query_history(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
-            let items = rows.iter().map(|row| render::history_row_json(input, row)).collect();
-            let page = page_json(total, number, size, items);
-            Ok(response::json_for_version(input.version, page.to_string().into()))
+            let mut items = ListEncoder::new(api);
+            for row in rows {
+                items.push(&render::history_row_json(input, &row)).await?;
+            }
+            Ok(pages::respond(input, pages::page(total, number, size, items.finish()))?)
         }
         other => Err(unexpected_state_reply(&other)),
     }
@@ -74,27 +70,30 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
             && reader.may_read_config(&row.key)
             && (!deleted || row.gray.is_none() && !exists() && seen.insert(row.key.clone()))
     };
-    let (mut items, mut rest, mut scanned) = (Vec::new(), OlderRows::Before(u64::MAX), 0);
+
+    let (mut items, mut listed) = (ListEncoder::new(api), 0);
+    let (mut rest, mut scanned) = (OlderRows::Before(u64::MAX), 0);
     while let OlderRows::Before(before) = rest
-        && items.len() < size
+        && listed < size
         && scanned < RECENT_ROWS_MAX
     {
-        let namespace = namespace.into();
-        let size = if scanned == 0 { size } else { SCAN_PAGE_SIZE };
-        match query_state(api, StateQuery::Recent { namespace, deleted, before, size }).await? {
-            StateReply::Recent { rows, rest: older } => {
-                (rest, scanned) = (older, scanned + rows.len());
-                items.extend(rows.into_iter().filter(&mut is_listed));
-            }
+        let batch = if scanned == 0 { size.min(SCAN_PAGE_SIZE) } else { SCAN_PAGE_SIZE };
+        let query =
+            StateQuery::Recent { namespace: namespace.into(), deleted, before, size: batch };
+        let (rows, older) = match query_state(api, query).await? {
+            StateReply::Recent { rows, rest } => (rows, rest),
             other => return Err(unexpected_state_reply(&other)),
+        };
+        (rest, scanned) = (older, scanned + rows.len());
+
+        for row in rows.into_iter().filter(&mut is_listed).take(size - listed) {
+            items.push(&render::history_row_json(input, &row)).await?;
+            listed += 1;
         }
     }
-    let is_truncated = items.len() < size && rest != OlderRows::None;
-    let mut rendered = Vec::new();
-    for_each(items.iter().take(size), |row| rendered.push(render::history_row_json(input, row)))
-        .await;
-    let reply = Value::Array(rendered).into_outcome(input)?;
-    Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
+
+    let is_truncated = listed < size && rest != OlderRows::None;
+    Ok(pages::mark_truncated_if(is_truncated, pages::respond(input, items.finish())?))
 }
 
 pub async fn get_history_row(api: &Api, input: &Input<'_>) -> HandlerResult {

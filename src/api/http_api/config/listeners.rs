@@ -7,7 +7,7 @@ use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, ResourceName, gather};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, memory};
+use crate::http_api::{Api, CallError, memory, pages};
 use nacre_node::reactor::scan::{self, PagedQuery};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
@@ -22,8 +22,9 @@ pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResul
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
-    let listeners = collect_listeners(api, input, ListenerQuery::To(name.into())).await?;
-    listeners_response(input, "config", listeners)
+    let (listeners, is_partial) =
+        collect_listeners(api, input, ListenerQuery::To(name.into())).await?;
+    listeners_response(input, "config", listeners, is_partial)
 }
 
 /// Lists the connections that listen to a config, and whether each has its newest content.
@@ -42,19 +43,18 @@ pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResul
     let (requested, mut listeners) = (namespace_param(input), Map::new());
     // API v1 and v2 write the default namespace as "", both in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
-    for_each(
-        collect_listeners(api, input, ListenerQuery::Client(ip.to_owned())).await?,
-        |(key, md5)| {
-            // No decoding is needed: a namespace has no characters that a group key escapes.
-            let Some((name, namespace)) = key.rsplit_once('+') else { return };
-            // The route's permission check covers one namespace, but `all` returns others too.
-            if (all || namespace == requested) && may_read_config(api, input, &key) {
-                listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
-            }
-        },
-    )
+    let (found, is_partial) =
+        collect_listeners(api, input, ListenerQuery::Client(ip.to_owned())).await?;
+    for_each(found, |(key, md5)| {
+        // No decoding is needed: a namespace has no characters that a group key escapes.
+        let Some((name, namespace)) = key.rsplit_once('+') else { return };
+        // The route's permission check covers one namespace, but `all` returns others too.
+        if (all || namespace == requested) && may_read_config(api, input, &key) {
+            listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
+        }
+    })
     .await;
-    listeners_response(input, "ip", listeners)
+    listeners_response(input, "ip", listeners, is_partial)
 }
 
 fn may_read_config(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
@@ -76,19 +76,23 @@ pub enum ListenerQuery {
 }
 
 /// Collects the listeners of all reachable nodes, or only the local ones if `aggregation=false`.
+/// Also returns whether a node is missing.
 async fn collect_listeners(
     api: &Api,
     input: &Input<'_>,
     query: ListenerQuery,
-) -> Result<Map<String, Value>, HandlerError> {
+) -> Result<(Map<String, Value>, bool), HandlerError> {
     if input.flag("aggregation")? == Some(false) {
-        return Ok(local_listeners(api, &query).await?);
+        return Ok((local_listeners(api, &query).await?, false));
     }
     let peer_query = NodeQuery::Listeners(query.clone());
-    let mut maps = gather(api, &peer_query, local_listeners(api, &query)).await?.ignoring_missing();
+    let (replies, missing) =
+        gather(api, &peer_query, local_listeners(api, &query)).await?.into_parts();
+
+    let mut maps = replies.into_iter().map(|(_, listeners)| listeners);
     let mut all = maps.next().unwrap_or_default();
     for_each(maps.flatten(), |(name, md5)| drop(all.insert(name, md5))).await;
-    Ok(all)
+    Ok((all, !missing.is_empty()))
 }
 
 pub async fn local_listeners(
@@ -131,6 +135,7 @@ fn listeners_response(
     input: &Input<'_>,
     kind: &str,
     listeners: Map<String, Value>,
+    is_partial: bool,
 ) -> HandlerResult {
     let (head, is_v3) = match input.version {
         Version::V3 => (format!(r#"{{"queryType":"{kind}","listenersStatus":"#), true),
@@ -139,5 +144,5 @@ fn listeners_response(
     };
     let document = Document::default().raw(head).append_value(listeners.into()).raw("}");
     let document = if is_v3 { document.in_success_envelope() } else { document };
-    Ok(document.into_reply(input.deadline)?)
+    Ok(pages::mark_truncated_if(is_partial, document.into_reply(input.deadline)?))
 }

@@ -2,9 +2,11 @@
 //! them from each client, which has a second to respond.
 
 use super::{HandlerError, HandlerResult, NameParams, required_param};
+use crate::http_api::document::Document;
 use crate::http_api::input::Input;
+use crate::http_api::nodes::{NodeQuery, gather};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, response, unexpected_result};
+use crate::http_api::{Api, CallError, pages, unexpected_result};
 use nacre_shards::key::{ConfigKey, Core, PUBLIC};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
@@ -13,8 +15,7 @@ use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::check::is_blank;
 use nacre_shards::response::config::group_key;
 use nacre_shards::validate;
-use nacre_transport::http1::{StatusCode, reply};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 #[derive(Deserialize)]
@@ -22,34 +23,77 @@ struct MetricResponse {
     metrics: Option<Map<String, Value>>,
 }
 
-/// Merges the metrics of all clients at an address, keeping one value per metric name.
-pub async fn collect_client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ClientMetricsQuery {
+    client_ip: Box<str>,
+    /// The key of a config, as the client sends it.
+    config: Option<Box<str>>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct ClientMetrics {
+    metrics: Map<String, Value>,
+    /// Whether the response of a client or of a node is missing.
+    is_partial: bool,
+}
+
+/// Merges the metrics of all clients at an address, keeping one value per metric name. The routes
+/// that end in `/cluster` include the clients of the other nodes.
+pub(super) async fn collect_client_metrics(api: &Api, input: &Input<'_>) -> HandlerResult {
     let client_ip = required_param(input, "ip", input.get("ip"))?.trim().into();
     let config = match input.get("dataId").is_some_and(|data_id| !is_blank(data_id)) {
         true => Some(client_config_key(api, input)?),
         false => None,
     };
-    let query = MetricsQuery { client_ip, config };
+    let query = ClientMetricsQuery { client_ip, config };
+    let all = match input.path.trim_end_matches('/').ends_with("/cluster") {
+        true => cluster_client_metrics(api, &query).await?,
+        false => local_client_metrics(api, &query).await?,
+    };
+
+    let document = Document::from(Value::Object(all.metrics));
+    let document = document.in_success_envelope_if(input.version == Version::V3);
+    Ok(pages::mark_truncated_if(all.is_partial, document.into_reply(input.deadline)?))
+}
+
+async fn cluster_client_metrics(
+    api: &Api,
+    query: &ClientMetricsQuery,
+) -> Result<ClientMetrics, CallError> {
+    let peer_query = NodeQuery::ClientMetrics(query.clone());
+    let (replies, missing) =
+        gather(api, &peer_query, local_client_metrics(api, query)).await?.into_parts();
+
+    let mut all = ClientMetrics { metrics: Map::new(), is_partial: !missing.is_empty() };
+    for (_, reply) in replies {
+        all.metrics.extend(reply.metrics);
+        all.is_partial |= reply.is_partial;
+    }
+    Ok(all)
+}
+
+pub async fn local_client_metrics(
+    api: &Api,
+    query: &ClientMetricsQuery,
+) -> Result<ClientMetrics, CallError> {
+    let query = MetricsQuery { client_ip: query.client_ip.clone(), config: query.config.clone() };
     let send = |core| {
         let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
         api.call_shard(Call::Config(call))
     };
     // All cores are queried before the first reply is awaited, because each may take a second.
     let pending: Vec<_> = (0..api.info.cores).map(send).collect();
-    let mut metrics = Map::new();
+    let mut all = ClientMetrics::default();
     for call in pending {
         match call.await? {
-            CallResult::Metrics(replies) => {
-                replies.iter().for_each(|json| merge_client_metrics(&mut metrics, json))
+            CallResult::Metrics { responses, is_partial } => {
+                responses.iter().for_each(|json| merge_client_metrics(&mut all.metrics, json));
+                all.is_partial |= is_partial;
             }
-            other => return Err(unexpected_result(&other).into()),
+            other => return Err(unexpected_result(&other)),
         }
     }
-    let json = Value::Object(metrics).to_string();
-    Ok(match input.version {
-        Version::V3 => response::ok_envelope(json.as_bytes()),
-        Version::V1 | Version::V2 => reply::json(StatusCode::OK, json),
-    })
+    Ok(all)
 }
 
 /// The config's key as the client sends it. Clients up to 2.x omit the default namespace.

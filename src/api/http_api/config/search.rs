@@ -14,9 +14,8 @@ use super::write::send_remove_request;
 use super::{HandlerError, HandlerResult, NameParams, bulk_write_source, render, required_param};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
-use crate::http_api::operation::IntoOutcome;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, identity, response};
+use crate::http_api::{Api, CallError, identity, pages, response};
 use nacre_node::jobs::{self, Deadline};
 use nacre_proto::list;
 use nacre_runtime::executor::for_each;
@@ -28,7 +27,7 @@ use nacre_shards::key::{ConfigKey, PUBLIC};
 use nacre_shards::validate;
 use nacre_shards::validate::read::{self, check_ready};
 use nacre_transport::http1::pause;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,11 +45,11 @@ const SORT_BY_ID_MAX: usize = 4_096;
 /// Pause between the steps of a name search, during which the core serves its clients.
 const STEP_PAUSE: Duration = Duration::from_micros(100);
 
-/// Maximum configs of one page, as in Nacos.
-const PAGE_SIZE_MAX: i64 = 500;
+/// Names copied from the sorted index per step, which takes some tenths of a millisecond.
+const KEYS_PER_STEP: usize = 2_048;
 
-/// Maximum content bytes per page. A request for a larger page is rejected.
-const PAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Maximum rows per page of the history, as in Nacos, and of the searches that have a cursor.
+const CAPPED_PAGE_SIZE_MAX: usize = 500;
 
 const IDS_MAX: usize = 1_000;
 
@@ -97,19 +96,42 @@ async fn find_total_and_page(
         for_each(results, drop).await;
         return Ok((total, page));
     };
-    // Configs may have been removed since the search.
-    let entries = |keys: Vec<ConfigKey>| {
-        let results = keys.iter().filter_map(|key| api.tables.get(key.name()));
-        results.filter(|entry| entry.formal.is_some()).collect::<Vec<_>>()
-    };
     Ok(match results {
-        ScanResult::Page(keys) => (total, entries(keys)),
+        ScanResult::Page(keys) => (total, formal_entries(api, keys).await),
         ScanResult::All(keys) => {
-            let mut all = entries(keys);
+            let mut all = formal_entries(api, keys).await;
             all.sort_by_key(|entry| entry.formal.as_ref().map(|formal| formal.id));
             (total, all.into_iter().skip(from).take(size).collect())
         }
     })
+}
+
+/// Looks up the results of a search, omitting the configs that were removed since.
+async fn formal_entries(api: &Api, keys: Vec<ConfigKey>) -> Vec<Arc<Entry>> {
+    let mut entries = Vec::with_capacity(keys.len());
+    for_each(keys, |key| {
+        entries.extend(api.tables.get(key.name()).filter(|entry| entry.formal.is_some()));
+    })
+    .await;
+    entries
+}
+
+/// Copies the names of one page from the index, pausing between steps.
+async fn copy_page(
+    ranges: &RangeSearch<'_>,
+    from: usize,
+    size: usize,
+) -> Result<Vec<ConfigKey>, CallError> {
+    let count = ranges.match_count().saturating_sub(from).min(size);
+    let mut keys = Vec::new();
+    for copied in (0..count).step_by(KEYS_PER_STEP) {
+        if copied > 0 {
+            pages::check_memory(copied)?;
+            pause(STEP_PAUSE).await;
+        }
+        keys.extend(ranges.page(from + copied, KEYS_PER_STEP.min(count - copied)));
+    }
+    Ok(keys)
 }
 
 /// Searches by config name, pausing between steps. `None` if the filter also tests other fields.
@@ -126,7 +148,7 @@ async fn search_by_name(
         }
         let total = ranges.match_count();
         let results = match total > SORT_BY_ID_MAX {
-            true => ScanResult::Page(ranges.page(from, size)),
+            true => ScanResult::Page(copy_page(&ranges, from, size).await?),
             false => ScanResult::All(ranges.page(0, total)),
         };
         return Ok(Some((total, results)));
@@ -137,6 +159,7 @@ async fn search_by_name(
     };
     let _searching = api.searches.acquire()?;
     while !scan.scan_names(NAMES_PER_STEP) {
+        pages::check_memory(scan.total_matches().saturating_sub(from).min(size))?;
         pause(STEP_PAUSE).await;
     }
     Ok(Some((scan.total_matches(), scan.into_result())))
@@ -153,28 +176,31 @@ pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerR
     let from = (number - 1).saturating_mul(size);
     if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
         let all = find_gray_only(api, input).await?;
-        let item = |entry: &Arc<Entry>| {
+        let item = |entry: Arc<Entry>| {
             let name = entry.key.name();
-            let grays = render::gray_names(entry);
-            json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays })
+            let grays = render::gray_names(&entry);
+            Some(json!({ "groupName": name.group, "dataId": name.data_id, "grayNames": grays }))
         };
-        let items = all.iter().skip(from).take(size).map(item).collect();
-        return Ok(page_json(all.len(), number, size, items).into_outcome(input)?);
+        let total = all.len();
+        let items = Document::default().array(all.into_iter().skip(from).take(size), item);
+        return Ok(pages::respond(input, pages::page(total, number, size, items))?);
     }
     let (total, page) =
         find_total_and_page(api, parse_filter(api, input, exact)?, from, size).await?;
-    page_reply(input, total, page)
+    page_reply(input, total, page).await
 }
 
-fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> HandlerResult {
+/// Contents are shared with the table and encoded while they are sent, so only the largest one is
+/// charged to the memory budget.
+async fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> HandlerResult {
     let (number, size) = page_params(input)?;
     let with_content = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
-    if with_content && page.iter().map(bytes).sum::<usize>() > PAGE_BYTES_MAX {
-        let text = "the contents of this page are too large for one response; use smaller pages";
-        return Err(CallError::invalid(text).into());
+    let mut largest = 0;
+    if with_content {
+        for_each(&page, |entry| largest = largest.max(bytes(entry))).await;
     }
-    let largest = if with_content { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
+
     let tenant = render::tenant_as_requested(input, namespace_param(input)).to_owned();
     let is_console = input.path.contains("/v3/console/");
     let item = move |entry: Arc<Entry>| {
@@ -189,14 +215,12 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
             false => render::basic_info_json(name, formal),
         })
     };
-    let pages = total.div_ceil(size);
-    let head = format!(
-        r#"{{"totalCount":{total},"pageNumber":{number},"pagesAvailable":{pages},"pageItems":"#
-    );
-    let document = Document::default().raw(head).array(page, item).raw("}");
+
+    let items = Document::default().array(page, item).with_largest_item(largest);
+    let document = pages::page(total, number, size, items);
     // v2 search responses have no envelope.
     let document = if with_content { document } else { document.in_success_envelope() };
-    Ok(document.with_largest_item(largest).into_reply(input.deadline)?)
+    Ok(pages::respond_without_envelope(input, document)?)
 }
 
 /// Finds the readable configs that have gray releases but no formal content, sorted by name.
@@ -218,13 +242,10 @@ async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>,
     Ok(all)
 }
 
-pub fn page_json(total: usize, number: usize, size: usize, items: Vec<Value>) -> Value {
-    json!({
-        "totalCount": total,
-        "pageNumber": number,
-        "pagesAvailable": total.div_ceil(size),
-        "pageItems": items,
-    })
+/// Like [`page_params`], but caps the size. The response must show whether more rows follow.
+pub fn capped_page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
+    let (number, size) = page_params(input)?;
+    Ok((number, size.min(CAPPED_PAGE_SIZE_MAX)))
 }
 
 pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
@@ -240,7 +261,7 @@ pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
         }
     };
     let (number, size) = (integer("pageNo", 1)?, integer("pageSize", 100)?);
-    Ok((number as usize, size.min(PAGE_SIZE_MAX) as usize))
+    Ok((number as usize, size as usize))
 }
 
 fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {

@@ -47,8 +47,8 @@ fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
 /// One page of the clients whose id, address or application contains `text`; with `doesNotRead`,
 /// only those that have stopped reading their socket.
 pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (_, page_size) = input.paging(PAGE_SIZE_MAX, PAGE_SIZE_MAX)?;
-    let size = usize::try_from(page_size).unwrap_or(1);
+    let (_, page_size) = input.paging(PAGE_SIZE_MAX)?;
+    let size = usize::try_from(page_size.min(PAGE_SIZE_MAX)).unwrap_or(1);
     let stuck = input.flag("doesNotRead")?.unwrap_or_default();
     // The order of nodes must be the same on every node.
     let members = api.info.members.snapshot();

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::HashMap;
 
+/// Maximum instances per page, all of which are named in one query to each node.
 const PAGE_SIZE_MAX: i64 = 500;
 
 #[derive(Serialize, Deserialize)]
@@ -35,7 +36,8 @@ struct HealthDetail {
 
 pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (clusters, name) = (input.string("clusterName"), input.service_name()?);
-    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(100)?;
+    let page_size = page_size.min(PAGE_SIZE_MAX);
     let key = nacre_shards::validate::call::validated_key(&name, false)?;
     let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
@@ -59,15 +61,19 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let (replies, unreachable) =
         nodes::gather(api, &query, local_health(api, &service, &addresses)).await?.into_parts();
     let mut rows = merge_replies(&addresses, &hosts, replies);
+    let mut page = json!({ "totalCount": count, "pagesAvailable": count.div_ceil(items), "silent": unreachable });
     let Some(counts) = counts else {
-        return Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable }));
+        page["rows"] = rows.into();
+        return Ok(page);
     };
     for (row, mut host) in rows.iter_mut().zip(hosts) {
         for field in ["enabled", "weight", "ephemeral", "metadata"] {
             row[field] = host[field].take();
         }
     }
-    Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable, "counts": counts }))
+    page["rows"] = rows.into();
+    page["counts"] = json!(counts);
+    Ok(page)
 }
 
 /// Merges the nodes' replies into one row per instance. Only one node has each instance's details.

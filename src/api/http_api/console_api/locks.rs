@@ -2,7 +2,8 @@
 
 use super::{Api, CallError, may_read};
 use crate::http_api::input::Input;
-use crate::http_api::unexpected_result;
+use crate::http_api::pages::{self, ListEncoder};
+use crate::http_api::{Outcome, unexpected_result};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_lock;
 use nacre_shards::durable::locks::claim::{Claim, Lock, LockKey};
@@ -12,14 +13,16 @@ use nacre_shards::message::result::CallResult;
 use serde_json::{Value, json};
 
 const PAGE_SIZE_DEFAULT: i64 = 100;
-const PAGE_SIZE_MAX: i64 = 500;
+
+/// Maximum locks that one call describes, which it does in one step.
+const LOCKS_PER_CALL: usize = 500;
 
 /// Maximum waiters listed per lock. The count includes all waiters.
 const WAITERS_MAX: usize = 20;
 
 /// Returns one page of the locks that the caller may read.
-pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let (page_no, page_size) = input.paging(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
+pub async fn list_locks(api: &Api, input: &Input<'_>) -> Outcome {
+    let (page_no, page_size) = input.paging(PAGE_SIZE_DEFAULT)?;
     let LockReply::Keys(all) =
         send_lock_call(api, LockCall::Search(input.string("search").into())).await?
     else {
@@ -34,19 +37,21 @@ pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError
         }
     })
     .await;
-    let describe = LockCall::Describe { keys: keys.clone(), waiters_max: WAITERS_MAX };
-    let LockReply::Locks(locks) = send_lock_call(api, describe).await? else {
-        return Err(unavailable_error());
-    };
-    let now_ms = api.metrics.1.unix_ms();
-    // A lock may have become free between the two calls.
-    let rows = keys.iter().zip(&locks).filter(|(_, (lock, _))| *lock != Lock::default());
-    Ok(json!({
-        "totalCount": total,
-        "pageNumber": page_no,
-        "pagesAvailable": total.div_ceil(count.max(1)),
-        "pageItems": rows.map(|(key, lock)| lock_json(key, lock, now_ms)).collect::<Vec<_>>(),
-    }))
+
+    let mut items = ListEncoder::new(api);
+    for keys in keys.chunks(LOCKS_PER_CALL) {
+        let describe = LockCall::Describe { keys: keys.to_vec(), waiters_max: WAITERS_MAX };
+        let LockReply::Locks(locks) = send_lock_call(api, describe).await? else {
+            return Err(unavailable_error());
+        };
+        let now_ms = api.metrics.1.unix_ms();
+        // A lock may have become free between the two calls.
+        for (key, lock) in keys.iter().zip(&locks).filter(|(_, (lock, _))| *lock != Lock::default())
+        {
+            items.push(&lock_json(key, lock, now_ms)).await?;
+        }
+    }
+    pages::respond(input, pages::page(total, page_no as usize, count, items.finish()))
 }
 
 fn lock_json(key: &LockKey, (lock, waiter_count): &(Lock, usize), now_ms: u64) -> Value {

@@ -28,6 +28,7 @@ fn node_queries_and_replies_keep_their_json() {
             }
             NodeQuery::Subscribers { .. } => round_trip::<subscribers::SubscriberPage>,
             NodeQuery::Listeners { .. } => round_trip::<BTreeMap<String, String>>,
+            NodeQuery::ClientMetrics(_) => round_trip::<metrics::ClientMetrics>,
             NodeQuery::RolloutSurvey { .. } => round_trip::<local_survey::LocalSurvey>,
             NodeQuery::DrainDelivery { .. } => round_trip::<drain::delivery::NodeDelivery>,
             NodeQuery::Problems => round_trip::<Vec<ClientProblem>>,

@@ -53,12 +53,12 @@ pub static OPERATIONS: &[Operation] = &[
         .requires(UserManagement)
         .takes(&["username! &passwordHash overwrite:b dryRun:b"])
         .route(Post, "/v3/auth/user/import", WRITE),
-    handler!(|api, input| identity::list_users(api, input))
+    handler!(identity::list_users)
         .on("console/users")
         .requires(UserManagement)
         .takes(&[REQUIRED_PAGES, "username search"])
         .route(Get, "/v3/auth/user/list", READ),
-    handler!(|api, input| identity::search_users(api, input))
+    handler!(identity::search_users)
         .on("console/users")
         .requires(UserManagement)
         .takes(&["username!"])
@@ -71,12 +71,12 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["role username", PAGES])
         .legacy_route(Any, "/v1/auth/roles", Console, WRITE)
         .route(Any, "/v3/auth/role", WRITE),
-    handler!(|api, input| identity::list_roles(api, input))
+    handler!(identity::list_roles)
         .on("console/roles")
         .requires(UserManagement)
         .takes(&[REQUIRED_PAGES, "role username search"])
         .route(Get, "/v3/auth/role/list", READ),
-    handler!(|api, input| identity::search_roles(api, input))
+    handler!(identity::search_roles)
         .on("console/roles")
         .requires(UserManagement)
         .takes(&["role!"])
@@ -88,7 +88,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["role resource action", PAGES])
         .legacy_route(Any, "/v1/auth/permissions", Console, WRITE)
         .route(Any, "/v3/auth/permission", WRITE),
-    handler!(|api, input| identity::list_permissions(api, input))
+    handler!(identity::list_permissions)
         .on("console/permissions")
         .requires(UserManagement)
         .takes(&[REQUIRED_PAGES, "role search"])

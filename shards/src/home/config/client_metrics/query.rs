@@ -40,12 +40,15 @@ impl PendingMetricsQueries {
                 turn,
             );
         }
-        let conns: Vec<_> = (0..cx.conns.table().slot_count())
+        let mut conns: Vec<_> = (0..cx.conns.table().slot_count())
             .filter_map(|slot| Some((slot, cx.conns.at(slot)?)))
             .filter(|(_, connection)| self.is_query_target(cx, connection, query))
             .map(|(slot, connection)| cx.conns.table().key_of(slot, connection))
-            .take(QUERIED_CLIENTS_MAX)
+            .take(QUERIED_CLIENTS_MAX + 1)
             .collect();
+        let has_omissions = conns.len() > QUERIED_CLIENTS_MAX;
+        conns.truncate(QUERIED_CLIENTS_MAX);
+
         let mut pending = Vec::with_capacity(conns.len());
         for conn in conns {
             let Some(connection) = cx.conns.get_mut(conn) else { continue };
@@ -58,7 +61,8 @@ impl PendingMetricsQueries {
             pending.push((conn, number));
         }
         let until_ms = turn.run_time_ms + CLIENT_QUERY_TIMEOUT_MS;
-        let in_flight = PendingQuery { from, waiter, until_ms, pending, responses: Vec::new() };
+        let in_flight =
+            PendingQuery { from, waiter, until_ms, pending, responses: Vec::new(), has_omissions };
         if in_flight.pending.is_empty() {
             return self.end_client_query(cx, in_flight, turn);
         }
@@ -95,6 +99,8 @@ impl PendingMetricsQueries {
         in_flight.pending.swap_remove(index);
         if json.len() <= CLIENT_QUERY_BYTES_MAX {
             in_flight.responses.push(Bytes::copy_from_slice(json));
+        } else {
+            in_flight.has_omissions = true;
         }
         if in_flight.pending.is_empty() {
             let done = self.0.swap_remove(at);
@@ -114,8 +120,9 @@ impl PendingMetricsQueries {
     }
 
     fn end_client_query(&mut self, cx: &mut Context, in_flight: PendingQuery, turn: &mut Turn<'_>) {
-        let PendingQuery { from, waiter, responses, .. } = in_flight;
-        self.send_result(cx, from, waiter, CallResult::Metrics(responses), turn);
+        let PendingQuery { from, waiter, pending, responses, has_omissions, .. } = in_flight;
+        let is_partial = has_omissions || !pending.is_empty();
+        self.send_result(cx, from, waiter, CallResult::Metrics { responses, is_partial }, turn);
     }
 
     fn send_result(

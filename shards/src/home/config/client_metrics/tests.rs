@@ -53,11 +53,20 @@ fn collected_responses(effects: &[Effect]) -> Vec<&[u8]> {
                 core_reply: CoreReply::ApiReply { waiter: CALLER, result: answer },
             },
         ] => match answer {
-            CallResult::Metrics(answers) => answers.iter().map(|answer| &answer[..]).collect(),
+            CallResult::Metrics { responses, .. } => {
+                responses.iter().map(|answer| &answer[..]).collect()
+            }
             other => panic!("{other:?}"),
         },
         other => panic!("{other:?}"),
     }
+}
+
+fn is_partial(effects: &[Effect]) -> bool {
+    let [Effect::CoreReply { core_reply: CoreReply::ApiReply { result, .. }, .. }] = effects else {
+        panic!("{effects:?}")
+    };
+    matches!(result, CallResult::Metrics { is_partial: true, .. })
 }
 
 #[test]
@@ -71,6 +80,7 @@ fn metrics_query_waits_for_all_config_clients_at_an_address() {
     assert_eq!(respond(&mut core, (naming, sent[1].1), "not asked"), []);
     let answers = respond(&mut core, sent[1], "second");
     assert_eq!(collected_responses(&answers), [b"first".as_slice(), b"second"]);
+    assert!(!is_partial(&answers));
     assert_eq!(core.advance(2_000), [], "answered once");
 }
 
@@ -81,7 +91,9 @@ fn metrics_result_omits_unresponsive_client() {
     assert_eq!(respond(&mut core, sent[1], "second"), []);
     core.handle(Message::Disconnected { conn: sent[0].0 });
     assert_eq!(core.advance(CLIENT_QUERY_TIMEOUT_MS - 50), []);
-    assert_eq!(collected_responses(&core.advance(100)), [b"second"]);
+    let result = core.advance(100);
+    assert_eq!(collected_responses(&result), [b"second"]);
+    assert!(is_partial(&result));
     assert_eq!(respond(&mut core, sent[0], "late"), []);
     assert!(collected_responses(&query_clients(&mut core, "192.0.2.3", None)).is_empty());
 }
@@ -106,7 +118,8 @@ fn excess_queries_are_rejected_and_oversized_responses_dropped() {
     core.advance(2 * CLIENT_QUERY_TIMEOUT_MS);
     let sent = sent_queries(&query_clients(&mut core, "192.0.2.2", None));
     let long = "x".repeat(CLIENT_QUERY_BYTES_MAX + 1);
-    assert!(collected_responses(&respond(&mut core, sent[0], &long)).is_empty());
+    let result = respond(&mut core, sent[0], &long);
+    assert!(collected_responses(&result).is_empty() && is_partial(&result));
 }
 
 /// The format that Java's `ClientConfigMetricRequest` expects (`grpc-protocol.md` 11.3).

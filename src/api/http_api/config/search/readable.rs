@@ -84,7 +84,7 @@ pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult {
         rows.into_iter().skip(skipped).take(size).cloned().collect::<Vec<_>>()
     };
     let _searching = api.searches.acquire()?;
-    page_reply(input, total, jobs::run("search", select).await?)
+    page_reply(input, total, jobs::run("search", select).await?).await
 }
 
 pub async fn export_readable(api: &Api, input: &Input<'_>) -> HandlerResult {

@@ -2,8 +2,9 @@
 
 use super::namespace_param;
 use crate::http_api::input::Input;
-use crate::http_api::{Api, CallError, memory, unexpected_result};
-use nacre_messages::sharing::{self as message, LinkedName, LinkedNames, Source};
+use crate::http_api::pages::{self, ListEncoder};
+use crate::http_api::{Api, CallError, Outcome, memory, unexpected_result};
+use nacre_messages::sharing::{self as message, LinkedName, Source};
 use nacre_messages::to_json;
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
@@ -21,7 +22,6 @@ use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
 use serde_json::Value;
 
-const PAGE_SIZE_MAX: i64 = 500;
 const INSTANCES_MAX: usize = 1_000;
 
 type JsonResult = Result<Value, CallError>;
@@ -66,9 +66,10 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
     names
 }
 
-pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
+/// Responds with a page in the format of [`message::LinkedNames`].
+pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Outcome {
     validate::read::check_ready(&api.tables)?;
-    let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
+    let (page_no, page_size) = input.paging(100)?;
     let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
     let granted =
@@ -86,22 +87,25 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
         (names.len(), names.into_iter().skip(start).take(items).collect::<Vec<_>>())
     };
     let (count, page) = jobs::run("search", find).await?;
-    let (rules, mut rows) = (api.tables.sharing().rules(), Vec::new());
-    for names in &page {
+    let (rules, mut rows) = (api.tables.sharing().rules(), ListEncoder::new(api));
+    for names in page {
         let [name, source] = names.each_ref().map(|name| name.each_ref().map(String::as_str));
         let active = match kind {
             Kind::Service => service_sources(api, name).await?.selection.uses_sources(),
             Kind::Config => !has_config(&api.tables, name),
         };
-        rows.push(LinkedName {
+        let row = LinkedName {
             group_name: name[1].to_owned(),
             name: name[2].to_owned(),
             link: rules.find_link(kind, name).map(|link| link.header.name.clone()),
             source: to_source(source),
             active,
-        });
+        };
+        rows.push(&row).await?;
     }
-    Ok(to_json(&LinkedNames { total_count: count, page_items: rows }))
+
+    let head = format!(r#"{{"totalCount":{count},"pageItems":"#);
+    pages::respond(input, rows.finish().prepend(head).raw("}"))
 }
 
 pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
