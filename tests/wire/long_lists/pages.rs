@@ -6,7 +6,7 @@ use crate::wire::sharing::export_and_link;
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, instance};
 use nacre_testkit::auth_checks::AuthNode;
-use nacre_testkit::http::{get_json, send, send_ok};
+use nacre_testkit::http::{get_json, request, send, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
 use serde_json::{Value, json};
@@ -146,23 +146,30 @@ fn the_contents_of_a_page_are_streamed_without_a_limit() {
 fn a_page_beyond_the_memory_budget_is_rejected_and_smaller_ones_are_served() {
     const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
     let server = Server::start_with(&["-D", TWO_SHARDS, "-D", "nacre.memory.limit=64MiB"]);
-    let provider = client(&server);
-    // The JSON of each instance repeats the name of its service, which is stored once.
-    let hosts: Vec<_> = (1..=500).map(|port| instance("127.0.0.1", port, &[])).collect();
-    for number in 0..24 {
-        let service = service_in("public", format!("{number:s>500}"));
-        provider.batch_register(&service, &hosts).unwrap();
+    // Comments are stored on disk, so only their list takes memory: 1.8 KB for each change.
+    let comment = "改".repeat(512);
+    for batch in 0..20 {
+        let item = |number| {
+            json!({
+                "action": "publish", "groupName": "g", "dataId": format!("d{batch}x{number}"),
+                "baseMd5": "", "content": "x", "comment": comment,
+            })
+        };
+        let body = json!({ "items": (0..450).map(item).collect::<Value>() }).to_string();
+        let publish = request(&server, "POST", "/nacos/v3/admin/cs/config/batch");
+        let publish = publish.header("content-type", "application/json").body(body);
+        // Writes that await a checkpoint count against the budget, so a burst may get 503.
+        until(&format!("batch {batch} is accepted"), || publish.send().status == 200);
     }
-    let target = "/nacos/v1/ns/catalog/services?withInstances=true";
+    let target = "/nacos/v3/console/cs/history/recent?namespaceId=public";
 
     let rejected = send(&server, "GET", &format!("{target}&{WHOLE}"));
     assert_eq!(rejected.status, 400, "{} bytes", rejected.body.len());
     assert!(rejected.text().contains("use a smaller pageSize"), "{}", rejected.text());
     until_metric(&server, LIMIT_METRIC, 1.0);
 
-    let page = |number| get_json(&server, &format!("{target}&pageNo={number}&pageSize=4"));
-    let names = (1..=6).flat_map(|number| column(&page(number), "", "/serviceName"));
-    assert_distinct(names.collect(), 24, target);
+    let page = get_json(&server, &format!("{target}&pageSize=1000"));
+    assert_distinct(column(&page, "/data", "/dataId"), 1_000, target);
 }
 
 #[test]
