@@ -6,7 +6,7 @@ use crate::wire::sharing::export_and_link;
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile, instance};
 use nacre_testkit::auth_checks::AuthNode;
-use nacre_testkit::http::{get_json, request, send, send_ok};
+use nacre_testkit::http::{request, send, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
 use serde_json::{Value, json};
@@ -16,6 +16,12 @@ use std::net::TcpStream;
 
 /// The page that synchronization tools ask for.
 const WHOLE: &str = "pageNo=1&pageSize=2147483647";
+
+/// Fetches a JSON response, and fails with the server's message if the request is rejected.
+#[track_caller]
+fn get_json(server: &Server, target: &str) -> Value {
+    send_ok(server, "GET", target).json()
+}
 
 /// Makes `count` calls, a hundred at a time.
 fn call_many(client: &Client, kind: &str, count: usize, body: impl Fn(usize) -> Value) {
@@ -235,14 +241,18 @@ fn lists_that_nacos_caps_count_their_pages_by_the_cap() {
 fn roles_are_listed_and_searched_beyond_1000() {
     const COUNT: usize = 1_010;
     let node = AuthNode::start(&[]);
-    node.admin_ok("POST", "/v3/auth/user?username=bob&password=bobs-secret");
+    // A user has at most 256 roles.
+    for user in 0..4 {
+        node.admin_ok("POST", &format!("/v3/auth/user?username=bob{user}&password=bobs-secret"));
+    }
     for number in 0..COUNT {
-        node.admin_ok("POST", &format!("/v3/auth/role?username=bob&role=team{number}"));
+        let user = number % 4;
+        node.admin_ok("POST", &format!("/v3/auth/role?username=bob{user}&role=team{number}"));
     }
 
     for (route, pointer, field) in [
-        ("/v1/auth/roles?search=accurate&username=bob", "/pageItems", "/role"),
-        ("/v3/auth/role/list?username=bob", "/data/pageItems", "/role"),
+        ("/v1/auth/roles?search=blur&username=bob", "/pageItems", "/role"),
+        ("/v3/auth/role/list?search=blur&username=bob", "/data/pageItems", "/role"),
         ("/v3/auth/role/search?role=team", "/data", ""),
     ] {
         let response = node.admin_ok("GET", &format!("{route}&{WHOLE}")).json();
