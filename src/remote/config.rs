@@ -191,7 +191,7 @@ pub fn rollback_config(
             .map(|entry| entry.id)
             .ok_or_else(|| {
                 Error::NotFound(format!(
-                    "{key} has no earlier content in its last {ROLLBACK_ENTRIES_MAX} history entries"
+                    "{key} has no earlier content in its last {ROLLBACK_ENTRIES_MAX} changes"
                 ))
             })?,
     };

@@ -61,7 +61,8 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let (replies, unreachable) =
         nodes::gather(api, &query, local_health(api, &service, &addresses)).await?.into_parts();
     let mut rows = merge_replies(&addresses, &hosts, replies);
-    let mut page = json!({ "totalCount": count, "pagesAvailable": count.div_ceil(items), "silent": unreachable });
+    let pages = count.div_ceil(items);
+    let mut page = json!({ "totalCount": count, "pagesAvailable": pages, "silent": unreachable });
     let Some(counts) = counts else {
         page["rows"] = rows.into();
         return Ok(page);
