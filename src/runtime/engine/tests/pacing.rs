@@ -40,7 +40,8 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: IoApi) 
 }
 
 fn mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close(kind: IoApi) {
-    const VANISHING: usize = 10 * CLOSES_PER_BATCH_MAX;
+    // Both ends of these connections fit into 1,024 open files.
+    const VANISHING: usize = 6 * CLOSES_PER_BATCH_MAX;
     let mut harness = Harness::echo_server(kind);
     let (mut survivor, _) = harness.connect_pair();
     let vanishing: Vec<_> = (0..VANISHING).map(|_| harness.connect_pair().0).collect();
