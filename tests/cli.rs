@@ -13,6 +13,7 @@ mod json_outputs;
 mod messages;
 mod namespaces;
 mod reruns;
+mod risks;
 mod rollouts;
 mod services;
 mod sharing;

@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use nacre_api::local_admin::wire::ROWS_DEFAULT;
 use nacre_remote::args::{ConnectionArgs, RemoteCommand};
+use nacre_remote::risk::OnRisk;
 use std::path::PathBuf;
 
 /// The parsed command line. See [`crate::cli::load::load_settings`] for how it is used.
@@ -33,6 +34,11 @@ pub struct Command {
     /// Data directory of a node on this host (nacre.data)
     #[arg(long, value_name = "DIRECTORY", global = true)]
     pub data: Option<String>,
+
+    /// Before a command deletes data at a default target, or cuts off a link: ask (the default; a
+    /// script gets a warning), warn, or refuse (NACRE_ON_RISK)
+    #[arg(long, value_name = "ACTION", global = true, hide_possible_values = true)]
+    pub on_risk: Option<OnRisk>,
 
     #[command(flatten)]
     server: ServerFlags,
@@ -394,7 +400,7 @@ pub enum KubernetesAction {
 /// Changes of the cluster's members.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ClusterAction {
-    /// Show the members and the alerts, with the exit code of `nacre status`
+    /// Show the members and the alerts; exit code 0: healthy, 1: needs attention, 2: unknown
     Status,
     /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
     /// that contains itself and a member

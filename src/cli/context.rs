@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use nacre_remote::Error;
 use nacre_remote::args::ConnectionArgs;
 use nacre_remote::output::{Output, note, table};
+use nacre_remote::risk::OnRisk;
 use nacre_remote::variable::{self, Environment, get_variable};
 use nacre_runtime::file::{DIRECTORY_MODE, write_atomic};
 use serde::{Deserialize, Serialize};
@@ -182,15 +183,16 @@ pub struct Resolved {
 }
 
 impl Resolved {
-    /// Fails if a destructive command, which was not given `flag`, would use the default server.
-    pub fn require_server(&self, flag: &str) -> Result<(), Error> {
-        match get_variable(&self.environment, variable::SERVER) {
-            Some(_) => Ok(()),
-            None => Err(Error::Input(format!(
-                "this command can delete data, so it uses no default server; specify {flag}, \
-                 NACRE_SERVER or a context"
-            ))),
+    /// Applies `on_risk` if a destructive command without `flag` would use the default server.
+    pub fn confirm_default_server(&self, flag: &str, on_risk: OnRisk) -> Result<(), Error> {
+        if get_variable(&self.environment, variable::SERVER).is_some() {
+            return Ok(());
         }
+
+        on_risk.confirm(
+            "this command can delete data on the default server, 127.0.0.1:8848",
+            &format!("name the server with {flag}, NACRE_SERVER or a context"),
+        )
     }
 
     /// Prints which context a command uses, before it changes something.

@@ -18,6 +18,7 @@ use nacre_migrate::side::PUBLIC;
 use nacre_migrate::source::{ExportArchive, Source};
 use nacre_migrate::state::StateError;
 use nacre_proto::list;
+use nacre_remote::risk::OnRisk;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals::Signals;
 use std::fs;
@@ -167,9 +168,15 @@ pub fn run(
     migration: &MigrationCommand,
     data: &Path,
     environment: &EnvVars,
+    on_risk: Option<OnRisk>,
 ) -> Result<(String, u8), Error> {
     match migration {
-        MigrationCommand::Import(command) => import(command, data, environment),
+        MigrationCommand::Import(command) => {
+            if command.conflict == Conflict::Overwrite && !command.dry_run {
+                command.servers.target.confirm_default_server(on_risk, environment)?;
+            }
+            import(command, data, environment)
+        }
         MigrationCommand::Bridge(command) => bridge::run_bridge(command, data, environment),
         MigrationCommand::BridgeResolve(command) => bridge::resolve_conflicts(command),
         MigrationCommand::Migrate(command) => check::run(command, data, environment),
@@ -181,10 +188,6 @@ fn import(
     data: &Path,
     environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
-    if command.conflict == Conflict::Overwrite && !command.dry_run {
-        command.servers.target.require_server(environment)?;
-    }
-
     let clock = Epoch::now();
     let limits = ClientLimits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =

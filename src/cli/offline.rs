@@ -21,12 +21,14 @@ use nacre_api::local_admin::{
     status, trace, users, verify,
 };
 use nacre_auth::password::{self, Password};
+use nacre_messages::health::ROLLING_CHANGE_CHECK;
 use nacre_messages::verdict::Verdict;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::tuning;
 use nacre_proto::list;
 use nacre_remote::output::note;
-use nacre_remote::variable::{self, get_variable};
+use nacre_remote::risk::OnRisk;
+use nacre_remote::variable::{self, Environment, get_variable};
 use nacre_runtime::clock;
 use nacre_runtime::process::failure::FatalError;
 use nacre_shards::key::PUBLIC;
@@ -73,7 +75,8 @@ pub fn run(
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = load::data_directory(command, environment.clone())?;
-            super::migrate::run(migration, &data, &environment).map_err(CommandError::from)
+            super::migrate::run(migration, &data, &environment, command.on_risk)
+                .map_err(CommandError::from)
         }
         Tool::Completions { shell } => Ok((manual::completion_script(*shell), EXIT_OK)),
         Tool::Man { directory } => match manual::write_man_pages(directory) {
@@ -83,14 +86,15 @@ pub fn run(
             }
         },
         Tool::Restore { directory, replace, plaintext, .. } => {
-            let settings = load::load_settings(command, environment)?;
+            let settings = load::load_settings(command, environment.clone())?;
             let is_configured = settings
                 .inventory
                 .effective
                 .iter()
                 .any(|it| it.key == keys::DATA.name && it.origin != Origin::Default);
             if *replace && !is_configured {
-                return print_result(Err(unnamed_directory_error()));
+                let has_store = settings.data.join(DIR).exists();
+                confirm_default_directory(&settings.data, has_store, command, &environment)?;
             }
 
             if *replace && !settings.data.join(DIR).exists() {
@@ -116,20 +120,20 @@ fn dispatch_node_command(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<ExitCode, FatalError> {
-    let fatal = |error: nacre_remote::Error| FatalError::new(error.exit_code(), error.to_string());
     let data = || load::data_directory(command, environment.clone());
     let selected = remote::select_cluster(tool, command, &environment, || data().ok());
 
     let Some(resolved) = selected.map_err(fatal)? else {
         let is_named = command.data.is_some() || get_variable(&environment, "NACRE_DATA").is_some();
+        let path = data()?;
         if tool.replaces_data() && !is_named {
-            return print_result(Err(unnamed_directory_error()));
+            confirm_default_directory(&path, path.is_dir(), command, &environment)?;
         }
 
-        let path = data()?;
+        let on_risk = OnRisk::select(command.on_risk, &environment).map_err(fatal)?;
         let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
         silence_file_check_panics();
-        return print_result(run_local_command(tool, &path, kms));
+        return print_result(run_local_command(tool, &path, on_risk, kms));
     };
 
     let client = remote::connect(tool, &resolved).map_err(fatal)?;
@@ -140,10 +144,28 @@ fn dispatch_node_command(
     print_result(run_node_command(tool, &Target::Cluster(Cluster(&client)), namespace))
 }
 
-fn unnamed_directory_error() -> CommandError {
-    CommandError::cannot_run(
-        "this command replaces a node's data, so it uses no default directory; specify --data",
-    )
+fn fatal(error: nacre_remote::Error) -> FatalError {
+    FatalError::new(error.exit_code(), error.to_string())
+}
+
+/// Applies `--on-risk` before a command replaces the data in a directory that nobody has named.
+/// Without data there, the command runs in the wrong directory, and would only appear to succeed.
+fn confirm_default_directory(
+    path: &Path,
+    has_data: bool,
+    command: &Command,
+    environment: &Environment,
+) -> Result<(), FatalError> {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    if !has_data {
+        let text = format!("the default directory {} has no data; specify --data", path.display());
+        return Err(fatal(nacre_remote::Error::Input(text)));
+    }
+
+    let risk =
+        format!("this command replaces the data in the default directory {}", path.display());
+    let on_risk = OnRisk::select(command.on_risk, environment).map_err(fatal)?;
+    on_risk.confirm(&risk, "specify --data").map_err(fatal)
 }
 
 fn print_result(result: ToolResult) -> Result<ExitCode, FatalError> {
@@ -252,6 +274,7 @@ impl Target<'_> {
 fn run_local_command(
     tool: &NodeCommand,
     path: &Path,
+    on_risk: OnRisk,
     kms: impl FnOnce() -> Result<Option<Kms>, FatalError>,
 ) -> ToolResult {
     let kms = || kms().map_err(|failure| CommandError { exit: failure.exit, text: failure.text });
@@ -265,6 +288,9 @@ fn run_local_command(
     }
     match tool {
         NodeCommand::Status { ready: true, .. } => check_readiness(path),
+        NodeCommand::Status { json, ignore_settings, .. } => {
+            show_local_status(path, *json, *ignore_settings, on_risk)
+        }
         NodeCommand::Verify { backup: Some(backup) } => {
             verify::verify_backup(backup, kms()?.as_ref())
         }
@@ -288,6 +314,27 @@ fn run_local_command(
     }
 }
 
+/// A script that changes a setting node by node waits for this command after each restart, so a
+/// recent difference between the members is only a warning.
+fn show_local_status(
+    path: &Path,
+    as_json: bool,
+    ignore_settings: bool,
+    on_risk: OnRisk,
+) -> ToolResult {
+    let (_, status) = collect_parts(&Target::Node(path), &Request::Status)?;
+    let mut health = status::read_health(&status);
+
+    if on_risk != OnRisk::Refuse && !ignore_settings {
+        for finding in health.findings.extract_if(.., |it| it.check == ROLLING_CHANGE_CHECK) {
+            note(&format!("warning: {}; complete the change on all nodes", finding.message));
+        }
+    }
+
+    let text = to_output(as_json, &status, || status::format_text(&status));
+    Ok((text, health.exit_code(ignore_settings)))
+}
+
 /// Never locks the directory, which would compete with a starting node. Every failure has the exit
 /// code 1, because Docker reserves 2.
 fn check_readiness(path: &Path) -> ToolResult {
@@ -304,11 +351,6 @@ fn check_readiness(path: &Path) -> ToolResult {
 /// Runs a command that consists of requests. `namespace` is the default one.
 fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) -> ToolResult {
     match tool {
-        NodeCommand::Status { json, ignore_settings, .. } => {
-            let (_, status) = collect_parts(target, &Request::Status)?;
-            let exit = status::read_health(&status).exit_code(*ignore_settings);
-            Ok((to_output(*json, &status, || status::format_text(&status)), exit))
-        }
         NodeCommand::Inspect { action: None, json, .. } => match target {
             Target::Node(path) => show_store_state(path, *json),
             Target::Cluster(cluster) => show_store_states(cluster, *json),
@@ -336,7 +378,7 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
             send_write_request(target, &Request::ConfirmKubernetesDeletions)
         }
         NodeCommand::Backup { directory, json, .. } => run_backup(target, directory, *json),
-        NodeCommand::Verify { .. } => unreachable!("a local command"),
+        NodeCommand::Status { .. } | NodeCommand::Verify { .. } => unreachable!("a local command"),
     }
 }
 

@@ -12,6 +12,7 @@ use nacre_remote::args::{ConnectionArgs, RemoteCommand};
 use nacre_remote::client::Client;
 use nacre_remote::http::Auth;
 use nacre_remote::output::note;
+use nacre_remote::risk::OnRisk;
 use nacre_remote::variable::{self, Environment};
 use nacre_remote::{Context, Error, NodeStatuses};
 use nacre_runtime::process::failure::FatalError;
@@ -34,14 +35,16 @@ pub fn run(
 ) -> Result<ExitCode, FatalError> {
     let run = || {
         let resolved = resolve(tool.connection(), command, environment)?;
+        let on_risk = OnRisk::select(command.on_risk, environment)?;
         if tool.is_destructive() && tool.connection().server.is_none() {
-            resolved.require_server("--server")?;
+            resolved.confirm_default_server("--server", on_risk)?;
         }
         if tool.is_write() {
             resolved.announce();
         }
         let needs_password = matches!(tool, RemoteCommand::Login { .. });
-        nacre_remote::run(tool, &build_context(tool.connection(), needs_password, &resolved)?)
+        let context = build_context(tool.connection(), needs_password, &resolved)?;
+        nacre_remote::run(tool, &context, on_risk)
     };
     into_exit_code(run())
 }

@@ -22,6 +22,7 @@ mod namespace;
 pub mod output;
 pub mod parallel;
 pub mod resolver;
+pub mod risk;
 mod service;
 mod sharing;
 mod site;
@@ -39,6 +40,7 @@ use http::Auth;
 use nacre_messages::health::ClusterHealth;
 use nacre_shards::key::PUBLIC;
 use output::Output;
+use risk::OnRisk;
 use serde_json::json;
 pub use status::{NodeStatuses, fetch_health};
 use std::time::Duration;
@@ -51,7 +53,7 @@ pub struct Context<'a> {
     pub read_text: site::ReadText,
 }
 
-pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> {
+pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> Result<u8, Error> {
     match command {
         RemoteCommand::Config { options, command } => {
             let is_watch = matches!(command, ConfigCommand::Watch { .. });
@@ -79,11 +81,13 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
             drain::undrain(&connect(connection, context)?, scope, address)?;
         }
         RemoteCommand::Sharing { options, command } => {
-            with_session(options, false, context, |session| sharing::run(session, command))?;
+            with_session(options, false, context, |session| {
+                sharing::run(session, command, on_risk)
+            })?;
         }
         RemoteCommand::Site { json, connection, command } => {
-            let output = Output { json: *json };
-            return site::run(&connect(connection, context)?, output, command, context.read_text);
+            let (client, output) = (connect(connection, context)?, Output { json: *json });
+            return site::run(&client, output, command, context.read_text, on_risk);
         }
         RemoteCommand::Instance { options, command } => {
             with_session(options, false, context, |session| {

@@ -7,6 +7,7 @@ use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
 use crate::output::{note, table};
+use crate::risk::OnRisk;
 use crate::{links, namespace};
 use nacre_messages::sharing::{
     DependentLink, Export, ExportRequest, LinkRequest, LinkSource, Sharing, SharingRule, Source,
@@ -20,7 +21,9 @@ use std::collections::BTreeSet;
 
 const PATH: &str = "/v3/console/core/sharing";
 
-pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
+pub fn run(session: &Session, command: &SharingCommand, on_risk: OnRisk) -> Result<(), Error> {
+    let editor = |is_forced| Editor { session, on_risk, is_forced };
+
     match command {
         SharingCommand::List => print_sharing_list(session),
         SharingCommand::Export { record, to, to_role, interfaces, ignore_in_rollouts, force } => {
@@ -37,31 +40,86 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
                 count_in_rollouts: ignore_in_rollouts.then_some(false),
             };
             check_consumers(session, to)?;
-            if !force {
-                check_dependents(session, &record.name, Some(&export))?;
-            }
-            save_or_delete(session, "export", &record.name, Some(to_json(&export)), *force)
+            let editor =
+                editor(*force).check(|| find_dependents(session, &record.name, Some(&export)))?;
+            editor.save_or_delete("export", &record.name, Some(to_json(&export)))
         }
         SharingCommand::AddConsumer(args) => {
             check_consumers(session, &args.consumers)?;
-            change_consumers(session, Method::Post, args, false)
+            editor(false).change_consumers(Method::Post, args)
         }
-        SharingCommand::RemoveConsumer { args, force } => remove_consumers(session, args, *force),
+        SharingCommand::RemoveConsumer { args, force } => remove_consumers(editor(*force), args),
         SharingCommand::Unexport { name, force } => {
-            if !force {
-                check_dependents(session, name, None)?;
-            }
-            save_or_delete(session, "export", name, None, *force)
+            let editor = editor(*force).check(|| find_dependents(session, name, None))?;
+            editor.save_or_delete("export", name, None)
         }
         SharingCommand::Link(args) => {
             let link = link_request(args);
             for source in &link.sources {
                 namespace::check_referenced_namespace(session, &source.namespace_id)?;
             }
-            save_or_delete(session, "link", &args.record.name, Some(to_json(&link)), args.force)
+            editor(args.force).save_or_delete("link", &args.record.name, Some(to_json(&link)))
         }
-        SharingCommand::Unlink { name } => save_or_delete(session, "link", name, None, false),
+        SharingCommand::Unlink { name } => editor(false).save_or_delete("link", name, None),
         SharingCommand::Sources(selector) => print_sources(session, selector),
+    }
+}
+
+/// Sends the edits of exports and links.
+struct Editor<'a> {
+    session: &'a Session,
+    on_risk: OnRisk,
+    is_forced: bool,
+}
+
+impl Editor<'_> {
+    /// Forces the edit if `find_risk` finds one that the user accepts at the terminal. A script
+    /// gets an error instead of a warning, because every release has rejected these edits.
+    fn check(
+        self,
+        find_risk: impl FnOnce() -> Result<Option<String>, Error>,
+    ) -> Result<Self, Error> {
+        let risk = if self.is_forced { None } else { find_risk()? };
+        let Some(risk) = risk else { return Ok(self) };
+
+        let on_risk = if self.on_risk == OnRisk::Ask { OnRisk::Ask } else { OnRisk::Refuse };
+        on_risk.confirm(&risk, "use --force")?;
+        Ok(Self { is_forced: true, ..self })
+    }
+
+    /// Saves an export or link, or deletes it if `body` is `None`.
+    fn save_or_delete(&self, side: &str, name: &str, body: Option<Value>) -> Result<(), Error> {
+        let Self { session, on_risk, is_forced } = *self;
+        let path = format!("{PATH}/{side}");
+        let pairs = [("namespaceId", &*session.namespace), ("name", name)];
+        let verb = if body.is_some() { "save" } else { "delete" };
+
+        let result =
+            on_risk.send_edit(&session.client, is_forced, &pairs, &|http, query| match &body {
+                Some(body) => http.send_json(Method::Put, &path, query, &body.to_string()),
+                None => http.json(Method::Delete, &path, query, &[]),
+            });
+        result.map_err(|error| error.context(format_args!("failed to {verb} {side} {name}")))?;
+
+        let json = json!({ "type": side, "name": name, "result": format!("{verb}d") });
+        session.output.print(&json, || format!("{verb}d {side} {name}\n"))
+    }
+
+    /// Adds the consumers with `Method::Post`, or removes them with `Method::Delete`.
+    fn change_consumers(&self, method: Method, args: &ConsumerArgs) -> Result<(), Error> {
+        let Self { session, on_risk, is_forced } = *self;
+        let (name, consumers) = (&*args.name, args.consumers.join(","));
+        let path = format!("{PATH}/export/consumers");
+        let pairs =
+            [("namespaceId", &*session.namespace), ("name", name), ("consumers", &consumers)];
+
+        let result = on_risk.send_edit(&session.client, is_forced, &pairs, &|http, query| {
+            http.json(method, &path, query, &[])
+        });
+        result.map_err(|error| error.context(format_args!("failed to save export {name}")))?;
+
+        let json = json!({ "type": "export", "name": name, "result": "saved" });
+        session.output.print(&json, || format!("saved export {name}\n"))
     }
 }
 
@@ -74,44 +132,20 @@ fn allows(consumers: &[String], namespace: &str) -> bool {
     consumers.iter().any(|consumer| pattern::matches(consumer, namespace))
 }
 
-fn remove_consumers(session: &Session, args: &ConsumerArgs, force: bool) -> Result<(), Error> {
-    let all = fetch_sharing_records(session)?;
+fn remove_consumers(editor: Editor<'_>, args: &ConsumerArgs) -> Result<(), Error> {
+    let all = fetch_sharing_records(editor.session)?;
     let old = all.exports.iter().find(|it| it.rule.name == args.name);
     let mut remaining = old.map(|old| old.consumers.clone()).unwrap_or_default();
     remaining.retain(|consumer| !args.consumers.contains(consumer));
-    if let Some(old) = old.filter(|_| !force) {
-        let is_removed = |role: &str| args.consumers.contains(&format!("{ROLE_PREFIX}{role}"));
-        check_remaining_roles(old, |role| !is_removed(role))?;
-        check_remaining_consumers(old, &remaining)?;
-    }
 
-    change_consumers(session, Method::Delete, args, force)?;
+    let remains = |role: &str| !args.consumers.contains(&format!("{ROLE_PREFIX}{role}"));
+    let risk = old.and_then(|old| describe_loss(old, &remaining, remains));
+    editor.check(|| Ok(risk))?.change_consumers(Method::Delete, args)?;
+
     for consumer in args.consumers.iter().filter(|it| allows(&remaining, it)) {
         note(&format!("warning: a pattern of export {} still matches {consumer}", args.name));
     }
     Ok(())
-}
-
-/// Adds the consumers with `Method::Post`, or removes them with `Method::Delete`.
-fn change_consumers(
-    session: &Session,
-    method: Method,
-    args: &ConsumerArgs,
-    force: bool,
-) -> Result<(), Error> {
-    let (name, consumers) = (&*args.name, args.consumers.join(","));
-    let pairs = [
-        ("namespaceId", &*session.namespace),
-        ("name", name),
-        ("consumers", &consumers),
-        ("force", &force.to_string()),
-    ];
-    let path = format!("{PATH}/export/consumers");
-    let result = session.client.call(|http| http.json(method, &path, &pairs, &[]));
-    result.map_err(|error| error.context(format_args!("failed to save export {name}")))?;
-
-    let json = json!({ "type": "export", "name": name, "result": "saved" });
-    session.output.print(&json, || format!("saved export {name}\n"))
 }
 
 fn kind_and_pattern(selector: &ResourceSelector) -> (String, String) {
@@ -148,68 +182,44 @@ fn namespaced_name(link: &DependentLink) -> String {
     format!("{}/{}", link.namespace_id, link.name)
 }
 
-/// Fails if replacing the export `name` with `new` could break the links that use it. The server
-/// checks this too, except in nacre 0.3.
-fn check_dependents(
+/// Describes the links or sites that replacing the export `name` with `new` could break.
+fn find_dependents(
     session: &Session,
     name: &str,
     new: Option<&ExportRequest>,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let all = fetch_sharing_records(session)?;
-    let Some(old) = all.exports.iter().find(|it| it.rule.name == name) else { return Ok(()) };
+    let Some(old) = all.exports.iter().find(|it| it.rule.name == name) else { return Ok(None) };
 
     let covering = new.filter(|new| {
         let patterns = [(&new.group_name, &old.rule.group_name), (&new.pattern, &old.rule.pattern)];
         new.kind == old.rule.kind && patterns.iter().all(|(new, old)| new == old || *new == "*")
     });
 
-    check_remaining_roles(old, |role| {
-        covering.is_some_and(|it| it.roles.iter().any(|it| it == role))
-    })?;
-    check_remaining_consumers(old, covering.map_or(&[], |new| &new.consumers))
+    let remains = |role: &str| covering.is_some_and(|it| it.roles.iter().any(|it| it == role));
+    Ok(describe_loss(old, covering.map_or(&[], |new| &new.consumers), remains))
 }
 
-/// Fails if a role of `old` does not remain, because the mirrors of its site would be emptied.
-fn check_remaining_roles(old: &Export, remains: impl Fn(&str) -> bool) -> Result<(), Error> {
-    let Some(role) = old.roles.iter().find(|role| !remains(role)) else { return Ok(()) };
-    Err(Error::Input(format!(
-        "sites with the role {role} may mirror export {}, and would lose their copies; use --force",
-        old.rule.name
-    )))
-}
-
-/// Fails if a link that uses `old` is in a namespace that `consumers` does not allow.
-fn check_remaining_consumers(old: &Export, consumers: &[String]) -> Result<(), Error> {
-    let is_lost = |link: &&DependentLink| !allows(consumers, &link.namespace_id);
-    let affected: Vec<_> = old.dependents.iter().filter(is_lost).map(namespaced_name).collect();
-    if affected.is_empty() {
-        return Ok(());
-    }
-    let (name, links) = (&old.rule.name, affected.join(", "));
-    Err(Error::Input(format!(
-        "these links use export {name} and may lose their source: {links}; use --force"
-    )))
-}
-
-/// Saves an export or link, or deletes it if `body` is `None`.
-fn save_or_delete(
-    session: &Session,
-    side: &str,
-    name: &str,
-    body: Option<Value>,
-    force: bool,
-) -> Result<(), Error> {
-    let path = format!("{PATH}/{side}");
-    let pairs =
-        [("namespaceId", &*session.namespace), ("name", name), ("force", &force.to_string())];
-    let verb = if body.is_some() { "save" } else { "delete" };
-    let result = session.client.call(|http| match &body {
-        Some(body) => http.send_json(Method::Put, &path, &pairs, &body.to_string()),
-        None => http.json(Method::Delete, &path, &pairs, &[]),
+/// Names the roles of `old` that do not remain, and its links that `consumers` does not allow.
+fn describe_loss(
+    old: &Export,
+    consumers: &[String],
+    remains: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let name = &old.rule.name;
+    let sites = old.roles.iter().filter(|role| !remains(role)).map(|role| {
+        format!("sites with the role {role} may mirror export {name}, and would lose their copies")
     });
-    result.map_err(|error| error.context(format_args!("failed to {verb} {side} {name}")))?;
-    let json = json!({ "type": side, "name": name, "result": format!("{verb}d") });
-    session.output.print(&json, || format!("{verb}d {side} {name}\n"))
+    let mut losses = Vec::from_iter(sites);
+
+    let is_lost = |link: &&DependentLink| !allows(consumers, &link.namespace_id);
+    let links =
+        Vec::from_iter(old.dependents.iter().filter(is_lost).map(namespaced_name)).join(", ");
+    if !links.is_empty() {
+        losses.push(format!("these links use export {name} and may lose their source: {links}"));
+    }
+
+    (!losses.is_empty()).then(|| losses.join("; "))
 }
 
 fn format_source(source: &Source) -> String {

@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::http::{Method, Pair};
 use crate::output::{Output, format_time, pluralize, table};
+use crate::risk::OnRisk;
 use nacre_messages::sites::{
     FailoverCheck, Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites,
 };
@@ -12,7 +13,7 @@ use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::path::Path;
 
 const PATH: &str = "/v3/console/core";
@@ -25,6 +26,7 @@ pub fn run(
     output: Output,
     command: &SiteCommand,
     read_text: ReadText,
+    on_risk: OnRisk,
 ) -> Result<u8, Error> {
     let (noun, name, result) = match command {
         SiteCommand::List => return print_list(client, output),
@@ -33,12 +35,7 @@ pub fn run(
         SiteCommand::Disable(args) => ("instance", put_instance(client, args, false)?, "disabled"),
         SiteCommand::Enable(args) => ("instance", put_instance(client, args, true)?, "enabled"),
         SiteCommand::Add(args) => {
-            put(
-                client,
-                "site",
-                &[("name", &args.name)],
-                &to_json(&site_request(args, read_text)?),
-            )?;
+            put_site(client, &args.name, &site_request(args, read_text)?)?;
             ("site", args.name.clone(), "saved")
         }
         SiteCommand::Remove { name } => {
@@ -48,8 +45,7 @@ pub fn run(
         SiteCommand::Mirror(args) => {
             let (site, source) = &args.source;
             let local = args.local.clone().unwrap_or_else(|| format!("{site}-{source}"));
-            let pairs = [("namespaceId", &*local), ("force", &args.force.to_string())];
-            put(client, "mirror", &pairs, &to_json(&mirror_request(args)?))?;
+            put_mirror(client, &local, args, on_risk)?;
             ("mirror", local, "saved")
         }
         SiteCommand::Unmirror { mirror, force } => {
@@ -76,13 +72,18 @@ pub fn run(
     output.print(&json, || format!("{result} {noun} {name}\n")).map(|()| SUCCESS)
 }
 
-/// The first pair names the record.
-fn put(client: &Client, route: &str, pairs: &[Pair<'_>], body: &Value) -> Result<(), Error> {
-    let (path, body) = (format!("{PATH}/{route}"), body.to_string());
-    let result = client.call(|http| http.send_json(Method::Put, &path, pairs, &body));
-    result
-        .map(drop)
-        .map_err(|error| error.context(format_args!("failed to save {route} {}", pairs[0].1)))
+fn put_site(client: &Client, name: &str, request: &SiteRequest) -> Result<(), Error> {
+    let (path, body) = (format!("{PATH}/site"), to_json(request).to_string());
+    let result = client.call(|http| http.send_json(Method::Put, &path, &[("name", name)], &body));
+    result.map(drop).map_err(|error| error.context(format_args!("failed to save site {name}")))
+}
+
+fn put_mirror(client: &Client, id: &str, args: &MirrorArgs, on_risk: OnRisk) -> Result<(), Error> {
+    let (path, body) = (format!("{PATH}/mirror"), to_json(&mirror_request(args)?).to_string());
+    let result = on_risk.send_edit(client, args.force, &[("namespaceId", id)], &|http, query| {
+        http.send_json(Method::Put, &path, query, &body)
+    });
+    result.map_err(|error| error.context(format_args!("failed to save mirror {id}")))
 }
 
 fn send(client: &Client, method: Method, route: &str, pairs: &[Pair<'_>]) -> Result<(), Error> {

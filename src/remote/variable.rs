@@ -9,10 +9,21 @@ pub const TOKEN: &str = "NACRE_TOKEN";
 pub const NAMESPACE: &str = "NACRE_NAMESPACE";
 pub const CONTEXT: &str = "NACRE_CONTEXT";
 pub const CONTEXTS_FILE: &str = "NACRE_CONTEXTS_FILE";
+pub const ON_RISK: &str = "NACRE_ON_RISK";
 
 /// All client environment variables. A server that inherits them does not report them as unknown.
-pub const ALL: [&str; 9] =
-    [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE, CONTEXT, CONTEXTS_FILE];
+pub const ALL: [&str; 10] = [
+    SERVER,
+    CONTEXT_PATH,
+    CA_FILE,
+    USER,
+    PASSWORD,
+    TOKEN,
+    NAMESPACE,
+    CONTEXT,
+    CONTEXTS_FILE,
+    ON_RISK,
+];
 
 pub type Environment = [(String, String)];
 

@@ -6,14 +6,34 @@ use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, binary};
 use nacre_testkit::wait::until;
 use serde_json::Value;
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+
+/// Runs a command on a pseudo-terminal, types the first argument if the command asks a question,
+/// and prints the screen to standard error.
+const TERMINAL_SCRIPT: &str = r#"
+import contextlib, os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0:
+    os.execvp(sys.argv[2], sys.argv[2:])
+screen = b''
+with contextlib.suppress(OSError):
+    while chunk := os.read(terminal, 1024):
+        screen += chunk
+        if screen.endswith(b'[y/N] '):
+            os.write(terminal, sys.argv[1].encode() + b'\n')
+sys.stderr.buffer.write(screen)
+sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+"#;
 
 #[derive(Clone)]
 pub struct Cli {
     home: Directory,
     environment: Vec<(String, String)>,
+    /// The command that runs `nacre`, if any.
+    wrapper: Vec<OsString>,
 }
 
 pub struct Output {
@@ -29,14 +49,27 @@ pub struct RunningCommand {
 
 impl Cli {
     pub fn new(addresses: &str) -> Self {
-        Self { home: Directory::new("cli"), environment: Vec::new() }.env("NACRE_SERVER", addresses)
+        Self { home: Directory::new("cli"), environment: Vec::new(), wrapper: Vec::new() }
+            .env("NACRE_SERVER", addresses)
     }
 
     /// A copy with the same working directory and one more environment variable.
     pub fn env(&self, name: &str, value: &str) -> Self {
         let mut environment = self.environment.clone();
         environment.push((name.to_owned(), value.to_owned()));
-        Self { home: self.home.clone(), environment }
+        Self { environment, ..self.clone() }
+    }
+
+    /// A copy that passes its commands as arguments to `wrapper`.
+    pub fn wrapped(&self, wrapper: &[&str]) -> Self {
+        let mut copy = self.env("PATH", &std::env::var("PATH").expect("PATH"));
+        copy.wrapper.extend(wrapper.iter().map(OsString::from));
+        copy
+    }
+
+    /// A copy whose commands run at a terminal, where the user gives `answer` to a question.
+    pub fn at_terminal(&self, answer: &str) -> Self {
+        self.wrapped(&["python3", "-c", TERMINAL_SCRIPT, answer])
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -56,7 +89,10 @@ impl Cli {
         let logs = Directory::new("output");
         let path = |name| logs.path().join(name);
         fs::write(path("stdin"), input).unwrap();
-        let child = Command::new(binary())
+
+        let program = [self.wrapper.clone(), vec![binary().into()]].concat();
+        let child = Command::new(&program[0])
+            .args(&program[1..])
             .args(line.split(' '))
             .current_dir(self.home.path())
             .env_clear()
@@ -103,6 +139,10 @@ impl Cli {
 }
 
 impl RunningCommand {
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     pub fn output(&self) -> Output {
         let read = |name| fs::read_to_string(self.logs.path().join(name)).unwrap();
         Output { stdout: read("stdout"), stderr: read("stderr") }

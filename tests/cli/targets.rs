@@ -30,32 +30,12 @@ fn lock_and_agent_use_the_server_and_login_of_the_context() {
 }
 
 #[test]
-fn commands_that_replace_data_use_no_default_directory() {
+fn a_named_directory_needs_no_data_to_replace() {
     let (server, cli) = start();
     server.run_command(&["backup", cli.path("saved").to_str().unwrap()]).expect_ok();
-
-    for line in ["restore --replace saved", "cluster reset", "cluster recover"] {
-        cli.fails(2, line, "specify --data");
-    }
-    assert!(!cli.path("data").exists());
 
     cli.fails(0, "restore --replace saved --data one", "one has no data to replace");
     cli.env("NACRE_DATA", "two").ok("restore --replace saved");
     cli.write("node.properties", "nacre.data=three");
     cli.ok("restore --replace saved --config node.properties");
-}
-
-#[test]
-fn commands_that_delete_in_bulk_use_no_default_server() {
-    let cli = Cli::new("");
-    cli.write("configs.zip", "");
-    for line in [
-        "namespace delete a",
-        "config apply . --prune",
-        "site unmirror a",
-        "import configs.zip --conflict overwrite",
-    ] {
-        // Should the check be lost, the unusable files still prevent a request.
-        cli.fails(2, &format!("{line} --token-file missing"), "uses no default server");
-    }
 }

@@ -10,6 +10,8 @@ use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_remote::args::ConnectionArgs;
 use nacre_remote::client::parse_servers;
 use nacre_remote::http::MIGRATION_USER_AGENT;
+use nacre_remote::output::note;
+use nacre_remote::risk::OnRisk;
 use nacre_remote::variable::{self, get_variable};
 use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::TrustRoots;
@@ -146,15 +148,20 @@ impl SourceAccess {
 }
 
 impl TargetAccess {
-    /// Fails if the new server would be the default one.
-    pub fn require_server(&self, environment: &EnvVars) -> Result<(), Error> {
+    /// Applies `--on-risk` if the new server would be the default one.
+    pub fn confirm_default_server(
+        &self,
+        flag: Option<OnRisk>,
+        environment: &EnvVars,
+    ) -> Result<(), Error> {
         if self.to.is_some() {
             return Ok(());
         }
 
         let options = ConnectionArgs { context: self.context.clone(), ..ConnectionArgs::default() };
-        let checked =
-            context::resolve(&options, environment).and_then(|it| it.require_server("--to"));
+        let checked = OnRisk::select(flag, environment).and_then(|on_risk| {
+            context::resolve(&options, environment)?.confirm_default_server("--to", on_risk)
+        });
         checked.map_err(|error| Error::cannot_run(error.to_string()))
     }
 
@@ -190,6 +197,9 @@ impl TargetAccess {
 
         let (servers, trust) = parse_servers(&options, &resolved.environment)?;
         (target.address, target.trust) = (servers[0].url(), trust);
+        if resolved.name.is_none() {
+            note(&format!("using NACRE_SERVER ({}) as the new server", target.address));
+        }
 
         if matches!(target.login, Auth::None) {
             target.login = remote::resolve_login(&options, false, &resolved.environment)?;

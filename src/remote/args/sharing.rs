@@ -113,7 +113,7 @@ pub struct LinkArgs {
     /// Supply configs even if an approval policy of this namespace covers them
     #[arg(long, requires = "comment", conflicts_with = "service")]
     pub bypass_approval: bool,
-    /// Proceed even if a mirror's origin has no matching export yet
+    /// Do not ask or warn if a mirror's origin has no matching export yet
     #[arg(long)]
     pub force: bool,
 }

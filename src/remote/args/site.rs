@@ -119,7 +119,7 @@ pub struct MirrorArgs {
     /// Maximum size of the mirror's instances, and again of its configs [default: 256]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     pub quota_mib: Option<u32>,
-    /// Proceed even if --to omits a namespace whose links use the mirror
+    /// Do not ask or warn if --to omits a namespace whose links use the mirror
     #[arg(long)]
     pub force: bool,
 }

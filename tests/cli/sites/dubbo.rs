@@ -42,7 +42,8 @@ fn only_the_metadata_of_shared_applications_crosses_and_is_not_delayed() {
     let link = "sharing link shop --service * --dubbo --from";
     shanghai.cli.fails(2, &export.replace("-g *", "--dubbo"), "for other groups too");
     shanghai.cli.ok(export);
-    shanghai.cli.fails(2, &format!("{link} prod"), "does not export the Dubbo metadata");
+    let refusing = shanghai.cli.env("NACRE_ON_RISK", "refuse");
+    refusing.fails(2, &format!("{link} prod"), "does not export the Dubbo metadata");
     shanghai.cli.ok(&format!("{link} prod --force"));
     assert_eq!(read(&shanghai, "public", REVISION, "shop-a"), None);
 
@@ -74,12 +75,12 @@ fn only_the_metadata_of_shared_applications_crosses_and_is_not_delayed() {
     nacre_testkit::grpc::expect_push(&listener, "ConfigChangeNotifyRequest");
 
     let narrower = format!("{export} --dubbo --interfaces demo.Order*");
-    shanghai.cli.fails(5, &narrower, "link public/shop");
+    refusing.fails(5, &narrower, "link public/shop");
     shanghai.cli.ok(&format!("{narrower} --force"));
     assert_eq!(read(&shanghai, "public", "mapping", "demo.API"), None);
     until("the mapping is gone", || read(&beijing, MIRROR, "mapping", "demo.API").is_none());
 
-    shanghai.cli.fails(5, export, "link public/shop");
+    refusing.fails(5, export, "link public/shop");
     shanghai.cli.ok(&format!("{export} --force"));
     assert_eq!(read(&shanghai, "public", REVISION, "shop-a"), None);
     until("the copy is gone", || read(&beijing, MIRROR, REVISION, "shop-a").is_none());

@@ -132,11 +132,19 @@ fn the_check_covers_queries_and_local_instances_that_stay_listed() {
 }
 
 #[test]
-fn an_edit_that_cuts_off_a_link_or_a_site_needs_force() {
+fn an_edit_that_cuts_off_a_link_or_a_site_can_be_refused() {
     let (shanghai, beijing) = start_pair();
-    beijing.cli.fails(5, "site mirror shanghai/prod --to public", "link prod/failover");
-    beijing.cli.ok("site mirror shanghai/prod --to prod,public");
+    let narrow = "site mirror shanghai/prod --to public";
+    beijing.cli.fails(5, &format!("{narrow} --on-risk refuse"), "link prod/failover");
+    beijing.cli.at_terminal("n").fails(2, narrow, "nacre: link prod/failover would lose");
     assert_eq!(beijing.ports("prod", "orders"), [1]);
+
+    for cli in [beijing.cli.clone(), beijing.cli.at_terminal("y")] {
+        cli.fails(0, narrow, "link prod/failover");
+        until("the link is cut off", || beijing.ports("prod", "orders").is_empty());
+        beijing.cli.ok("site mirror shanghai/prod --to prod,public");
+        until("the link works", || beijing.ports("prod", "orders") == [1]);
+    }
 
     shanghai.cli.ok("sharing add-consumer failover public -n prod");
     shanghai.cli.ok("sharing link l --service orders --from prod");
@@ -146,14 +154,14 @@ fn an_edit_that_cuts_off_a_link_or_a_site_needs_force() {
         "kind": "service", "groupName": "*", "pattern": "o*",
         "consumers": ["public"], "roles": ["site-beijing"],
     });
+    let query = "namespaceId=prod&name=failover&force=false";
     for api in ["admin", "console"] {
         for (method, route, loser) in [
             ("PUT", "?", "site role site-beijing would"),
             ("DELETE", "?", "link public/l, site role"),
             ("DELETE", "/consumers?consumers=public&", "link public/l would"),
         ] {
-            let target =
-                format!("/nacos/v3/{api}/core/sharing/export{route}namespaceId=prod&name=failover");
+            let target = format!("/nacos/v3/{api}/core/sharing/export{route}{query}");
             let response = request(&shanghai.server, method, &target)
                 .header("content-type", "application/json")
                 .body(narrower.to_string())
@@ -166,7 +174,7 @@ fn an_edit_that_cuts_off_a_link_or_a_site_needs_force() {
     shanghai
         .cli
         .ok("sharing export new -n prod -g * --service * --to public --to-role site-beijing");
-    shanghai.send_ok("DELETE", "/v3/admin/core/sharing/export?namespaceId=prod&name=failover");
+    shanghai.send_ok("DELETE", &format!("/v3/admin/core/sharing/export?{query}"));
 }
 
 #[test]
@@ -180,8 +188,11 @@ fn a_link_is_compared_with_the_exports_of_the_origin() {
         format!("link prod/failover: {problem}")
     );
     beijing.cli.fails(0, "sharing list -n prod", problem);
-    beijing.cli.fails(2, &format!("{LINK} -g * --service *"), problem);
-    beijing.cli.ok(&format!("{LINK} -g * --service * --force"));
+    let link = format!("{LINK} -g * --service *");
+    beijing.cli.fails(2, &format!("{link} --on-risk refuse"), problem);
+    beijing.cli.at_terminal("y").fails(0, &link, &format!("{problem}. Continue?"));
+    beijing.cli.fails(0, &link, &format!("warning: {problem}"));
+    beijing.cli.ok(&format!("{link} --force"));
 
     shanghai.cli.ok("sharing add-consumer failover role:site-beijing -n prod");
     beijing.wait_for_state("current");

@@ -88,6 +88,28 @@ async function services({
   await see("No links");
 }
 
+async function unexportedLink({ page, open, see, click, fill, submit }) {
+  await open("#/ns/base/sharing");
+  await click("Create export");
+  await fill("Name", "all-services");
+  await fill("Service name", "*");
+  await click("dev-ann", "checkbox");
+  await submit("Save");
+  await click("dev-ann", "link");
+  await click("Link all-services");
+  await click("Include Dubbo metadata", "checkbox");
+
+  const question = page.getByRole("dialog", { name: "Save anyway?" });
+  await click("Save");
+  await question.getByText("does not export the Dubbo metadata").waitFor();
+  await question.getByRole("button", { name: "Cancel" }).click();
+  await question.waitFor({ state: "detached" });
+
+  await click("Save");
+  await question.getByRole("button", { name: "Save" }).click();
+  await see("Not exported");
+}
+
 async function configs({
   page,
   server,
@@ -154,5 +176,6 @@ const journey = (steps) => ({ run: async (tab) => steps(await setUp(tab)) });
 
 module.exports = {
   "services are exported, linked and withdrawn": journey(services),
+  "a link that its source cannot supply is saved after a question": journey(unexportedLink),
   "deleting a configuration activates its source, which can be overridden": journey(configs),
 };

@@ -3,7 +3,7 @@
 use super::{coverage, namespace_param};
 use crate::http_api::input::Input;
 use crate::http_api::namespace::sites::gather_sites;
-use crate::http_api::{Api, CallError, identity, unexpected_result};
+use crate::http_api::{Api, CallError, Outcome, identity, unexpected_result};
 use crate::names;
 use bytes::Bytes;
 use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
@@ -49,7 +49,7 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
     })
 }
 
-pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn put_export(api: &Api, input: &Input<'_>) -> Outcome {
     let body: ExportRequest = input.json_body()?;
     let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
     let namespaces = body.consumers.iter().flat_map(|it| names::split(it)).map(str::to_owned);
@@ -66,15 +66,15 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_edit(api, input, Edit::PutExport { export }).await
 }
 
-pub async fn add_consumers(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn add_consumers(api: &Api, input: &Input<'_>) -> Outcome {
     change_consumers(api, input, input.required("consumers")?, "").await
 }
 
-pub async fn remove_consumers(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn remove_consumers(api: &Api, input: &Input<'_>) -> Outcome {
     change_consumers(api, input, "", input.required("consumers")?).await
 }
 
-async fn change_consumers(api: &Api, input: &Input<'_>, added: &str, removed: &str) -> JsonResult {
+async fn change_consumers(api: &Api, input: &Input<'_>, added: &str, removed: &str) -> Outcome {
     let change = ConsumerChange {
         namespace: namespace_param(input)?.to_owned(),
         name: input.required("name")?.to_owned(),
@@ -86,7 +86,7 @@ async fn change_consumers(api: &Api, input: &Input<'_>, added: &str, removed: &s
     commit_edit(api, input, Edit::ChangeConsumers { change }).await
 }
 
-pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn put_link(api: &Api, input: &Input<'_>) -> Outcome {
     let body: LinkRequest = input.json_body()?;
     let mode = body.mode.map_or(Some(Mode::Fallback), |mode| Mode::from_name(&mode));
     let sources = body.sources.into_iter().map(|source| LinkSource {
@@ -106,13 +106,13 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_edit(api, input, Edit::PutLink { link }).await
 }
 
-pub async fn delete_export_or_link(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
+pub async fn delete_export_or_link(api: &Api, input: &Input<'_>, side: Side) -> Outcome {
     let (namespace, name) =
         (namespace_param(input)?.to_owned(), input.required("name")?.to_owned());
     commit_edit(api, input, Edit::Delete { side, namespace, name }).await
 }
 
-async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
+async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> Outcome {
     if api.info.database.is_some() {
         return Err(CallError::invalid(
             "exports and links require the embedded store, not an external database",
@@ -137,22 +137,12 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     let revision =
         revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
 
-    // The command-line client of nacre 0.3 checks exports itself, and does not send its `--force`.
-    // It does not know that it would drop their Dubbo metadata.
-    let force = input.flag("force")?;
-    let (side, namespace, name) = edit.target_record();
-    let rules = api.tables.sharing().rules();
-    let old = rules.exports_of(namespace).iter().find(|it| it.header.name == name);
-    let replaces_dubbo =
-        matches!(edit, Edit::PutExport { .. }) && old.is_some_and(|it| it.includes_dubbo.0);
-    let is_checked = force.is_none() && input.agent == "nacre-cli" && !replaces_dubbo;
-
     // A request to create an export replaces none.
-    let is_exempt = side == Side::Export && (revision == Some(0) || is_checked);
-    if force != Some(true) && !is_exempt {
-        coverage::check_edit(api, &edit).await?;
-    }
-    commit_sharing_command(api, sharing::edit_command(revision, edit)).await
+    let is_new_export = edit.target_record().0 == Side::Export && revision == Some(0);
+    let risk = async { if is_new_export { None } else { coverage::find_risk(api, &edit).await } };
+
+    let command = sharing::edit_command(revision, edit.clone());
+    coverage::commit_with_risk(input, risk, commit_sharing_command(api, command)).await
 }
 
 /// Commits an edit of an export, link, site or mirror.

@@ -4,7 +4,7 @@
 use super::{dependent_links, local_status};
 use crate::http_api::input::Input;
 use crate::http_api::namespace::sharing::{commit_sharing_command, coverage, user_name};
-use crate::http_api::{Api, CallError};
+use crate::http_api::{Api, CallError, Outcome};
 use crate::names;
 use crate::sites::Origin;
 use nacre_messages::sites::{MirrorRequest, MirrorStatus, SiteRequest};
@@ -208,7 +208,7 @@ async fn commit_mirror(api: &Api, input: &Input<'_>, mirror: Mirror) -> JsonResu
     commit_sharing_command(api, edit_command(&SiteEdit::PutMirror { mirror })).await
 }
 
-pub async fn put_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn put_mirror(api: &Api, input: &Input<'_>) -> Outcome {
     check_store(api)?;
     let namespace = input.required("namespaceId")?.trim();
     let body: MirrorRequest = input.json_body()?;
@@ -232,11 +232,10 @@ pub async fn put_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
         mirror.cluster_names = names.collect();
     }
 
-    if input.flag("force")? != Some(true) && mirror.revision > 0 {
-        let rules = api.tables.sharing().rules();
-        coverage::check_dependents(&rules, namespace, &Vec::from_iter(&mirror.exports()))?;
-    }
-    commit_mirror(api, input, mirror).await
+    let rules = api.tables.sharing().rules();
+    let risk = coverage::find_dependents(&rules, namespace, &Vec::from_iter(&mirror.exports()))
+        .filter(|_| mirror.revision > 0);
+    coverage::commit_with_risk(input, async { risk }, commit_mirror(api, input, mirror)).await
 }
 
 /// Disables an instance of the origin at this site only, or ends that.

@@ -31,6 +31,7 @@ import {
   isPattern,
   saveRule,
 } from "./api";
+import { sendEdit } from "./risk";
 import { t } from "./texts";
 
 // The server's limits.
@@ -46,9 +47,11 @@ export const Pattern = ({ groupName, pattern }: Pick<Rule, "groupName" | "patter
   </code>
 );
 
-async function save(...request: Parameters<typeof saveRule>) {
-  await saveRule(...request).finally(refreshAll);
-  toast.success(t.saved);
+async function save(...[type, rule, fields, isWarned = false]: Parameters<typeof saveRule>) {
+  const send = (force: boolean) => saveRule(type, rule, fields, force).finally(refreshAll);
+  const isSaved = await sendEdit(send, isWarned);
+  if (isSaved) toast.success(t.saved);
+  return isSaved;
 }
 
 function RuleFields({

@@ -73,6 +73,10 @@ export const t = defineTexts(
     interfaces: "Dubbo interfaces",
     interfacesHint: "Only their mappings are exported. For example: com.shop.*",
     narrowed: "The links and sites that use this export lose what it no longer covers.",
+    saveAnyway: "Save anyway?",
+    cutsOff: "Links or sites that are in use would lose services or configurations.",
+    lacksExport:
+      "A source does not export what this link needs. Clients receive nothing from it yet.",
     readBy: (tokens: string) => `Read by ${tokens}`,
     mode: "Mode",
     modes: {
@@ -182,6 +186,9 @@ export const t = defineTexts(
     interfaces: "Dubbo 接口",
     interfacesHint: "只开放这些接口的映射。例如：com.shop.*",
     narrowed: "使用此开放规则的引用和站点将失去它不再涵盖的内容。",
+    saveAnyway: "仍要保存吗？",
+    cutsOff: "正在使用的引用或站点将失去服务或配置。",
+    lacksExport: "某个来源尚未开放此引用所需的内容，客户端暂时无法从该来源获得它们。",
     readBy: (tokens: string) => `读取方：${tokens}`,
     mode: "模式",
     modes: {

@@ -17,6 +17,7 @@ import {
 } from "@/ui";
 import { allows } from "../sharing/api";
 import { useConsumers } from "../sharing/dialogs";
+import { sendEdit } from "../sharing/risk";
 import {
   type PendingAction,
   applyPending,
@@ -218,21 +219,16 @@ function MirrorDialog({ sites, existing, close }: DialogProps<Mirror>) {
   const id = form.id.trim() || defaultId;
   // The same request would change an existing mirror.
   const isTaken = !existing && me.namespaces.some(({ namespace }) => namespace === id);
+  const request = {
+    site: form.site,
+    sourceNamespaceId: source,
+    consumers,
+    delaySeconds: Number(form.delay),
+    clusterNames,
+    quotaBytes: form.quota ? Math.round(Number(form.quota) * MIB) : undefined,
+  };
   const submit = () =>
-    save(
-      putMirror(
-        id,
-        {
-          site: form.site,
-          sourceNamespaceId: source,
-          consumers,
-          delaySeconds: Number(form.delay),
-          clusterNames,
-          quotaBytes: form.quota ? Math.round(Number(form.quota) * MIB) : undefined,
-        },
-        lostLinks.length > 0,
-      ),
-    );
+    sendEdit((force) => save(putMirror(id, request, force)), lostLinks.length > 0);
   return (
     <FormDialog
       wide

@@ -1,0 +1,102 @@
+//! What a command does before a step that may be a mistake, such as a deletion on a server that
+//! nobody has named. Scripts of earlier releases rely on these steps, so by default they proceed.
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::http::{HttpClient, HttpError, Pair};
+use crate::output::note;
+use crate::variable::{self, Environment};
+use clap::ValueEnum;
+use nacre_runtime::escape;
+use serde_json::Value;
+use std::io::{self, IsTerminal};
+
+/// Part of every error with which a server rejects an edit that `force=true` would permit.
+const FORCE_ADVICE: &str = "or use --force";
+
+/// The response to a risk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OnRisk {
+    Ask,
+    Warn,
+    Refuse,
+}
+
+impl OnRisk {
+    /// Selects the response from the flag or the variable. Without a terminal, `Ask` becomes `Warn`.
+    ///
+    /// # Errors
+    /// The variable has an invalid value.
+    pub fn select(flag: Option<Self>, environment: &Environment) -> Result<Self, Error> {
+        let selected = match (flag, variable::get_variable(environment, variable::ON_RISK)) {
+            (Some(flag), _) => flag,
+            (None, None) => Self::Ask,
+            (None, Some(text)) => Self::from_str(text, false).map_err(|_| {
+                Error::Input(format!("invalid {}: expected ask, warn or refuse", variable::ON_RISK))
+            })?,
+        };
+
+        let has_terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
+        Ok(if selected == Self::Ask && !has_terminal { Self::Warn } else { selected })
+    }
+
+    /// Succeeds if the command may proceed despite `risk`. `remedy` says how to avoid it.
+    pub fn confirm(self, risk: &str, remedy: &str) -> Result<(), Error> {
+        match self {
+            Self::Ask => ask(risk),
+            Self::Warn => {
+                note(&format!("warning: {risk}; {remedy}"));
+                Ok(())
+            }
+            Self::Refuse => Err(Error::Input(format!("refused: {risk}; {remedy}"))),
+        }
+    }
+
+    /// Sends an edit whose risk only the server knows. `request` gets the query to use: `pairs`,
+    /// and the parameter `force` if the server is not to proceed with a warning.
+    pub(crate) fn send_edit(
+        self,
+        client: &Client,
+        is_forced: bool,
+        pairs: &[Pair<'_>],
+        request: &dyn Fn(&HttpClient, &[Pair<'_>]) -> Result<Value, HttpError>,
+    ) -> Result<(), Error> {
+        let send = |force: Option<&str>| {
+            let mut query = pairs.to_vec();
+            query.extend(force.map(|value| ("force", value)));
+            client.call(|http| request(http, &query)).map(drop)
+        };
+
+        match self {
+            _ if is_forced => send(Some("true")),
+            Self::Warn => send(None),
+            Self::Refuse => send(Some("false")),
+            Self::Ask => send(Some("false")).or_else(|error| {
+                ask(risk_in_refusal(&error).ok_or_else(|| error.clone())?)?;
+                send(Some("true"))
+            }),
+        }
+    }
+}
+
+/// The middle of `HTTP 409: RISK: ADVICE`, if the advice is to force the edit.
+fn risk_in_refusal(error: &Error) -> Option<&str> {
+    let (Error::Conflict(text) | Error::Request(text)) = error else { return None };
+    let (_status, message) = text.split_once(": ")?;
+    let (risk, advice) = message.rsplit_once(": ")?;
+    advice.contains(FORCE_ADVICE).then_some(risk)
+}
+
+/// Asks at the terminal. Any answer but yes cancels the command.
+fn ask(risk: &str) -> Result<(), Error> {
+    eprint!("nacre: {}. Continue? [y/N] ", escape::one_line(risk));
+
+    let mut answer = String::new();
+    let read = io::stdin().read_line(&mut answer);
+    read.map_err(|error| Error::Input(format!("failed to read the answer: {error}")))?;
+
+    match answer.trim().to_ascii_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(Error::Input("cancelled; nothing was changed".to_owned())),
+    }
+}
