@@ -97,7 +97,10 @@ impl Cluster {
         let verdict = if is_healthy { "yes" } else { "no" };
         let series = "nacre_cluster_healthy{verdict=\"yes\"}";
         let observers: [(&str, &dyn Fn() -> bool); 8] = [
-            ("local status", &|| self.bed[local].status().code == Some(exit)),
+            ("local status", &|| {
+                let command = &mut self.bed[local].command(&["status", "--on-risk", "refuse"]);
+                tool::run(command).exit == exit
+            }),
             ("local cluster status", &|| {
                 self.bed[local].run(&["cluster", "status"]).is_ok() == is_healthy
             }),
@@ -164,10 +167,11 @@ impl Cluster {
         self.bed[FAULTY].settings.push(setting.to_owned());
         self.restart();
         self.expect_fault(FAULTY, reason);
-        wait_until("--ignore-settings ignores nothing else", || {
-            self.bed[FAULTY].run(&["status", "--ignore-settings"]).is_ok()
-                == reason.contains("rolling-change")
-        });
+        for arguments in [&["status"][..], &["status", "--ignore-settings"]] {
+            wait_until("only a rolling change is tolerated", || {
+                self.bed[FAULTY].run(arguments).is_ok() == reason.contains("rolling-change")
+            });
+        }
 
         self.bed[FAULTY].settings.pop();
         self.restart();
@@ -355,6 +359,12 @@ fn cluster_with_an_earlier_release_answers_every_command() {
         for line in CLUSTER_WIDE_COMMANDS.into_iter().chain(["status", "cluster status"]) {
             wait_until(line, || run_remote(&server, &cluster.administrator, line).exit == 0);
         }
-        assert_eq!(run_remote(&server, "", "status").exit, if node == ASKED { 0 } else { 2 });
+
+        // Before 0.4.0, a node shows its health only to an administrator.
+        let address = cluster.bed[node].endpoint().http_address();
+        let has_verdict =
+            request(address, "GET", "/nacos/v3/console/nacre/verdict").send().status == 200;
+        assert!(has_verdict || node == FAULTY);
+        assert_eq!(run_remote(&server, "", "status").exit, if has_verdict { 0 } else { 2 });
     }
 }
