@@ -14,6 +14,9 @@ use std::io::{self, IsTerminal};
 /// Part of every error with which a server rejects an edit that `force=true` would permit.
 const FORCE_ADVICE: &str = "or use --force";
 
+/// Sends an edit with the given query.
+type EditRequest<'a> = &'a dyn Fn(&HttpClient, &[Pair<'_>]) -> Result<Value, HttpError>;
+
 /// The response to a risk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OnRisk {
@@ -59,7 +62,7 @@ impl OnRisk {
         client: &Client,
         is_forced: bool,
         pairs: &[Pair<'_>],
-        request: &dyn Fn(&HttpClient, &[Pair<'_>]) -> Result<Value, HttpError>,
+        request: EditRequest<'_>,
     ) -> Result<(), Error> {
         let send = |force: Option<&str>| {
             let mut query = pairs.to_vec();
