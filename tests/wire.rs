@@ -47,6 +47,7 @@ mod function_mode;
 mod fuzzy_watch;
 mod graceful_stop;
 mod gray_labels;
+mod gray_types;
 mod hand_made;
 mod health_checks;
 mod hooks;

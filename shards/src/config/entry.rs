@@ -4,7 +4,7 @@
 //! HTTP API) unescape it, which takes about 1 µs per KiB.
 
 use crate::config::class::ConfigClass;
-use crate::config::details::{Details, PackedDetails};
+use crate::config::details::{DEFAULT_TYPE, Details, PackedDetails};
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::key::ConfigKey;
@@ -27,6 +27,18 @@ impl Entry {
         let tags = self.formal.as_ref().map_or("", |formal| formal.details().tags);
         ConfigClass::new(self.key.name().group, self.key.name().data_id, tags)
     }
+
+    /// Gives each gray release without a type of its own that of the regular config. Call it before
+    /// the entry is stored or compared. The result is derived and never saved, because a database
+    /// has no column for it and it must follow the regular config.
+    pub(crate) fn inherit_types(&mut self) {
+        for Gray { variant, .. } in &mut self.grays {
+            let Some(fields) = &mut variant.gray_fields else { continue };
+            let has_own_type = variant.details.response_fields().0 != DEFAULT_TYPE;
+            let formal = self.formal.as_ref().filter(|_| !has_own_type);
+            fields.inherited_type = formal.map(|formal| formal.config_type().into());
+        }
+    }
 }
 
 /// One version of a config's content: the regular (formal) one, or a gray (canary) one.
@@ -45,11 +57,13 @@ pub struct Variant {
     gray_fields: Option<Box<GrayFields>>,
 }
 
-/// The `beta` and `tag` fields of a response with a gray variant.
+/// The fields of a response that only a gray release has.
 #[derive(Debug, Clone, PartialEq)]
 struct GrayFields {
     is_beta: bool,
     tag: Option<String>,
+    /// See [`Entry::inherit_types`].
+    inherited_type: Option<Box<str>>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -83,7 +97,7 @@ impl Variant {
         json::write_escaped(&mut escaped, draft.content);
         let gray_fields = |rule: Rule<'_>| {
             let tag = (rule.kind == RuleKind::Tag).then(|| url_encode(rule.expression));
-            Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag })
+            Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag, inherited_type: None })
         };
         Self {
             escaped: escaped.into(),
@@ -100,7 +114,8 @@ impl Variant {
     /// cached: that would add a quarter to the memory of a 1 KiB config, and building it costs far
     /// less than the system calls of a query.
     pub fn response_suffix(&self) -> Vec<u8> {
-        let (config_type, data_key) = self.details.response_fields();
+        let (own_type, data_key) = self.details.response_fields();
+        let config_type = self.inherited_type().unwrap_or(own_type);
         let tag = self.gray_fields.as_ref().and_then(|fields| fields.tag.as_deref());
         let strings_len = data_key.len() + config_type.len();
         let capacity = RESPONSE_SUFFIX_BYTES + strings_len + tag.map_or(0, |tag| tag.len() + 10);
@@ -131,6 +146,16 @@ impl Variant {
         json::unescape(std::str::from_utf8(&self.escaped).expect("written from text"))
     }
 
+    /// The type that clients receive. For a gray release it may differ from the stored one.
+    pub fn config_type(&self) -> &str {
+        self.inherited_type().unwrap_or_else(|| self.details.response_fields().0)
+    }
+
+    fn inherited_type(&self) -> Option<&str> {
+        self.gray_fields.as_ref()?.inherited_type.as_deref()
+    }
+
+    /// The attributes as they are stored.
     pub fn details(&self) -> Details<'_> {
         self.details.unpack()
     }

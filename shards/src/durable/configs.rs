@@ -355,7 +355,8 @@ impl Configs {
     }
 
     /// Replaces a config, or removes it if it has neither regular content nor a gray release.
-    fn store_entry(&mut self, entry: Entry, cx: &mut ApplyContext) {
+    fn store_entry(&mut self, mut entry: Entry, cx: &mut ApplyContext) {
+        entry.inherit_types();
         let name = entry.key.name();
         let is_empty = entry.formal.is_none() && entry.grays.is_empty();
         // With an external database, the configs in the Raft log are not served.

@@ -135,25 +135,29 @@ impl Configs {
         let old = current.as_deref();
         let (old_formal, old_grays) =
             old.map_or((None, &[][..]), |old| (old.formal.as_ref(), &*old.grays));
-        if old_formal == formal.as_ref() && *old_grays == *grays {
+        let key = old.map_or_else(|| key.clone(), |old| old.key.clone());
+        let mut entry = Entry { key, formal, grays };
+        entry.inherit_types();
+
+        let Entry { formal, grays, .. } = &entry;
+        if old_formal == formal.as_ref() && *old_grays == **grays {
             return;
         }
         let md5 = |variant: Option<&Variant>| variant.map(|variant| variant.md5);
         let gray_md5 = |gray: &Gray| gray.variant.md5;
         let same_grays = old_grays.len() == grays.len()
-            && old_grays.iter().zip(&grays).all(|(old, new)| {
+            && old_grays.iter().zip(grays).all(|(old, new)| {
                 (gray_md5(old), &old.name, old.rule()) == (gray_md5(new), &new.name, new.rule())
             });
         let notifies = md5(old_formal) != md5(formal.as_ref()) || !same_grays;
         let existed = old_formal.is_some();
         match (existed, formal.is_some()) {
-            (false, true) => self.counts.increment(key.name().namespace),
-            (true, false) => self.counts.decrement(key.name().namespace),
+            (false, true) => self.counts.increment(entry.key.name().namespace),
+            (true, false) => self.counts.decrement(entry.key.name().namespace),
             _ => {}
         }
-        let key = old.map_or_else(|| key.clone(), |old| old.key.clone());
         cx.revision += 1;
-        self.upsert(Entry { key, formal, grays }, existed, notifies, cx);
+        self.upsert(entry, existed, notifies, cx);
     }
 }
 

@@ -235,7 +235,7 @@ pub async fn get(
     let variant = lookup.variant().ok_or_else(absent)?;
     let response = GetConfigResponse {
         content: String::new(),
-        r#type: variant.details().config_type.to_owned(),
+        r#type: variant.config_type().to_owned(),
         md5: variant.md5.to_hex(),
         modified_unix_ms: variant.modified_ms,
     };
@@ -248,7 +248,7 @@ fn md5_of(lookup: &ReadResult) -> String {
 
 /// Returns the encoded `WatchConfigResponse` and the MD5 of its content.
 fn encode_watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
-    let config_type = lookup.variant().map(|variant| variant.details().config_type);
+    let config_type = lookup.variant().map(|variant| variant.config_type());
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
         content: String::new(),

@@ -79,6 +79,7 @@ impl Configs {
         } else {
             new.formal = Some(record::read_config(value)?);
         }
+        new.inherit_types();
         self.preload.present.insert((old.key.clone(), gray.map(Into::into)));
         let grows = footprint::estimate_config(&new).total_bytes()
             > footprint::estimate_config(&old).total_bytes();
@@ -99,12 +100,13 @@ impl Configs {
             }
             let is_present = |gray| self.preload.present.contains(&(old.key.clone(), gray));
             let grays = old.grays.iter().filter(|gray| is_present(Some(gray.name.clone())));
-            let new = Entry {
+            let mut new = Entry {
                 key: old.key.clone(),
                 formal: old.formal.clone().filter(|_| is_present(None)),
                 grays: grays.cloned().collect(),
             };
             if new.formal.is_some() != old.formal.is_some() || new.grays.len() != old.grays.len() {
+                new.inherit_types();
                 self.replace_with_preloaded(&old, new);
             }
         }

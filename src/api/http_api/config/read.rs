@@ -30,7 +30,7 @@ pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let reply = match input.version {
         Version::V1 => {
-            let kind = content_type(variant.details().config_type);
+            let kind = content_type(variant.config_type());
             reply::with_type(StatusCode::OK, kind, plain_content(&lookup)?)
         }
         Version::V2 | Version::V3 => {
@@ -62,7 +62,7 @@ pub fn query_config_v3(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut out = b"\",\"encryptedDataKey\":".to_vec();
     json::write_string(&mut out, key);
     out.extend_from_slice(b",\"contentType\":");
-    json::write_string(&mut out, details.config_type);
+    json::write_string(&mut out, variant.config_type());
     out.extend_from_slice(b",\"md5\":\"");
     out.extend_from_slice(&variant.md5.hex_bytes());
     out.extend_from_slice(b"\",\"lastModified\":");
@@ -122,7 +122,7 @@ fn not_found_response(lookup: &ReadResult, input: &Input<'_>) -> Reply {
 fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) -> Reply {
     let mut reply = with_no_cache(reply);
     let details = variant.details();
-    set_header(&mut reply, "config-type", details.config_type.as_bytes());
+    set_header(&mut reply, "config-type", variant.config_type().as_bytes());
     set_header(&mut reply, "content-md5", &variant.md5.hex_bytes());
     let gray = lookup.gray().map(|gray| gray.rule());
     // As in Nacos, an empty data key is sent for a formal config but not for a gray release. A key

@@ -87,7 +87,7 @@ pub fn info_json(
         "encryptedDataKey": details.encrypted_data_key,
         "tenant": tenant,
         "appName": details.app_name,
-        "type": details.config_type,
+        "type": variant.config_type(),
         "lastModified": variant.modified_ms,
     })
 }
@@ -116,7 +116,7 @@ pub fn basic_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
         "groupName": name.group,
         "dataId": name.data_id,
         "md5": variant.md5.to_hex(),
-        "type": details.config_type,
+        "type": variant.config_type(),
         "appName": details.app_name,
         "createTime": variant.created_ms,
         "modifyTime": variant.modified_ms,

@@ -178,6 +178,6 @@ pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
         activated_by_deletion: first.filter(|_| active.is_none()).map(|it| to_source(it.0)),
         dependent_count: rules.dependents(Kind::Config, parts).len(),
         content: active.map(|(_, variant)| encryption::plaintext(name.data_id, variant).into()),
-        r#type: active.map(|(_, variant)| variant.details().config_type.to_owned()),
+        r#type: active.map(|(_, variant)| variant.config_type().to_owned()),
     }))
 }
