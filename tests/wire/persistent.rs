@@ -2,6 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_client::{Client, ServiceName, instance, sorted_addrs};
+use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -82,5 +83,36 @@ fn acknowledged_persistent_writes_are_visible_to_other_clients() {
         assert_eq!(reader.query(&name, "", false).unwrap().hosts.len(), 1);
         assert_eq!(call_persistent(&writer, &name, "deregisterInstance", "10.0.0.1"), success());
         assert_eq!(reader.query(&name, "", false).unwrap().hosts.len(), 0);
+    }
+}
+
+#[test]
+fn editing_a_service_without_instances_keeps_its_kind() {
+    let server = Server::start();
+    let cluster = "clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true\
+                   &healthChecker=%7B%22type%22:%22NONE%22%7D";
+    let edits = [
+        ("v1/ns/service", "protectThreshold=0.5"),
+        ("v2/ns/service", "protectThreshold=0.5"),
+        ("v3/admin/ns/service", "protectThreshold=0.5"),
+        ("v1/ns/cluster", cluster),
+        ("v3/admin/ns/cluster", cluster),
+    ];
+
+    for (number, (path, parameters)) in edits.into_iter().enumerate() {
+        for ephemeral in [false, true] {
+            let name = format!("serviceName=edited-{number}-{ephemeral}");
+            let instance = |ephemeral: bool| {
+                format!("/nacos/v1/ns/instance?{name}&ip=127.0.0.1&port=1&ephemeral={ephemeral}")
+            };
+            send_ok(&server, "POST", &instance(ephemeral));
+            send_ok(&server, "DELETE", &instance(ephemeral));
+            send_ok(&server, "PUT", &format!("/nacos/{path}?{name}&{parameters}"));
+
+            let edited = send_ok(&server, "GET", &format!("/nacos/v2/ns/service?{name}"));
+            assert_eq!(edited.data()["ephemeral"], ephemeral, "{path}");
+            assert_eq!(send(&server, "POST", &instance(!ephemeral)).status, 400, "{path}");
+            send_ok(&server, "POST", &instance(ephemeral));
+        }
     }
 }

@@ -195,6 +195,11 @@ pub enum Call {
         name: RawName,
         settings: RawSettings,
     },
+    /// Stores that a service without instances or settings is persistent, if it is. Precedes
+    /// `Update` and `SetCluster`, whose commands would otherwise make such a service ephemeral.
+    KeepPersistent {
+        name: RawName,
+    },
     Delete {
         name: RawName,
     },

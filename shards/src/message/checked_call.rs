@@ -93,6 +93,9 @@ pub enum CheckedCall {
         settings: ServiceSettings,
         persistent: bool,
     },
+    KeepPersistent {
+        service: ServiceKey,
+    },
     Delete {
         service: ServiceKey,
     },
@@ -128,6 +131,7 @@ impl CheckedCall {
             | CheckedCall::Heartbeat { service, .. }
             | CheckedCall::List { service, .. }
             | CheckedCall::Create { service, .. }
+            | CheckedCall::KeepPersistent { service }
             | CheckedCall::Delete { service }
             | CheckedCall::Sources { service }
             | CheckedCall::Service { service, .. } => Some(service),

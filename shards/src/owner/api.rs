@@ -106,6 +106,9 @@ impl OwnerState {
             CheckedCall::Create { service, settings, persistent } => {
                 settings::api_create(cx.services, &service, &settings, persistent)
             }
+            CheckedCall::KeepPersistent { service } => {
+                Ok(settings::keep_persistent(cx.services, &service))
+            }
             CheckedCall::Delete { service } => settings::api_delete(cx.services, now, &service),
             CheckedCall::Service { service, with_instances } => {
                 settings::api_get_service(cx.services, &service, with_instances)
@@ -127,6 +130,7 @@ fn written_service(call: &CheckedCall) -> Option<&ServiceKey> {
         | CheckedCall::ProposeIf { service, .. }
         | CheckedCall::Heartbeat { service, .. }
         | CheckedCall::Create { service, .. }
+        | CheckedCall::KeepPersistent { service }
         | CheckedCall::Delete { service } => Some(service),
         CheckedCall::InstanceRefs { .. }
         | CheckedCall::GetInstance { .. }

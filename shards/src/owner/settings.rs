@@ -9,7 +9,7 @@ use crate::message::checked_call::{ApprovedCommand, Precondition};
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::detail::ServiceDetail;
-use crate::naming::services::ServiceSettings;
+use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use crate::owner::context::Context;
 use crate::owner::replicated::ReplicatedView;
 use crate::owner::table::ServiceTable;
@@ -61,6 +61,28 @@ pub(super) fn api_create(
         ephemeral: !persistent,
         settings: settings_draft(settings),
     }))
+}
+
+/// Once its last instance is gone, only the owner core knows that a service without settings is
+/// persistent. Proposes default settings for such a service, to record that in the Raft log.
+pub(super) fn keep_persistent(services: &ServiceTable, key: &ServiceKey) -> CallResult {
+    let is_empty_and_persistent =
+        services.service(key).is_some_and(|service| service.persistent && !service.has_instances());
+    if !is_empty_and_persistent || explicit_service_revision(services, key).is_some() {
+        return CallResult::Done;
+    }
+
+    let defaults = ServiceSettings {
+        protect_threshold: 0.0,
+        metadata: "{}".into(),
+        selector: NO_SELECTOR.into(),
+    };
+    approved_result(NamingChange::Create {
+        service: ServiceRef::from_key(key),
+        if_revision: 0,
+        ephemeral: false,
+        settings: settings_draft(&defaults),
+    })
 }
 
 fn explicit_service_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {

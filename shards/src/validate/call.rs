@@ -138,6 +138,10 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let approved = ApprovedCommand::new(change, Purpose::Http);
             Ok(CheckedCall::ProposeIf { service, check: Precondition::Exists, approved })
         }
+        Call::KeepPersistent { name } => {
+            check(&name.params(), rules)?;
+            Ok(CheckedCall::KeepPersistent { service: name.required_key()? })
+        }
         Call::Delete { name } => {
             check(&name.params(), rules)?;
             Ok(CheckedCall::Delete { service: name.required_key()? })

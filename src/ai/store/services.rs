@@ -217,6 +217,7 @@ impl Store {
             self.commit_write(Call::Create { name: service.to_name(), settings, ephemeral: false })
                 .await?;
         }
+        self.commit_write(Call::KeepPersistent { name: service.to_name() }).await?;
         for instance in instances {
             let cluster = RawCluster {
                 name: instance.cluster.clone(),

@@ -224,6 +224,7 @@ async fn create_list(api: &Api, key: ServerListKey<'_>) -> Result<(), CallError>
         checker: NO_HEALTH_CHECK.to_owned(),
         metadata: String::new(),
     };
+    super::service::keep_persistent(api, &key.service_name()).await?;
     api.call_write(Call::SetCluster { name: key.service_name(), cluster }).await
 }
 

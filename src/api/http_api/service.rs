@@ -36,8 +36,18 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
         input.required("protectThreshold")?;
     }
     let settings = settings_from_params(input)?;
+    keep_persistent(api, &name).await?;
     api.call_write(Call::Update { name, settings }).await?;
     Ok(response::ok_reply(input.version))
+}
+
+/// Precedes an edit of a service or a cluster; see [`Call::KeepPersistent`].
+pub(super) async fn keep_persistent(api: &Api, name: &RawName) -> Result<(), CallError> {
+    match api.call_write(Call::KeepPersistent { name: name.clone() }).await {
+        // A concurrent request has stored an instance or settings, which has the same effect.
+        Err(error) if error.code == Code::ServiceAlreadyExist => Ok(()),
+        result => result,
+    }
 }
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
@@ -190,6 +200,7 @@ pub(super) async fn update_cluster(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(checker) = restore_password(api, &name, &cluster.name, &cluster.checker) {
         cluster.checker = checker;
     }
+    keep_persistent(api, &name).await?;
     api.call_write(Call::SetCluster { name, cluster }).await?;
     Ok(response::ok_reply(input.version))
 }
