@@ -19,6 +19,7 @@ mod backup;
 mod bad_heads;
 mod bad_input;
 mod boundary;
+mod catalog;
 mod changes;
 mod check_config;
 mod client_queries;

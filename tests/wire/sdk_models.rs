@@ -146,7 +146,7 @@ fn all_ips_json_key_uses_the_spelling_that_each_sdk_expects() {
         ("Nacos-Rust-Client:0.8.3", "allIps"),
         ("Nacos-Java-Client:v3.2.1", "allIps"),
     ] {
-        let check = |info: &Value| {
+        let check_names = |info: &Value, all_ips: &str| {
             let members = info.as_object().expect("a ServiceInfo").keys();
             let mut members: Vec<_> = members.map(String::as_str).collect();
             members.sort_unstable();
@@ -155,6 +155,7 @@ fn all_ips_json_key_uses_the_spelling_that_each_sdk_expects() {
             assert_eq!(members.join(" "), format!("{all_ips} {others}"), "{version}");
             assert_eq!(info["hosts"][0]["metadata"], json!({"allIps": "x"}));
         };
+        let check = |info: &Value| check_names(info, all_ips);
         for clusters in ["", "DEFAULT"] {
             let subscriber = connect_as_sdk(&server, version, "naming");
             let request = |kind: &str, subscribe: bool| {
@@ -176,7 +177,7 @@ fn all_ips_json_key_uses_the_spelling_that_each_sdk_expects() {
             let agent = format!("user-agent: {version}\r\n");
             parse_json(&send_with(&server, "GET", &path, &agent, b"").body)
         };
-        check(&list("v1"));
-        check(&list("v2")["data"]);
+        check_names(&list("v1"), "allIPs allIps");
+        check_names(&list("v2")["data"], "allIPs allIps");
     }
 }

@@ -5,7 +5,7 @@ use crate::naming::host::Host;
 use crate::naming::replicated::{Cluster, Entry};
 use crate::naming::services::Service;
 pub use crate::naming::services::{NO_SELECTOR, ServiceSettings};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceDetail {
@@ -33,7 +33,9 @@ impl ServiceDetail {
         };
         let (mut names, mut hosts) = (BTreeSet::new(), Vec::new());
         let (mut instances, mut healthy, mut disabled, mut available) = (0, 0, 0, 0);
-        for host in service.hosts() {
+        // Several clients may publish the same instance, which is listed once.
+        let (may_repeat, mut seen) = (service.publishers.len() > 1, HashSet::new());
+        for host in service.hosts().filter(|host| !may_repeat || seen.insert(host.clone())) {
             instances += 1;
             healthy += usize::from(host.healthy());
             disabled += usize::from(!host.enabled());
@@ -58,9 +60,9 @@ impl ServiceDetail {
         }
     }
 
-    pub fn is_protected(&self) -> bool {
-        let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
-        let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;
-        self.instances > 0 && threshold.is_some_and(is_low)
+    /// Whether the share of healthy instances is at most the protection threshold, by default 0.
+    pub fn has_reached_threshold(&self) -> bool {
+        let threshold = self.settings.as_ref().map_or(0.0, |it| it.protect_threshold.max(0.0));
+        self.instances > 0 && self.healthy as f32 / self.instances as f32 <= threshold
     }
 }

@@ -20,7 +20,7 @@ use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, CaseSensitivity, ExistenceCheck, Page, RawName};
 use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::result::{CallResult, ErrorKind};
-use nacre_shards::naming::view::{Filter, View};
+use nacre_shards::naming::view::{Filter, HostState, View};
 use std::cmp::Ordering;
 
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
@@ -196,12 +196,17 @@ async fn encode_services(
 }
 
 /// Returns the number of selected instances, and one page of them.
-fn encode_hosts(view: &View, filter: &Filter, page: Page) -> Result<(usize, Document), CallError> {
+fn encode_hosts(
+    view: &View,
+    filter: &Filter,
+    state: HostState,
+    page: Page,
+) -> Result<(usize, Document), CallError> {
     let (start, items) = page.offset_and_count();
     let estimate = view.json_len() / view.len().max(1) * items.min(view.len());
     let _reservation = memory::reserve(estimate).map_err(|_| pages::out_of_memory_error())?;
 
-    let (count, hosts) = view.hosts_page(filter, start, items);
+    let (count, hosts) = view.hosts_page_in_state(filter, state, start, items);
     Ok((count, Document::default().raw(hosts)))
 }
 
@@ -217,7 +222,8 @@ pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let call =
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = api.fetch_view(call).await?;
-    let (count, hosts) = encode_hosts(&view, &filter, Page { page_no, page_size })?;
+    let page = Page { page_no, page_size };
+    let (count, hosts) = encode_hosts(&view, &filter, HostState::default(), page)?;
     pages::respond(input, pages::page(count, page_no as usize, page_size as usize, hosts))
 }
 
@@ -230,9 +236,9 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (clusters.to_owned(), input.grouped_service_name()?);
     let page_no = input.required_int("pageNo")?;
     let page_size = input.required_int("pageSize")?;
-    let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
-    let call =
-        Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
+    let state = requested_state(input)?;
+    let needs = ExistenceCheck::Service;
+    let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
     let (view, filter) = match api.fetch_view(call).await {
         Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
             let empty = Document::default().raw("[]");
@@ -240,6 +246,15 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
         }
         result => result?,
     };
-    let (count, hosts) = encode_hosts(&view, &filter, Page { page_no, page_size })?;
+    let (count, hosts) = encode_hosts(&view, &filter, state, Page { page_no, page_size })?;
     pages::respond(input, pages::counted_list(count, key, hosts))
+}
+
+/// In v2, `false` selects the unhealthy or the disabled instances, as in Nacos.
+fn requested_state(input: &Input<'_>) -> Result<HostState, CallError> {
+    let healthy = input.flag("healthyOnly")?;
+    Ok(match input.version {
+        Version::V1 => HostState { healthy: healthy.filter(|only| *only), enabled: None },
+        _ => HostState { healthy, enabled: input.flag("enabledOnly")? },
+    })
 }

@@ -14,7 +14,6 @@ use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::open_api::{self, HeartbeatParam};
-use nacre_proto::quirks::Quirks;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::change::observation::SignalKind;
 use nacre_shards::durable::naming::EditMode;
@@ -156,14 +155,17 @@ pub(super) async fn list_service_instances(api: &Api, input: &Input<'_>) -> Outc
         Version::V1 => input.string("clusters"),
         Version::V2 | Version::V3 => input.string("clusterName"),
     };
-    let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
+    let healthy_only = match input.flag("healthyOnly") {
+        // Clients of v1 send `null` for an unset value, and Nacos takes any unknown text as false.
+        Err(_) if input.version == Version::V1 => false,
+        flag => flag?.unwrap_or(false),
+    };
     let (name, poller) = (input.service_name()?, udp_subscriber(input)?);
     let call = Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Nothing, poller };
-    let quirks = Quirks::new(input.agent);
     let list = api
         .encode_instances(call, |view, filter| {
             record_if_empty(api, input, view);
-            view.grouped_body_with_quirks(filter, quirks)
+            view.grouped_body(filter)
         })
         .await?;
     Ok(response::json_for_version(input.version, list))

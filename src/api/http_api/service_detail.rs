@@ -71,7 +71,13 @@ fn write_checker(out: &mut Vec<u8>, cluster: &Cluster) {
     out.extend_from_slice(cluster.metadata.as_bytes());
 }
 
-fn write_cluster_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
+/// `with_valid` repeats `healthy` as `valid`, its only name in the v1 catalog of Nacos.
+fn write_cluster_hosts(
+    out: &mut Vec<u8>,
+    service: &ServiceDetail,
+    cluster: &str,
+    with_valid: bool,
+) {
     let grouped = EscapedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
     for (at, host) in service.hosts.iter().filter(|host| host.cluster() == cluster).enumerate() {
@@ -79,6 +85,12 @@ fn write_cluster_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str
             out.push(b',');
         }
         host.write_json(&grouped, out);
+        if with_valid {
+            out.pop();
+            out.extend_from_slice(b",\"valid\":");
+            json::write_bool(out, host.healthy());
+            out.push(b'}');
+        }
     }
     out.push(b']');
 }
@@ -116,7 +128,7 @@ fn cluster_map_service_json(service: &ServiceDetail, with_hosts_list: bool) -> V
         out.extend_from_slice(b",\"useInstancePortForCheck\":");
         json::write_bool(&mut out, cluster.use_instance_port);
         if with_hosts_list {
-            write_cluster_hosts(&mut out, service, &cluster.name);
+            write_cluster_hosts(&mut out, service, &cluster.name, false);
         }
         out.push(b'}');
     }
@@ -149,7 +161,7 @@ fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     write_field(
         &mut out,
         ",\"triggerFlag\":",
-        if service.is_protected() { "true" } else { "false" },
+        if service.has_reached_threshold() { "true" } else { "false" },
     );
     out.push(b'}');
     out
@@ -168,8 +180,11 @@ fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
         write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"defaultPort\":80,\"defaultCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
-        out.extend_from_slice(b",\"useIpPort4Check\":");
-        json::write_bool(&mut out, cluster.use_instance_port);
+        // The names of Nacos 3 and of earlier versions.
+        for key in [b",\"useIpPort4Check\":", b",\"useIPPort4Check\":"] {
+            out.extend_from_slice(key);
+            json::write_bool(&mut out, cluster.use_instance_port);
+        }
         out.push(b'}');
     }
     out.extend_from_slice(b"]}");
@@ -178,7 +193,8 @@ fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
 
 fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    write_field(&mut out, "{\"serviceName\":", service.key.service());
+    write_field(&mut out, "{\"namespace\":", service.key.namespace());
+    write_field(&mut out, ",\"serviceName\":", service.key.service());
     write_field(&mut out, ",\"groupName\":", service.key.group());
     out.extend_from_slice(b",\"clusterMap\":{");
     for (at, cluster) in service.clusters.iter().enumerate() {
@@ -186,12 +202,13 @@ fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
         json::write_string(&mut out, &cluster.name);
         write_field(&mut out, ":{\"clusterName\":", &cluster.name);
         write_checker(&mut out, cluster);
-        write_cluster_hosts(&mut out, service, &cluster.name);
+        write_cluster_hosts(&mut out, service, &cluster.name, true);
         out.push(b'}');
     }
-    out.extend_from_slice(b"},\"metadata\":");
-    let metadata = service.settings.as_ref().map_or("{}", |settings| &settings.metadata);
-    out.extend_from_slice(metadata.as_bytes());
+    out.push(b'}');
+    write_service_settings(&mut out, service);
+    out.extend_from_slice(b",\"ephemeral\":");
+    json::write_bool(&mut out, !service.persistent);
     out.push(b'}');
     out
 }

@@ -1,34 +1,36 @@
 //! Renders instance lists for the HTTP API: named `group@@service` (`naming.md` 4.4), or as arrays.
 
-use super::{Filter, HostSpan, Protection, View, tail_with_legacy_all_ips};
+use super::{Filter, HostSpan, Protection, View};
 use bytes::Bytes;
 use nacre_proto::json;
-use nacre_proto::quirks::Quirks;
 
 /// The prefix of every JSON instance list, up to the service name.
 const BEFORE_NAME: &str = "{\"name\":";
 
+/// Ends a list with the name that `allIps` had before Nacos 3.
+const LEGACY_END: &str = ",\"allIPs\":false}";
+
+/// Selects instances by their state. `None` accepts both values.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HostState {
+    pub healthy: Option<bool>,
+    pub enabled: Option<bool>,
+}
+
 impl View {
     /// Like [`View::body`], but names the service `group@@service`, for HTTP and UDP clients.
+    /// It also has `allIPs`, because these clients were written for Nacos 1 and 2.
     pub fn grouped_body(&self, filter: &Filter) -> Bytes {
-        self.grouped_body_with_quirks(filter, Quirks::default())
-    }
-
-    pub fn grouped_body_with_quirks(&self, filter: &Filter, quirks: Quirks) -> Bytes {
         let plain = self.body(filter);
         let mut name = Vec::with_capacity(self.service.service().len() + 2);
         json::write_string(&mut name, self.service.service());
-        let rest = &plain[BEFORE_NAME.len() + name.len()..];
-        let bytes = BEFORE_NAME.len() + self.service.grouped().len() + 2 + rest.len();
+        let rest = &plain[BEFORE_NAME.len() + name.len()..plain.len() - "}".len()];
+        let bytes = plain.len() + self.service.grouped().len() + LEGACY_END.len();
         let mut out = Vec::with_capacity(bytes);
         out.extend_from_slice(BEFORE_NAME.as_bytes());
         json::write_string(&mut out, self.service.grouped());
         out.extend_from_slice(rest);
-        if quirks.requires_legacy_all_ips
-            && let Some((at, tail)) = tail_with_legacy_all_ips(&out)
-        {
-            out[at..].copy_from_slice(&tail);
-        }
+        out.extend_from_slice(LEGACY_END.as_bytes());
         Bytes::from(out)
     }
 
@@ -40,7 +42,22 @@ impl View {
 
     /// Returns the number of instances, including disabled ones, and one page as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
-        let selected = self.select_hosts(filter, false);
+        self.hosts_page_in_state(filter, HostState::default(), start, items)
+    }
+
+    /// Like [`View::hosts_page`], but only for the instances in `state`.
+    pub fn hosts_page_in_state(
+        &self,
+        filter: &Filter,
+        state: HostState,
+        start: usize,
+        items: usize,
+    ) -> (usize, Bytes) {
+        let mut selected = self.select_hosts(filter, false);
+        selected.retain(|span| {
+            state.healthy.is_none_or(|healthy| span.is_healthy() == healthy)
+                && state.enabled.is_none_or(|enabled| span.is_enabled() == enabled)
+        });
         let end = start.saturating_add(items).min(selected.len());
         (
             selected.len(),
@@ -87,7 +104,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn grouped_body_differs_from_plain_body_only_in_the_service_name() {
+    fn grouped_body_differs_from_plain_body_only_in_the_service_name_and_all_ips() {
         let hasher = RandomState::with_seed(1);
         let now = Now { tick_ms: 0, unix_ms: 0 };
         for name in ["s", "with \"quotes\"", "é"] {
@@ -114,6 +131,7 @@ mod tests {
                     let mut plain = read(view.body(&filter));
                     assert_eq!(read(view.hosts_body(&filter, true)), plain["hosts"]);
                     plain["name"] = key.grouped().into();
+                    plain["allIPs"] = false.into();
                     assert_eq!(read(view.grouped_body(&filter)), plain);
                 }
             }

@@ -92,7 +92,7 @@ pub fn info_json(
     })
 }
 
-/// The fields that v1's `ConfigAllInfo` has in addition to [`info_json`].
+/// v1's `ConfigAdvanceInfo`. With [`info_json`], it makes up `ConfigAllInfo`.
 pub fn advanced_info_json(variant: &Variant) -> Value {
     let details = variant.details();
     json!({
@@ -103,6 +103,7 @@ pub fn advanced_info_json(variant: &Variant) -> Value {
         "desc": details.description,
         "use": details.usage,
         "effect": details.effect,
+        "type": details.config_type,
         "schema": details.schema,
         "configTags": details.tags,
     })

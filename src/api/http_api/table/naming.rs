@@ -234,7 +234,12 @@ pub static OPERATIONS: &[Operation] = &[
     ),
     naming!(catalog::get_instances)
         .target(AuthTarget::GroupedService)
-        .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
+        .takes(&[
+            SERVICE,
+            "1/clusterName! clusterName",
+            REQUIRED_PAGES,
+            "healthyOnly:b 2/enabledOnly:b",
+        ])
         .legacy_route(Any, "/v1/ns/catalog/instances", Console, READ)
         .legacy_route(Any, "/v2/ns/catalog/instances", Console, READ),
     naming!(catalog::get_instance_page)
