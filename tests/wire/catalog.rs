@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_client::instance;
-use nacre_testkit::http::{get_json, send, send_ok};
+use nacre_testkit::http::{get_json, request, send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -93,4 +93,25 @@ fn an_instance_of_two_clients_counts_once_and_can_reach_the_default_threshold() 
 
     let listed = first_listed(&server, "", "/serviceList/0");
     assert_eq!((&listed["ipCount"], &listed["triggerFlag"]), (&json!(1), &json!("true")));
+}
+
+#[test]
+fn an_http_instance_stays_apart_from_a_grpc_instance_with_its_address() {
+    let server = Server::start();
+    let publisher = client(&server);
+    publisher.register(&service("shared"), &instance("127.0.0.1", 1, &[])).expect("register");
+    let address = "serviceName=shared&ip=127.0.0.1&port=1";
+    request(&server, "POST", &format!("/nacos/v1/ns/instance?{address}"))
+        .form(&[("metadata", "preserved.heart.beat.interval=1234")])
+        .send_ok();
+
+    let beat = send_ok(&server, "PUT", &format!("/nacos/v1/ns/instance/beat?{address}"));
+    assert_eq!(beat.json()["clientBeatInterval"], 1234);
+
+    let edit = request(&server, "PUT", "/nacos/v1/ns/instance/metadata/batch").query(&[
+        ("serviceName", "shared"),
+        ("metadata", "zone=east"),
+        ("instances", r#"[{"ip":"127.0.0.1","port":1}]"#),
+    ]);
+    assert_eq!(edit.send_ok().json()["updated"].as_array().map(Vec::len), Some(1));
 }

@@ -96,8 +96,9 @@ pub(super) fn find_instance_refs(
         |host: &Host| ephemeral.is_none_or(|ephemeral| ephemeral == host.ephemeral());
     let all = service.hosts().filter(|host| matches_kind(host));
     let all = all.map(|host| (addr(host.ip(), host.port(), host.cluster()), host.ephemeral()));
-    let addresses: HashSet<_> = addresses.iter().collect();
-    let selected = all.filter(|(addr, _)| addresses.is_empty() || addresses.contains(addr));
+    // An address that several clients publish is selected once.
+    let mut wanted: HashSet<_> = addresses.iter().collect();
+    let selected = all.filter(|(addr, _)| addresses.is_empty() || wanted.remove(addr));
     CallResult::InstanceRefs(selected.collect())
 }
 

@@ -346,9 +346,10 @@ impl Heartbeats {
 
     fn update_timeouts(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
-        let Some(service) = cx.services.get(id) else { return };
-        let heartbeat_times =
-            service.hosts().find(|host| host.has_addr(ip, port)).map(|host| host.heartbeat_times());
+        let Some(service) = cx.services.get_ref(id) else { return };
+        // A gRPC client may publish the same address with other timeouts.
+        let host = self.host_of_record(cx, id, at);
+        let heartbeat_times = host.map(|host| service.apply_override(host).heartbeat_times());
         if let Some(heartbeat_times) = heartbeat_times {
             let times = cx.env.heartbeat_timeouts(heartbeat_times);
             self.table.update_timeouts(at, times, cx.wheel);

@@ -179,6 +179,8 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
 
 #[derive(Debug, PartialEq, Eq)]
 struct ZipEntry {
+    /// The entry's index in the archive.
+    position: usize,
     name: String,
     /// The entry's text, or the reason why it cannot be decoded.
     text: Result<String, String>,
@@ -207,7 +209,10 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
     let applications = text_of(OLD_METADATA).transpose()?.unwrap_or_default();
     let applications = metadata::parse_app_names(&applications)?;
     let mut unpacked = UnpackedArchive::default();
-    for (path, ZipEntry { name, text }) in entries {
+    // As in Nacos, the policy ABORT stops at the first conflict in the order of the archive.
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_key(|(_, entry)| entry.position);
+    for (path, ZipEntry { name, text, .. }) in entries {
         let named = || split_path(&path).ok_or_else(|| INVALID_PATH.to_owned());
         match text.and_then(|content| Ok((content, named()?))) {
             Err(reason) => {
@@ -242,7 +247,7 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
             Some(entry) if split_path(&path).is_none() => {
                 (entry.name, INVALID_PATH.to_owned(), None)
             }
-            Some(ZipEntry { name, text: Err(reason) }) => (name, reason, None),
+            Some(ZipEntry { name, text: Err(reason), .. }) => (name, reason, None),
             Some(ZipEntry { text: Ok(content), .. }) => {
                 item.content = content;
                 unpacked.items.push(item);
@@ -361,7 +366,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
             Ok(_) => decode_entry_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();
-        entries.insert(path, ZipEntry { name, text });
+        entries.insert(path, ZipEntry { position: at, name, text });
     }
     Ok(entries)
 }
