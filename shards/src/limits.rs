@@ -310,6 +310,10 @@ pub const CHECKS_IN_FLIGHT_MAX: usize = 512;
 /// host with a thousand registered ports must not be flooded, nor block all checks if it hangs.
 pub const CHECKS_PER_HOST_MAX: usize = 32;
 
+/// Maximum concurrent health checks of host names per core; further ones are retried shortly. They
+/// count as one host, because their addresses are not known in advance.
+pub const CHECKS_BY_NAME_MAX: usize = 64;
+
 /// Maximum concurrent gRPC health checks per core; further ones are retried shortly. Each may take
 /// five seconds, so the limit leaves capacity for other kinds of checks.
 pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;

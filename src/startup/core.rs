@@ -89,7 +89,7 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor,
         ReadBarrier::new(shard_client.clone(), metrics.clone(), readiness, is_linearizable)
     });
     let deferred = DeferredCalls::new(Arc::clone(&core_waker), read_barrier);
-    let prober = Prober::new(Arc::clone(&core_waker));
+    let prober = Prober::new(Arc::clone(&core_waker), epoch);
     let task_calls = TaskCalls::new(Arc::clone(&core_waker));
     let replica = (core + 1 == usize::from(node.cores))
         .then(|| ReplicaHandle::new(core_waker.clone(), tables.clone()));

@@ -6,10 +6,11 @@ use nacre_proto::client::ServiceInfo;
 use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{HealthCheckResponse, ServingStatus};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
+use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::port::Port;
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Directory, Server, free_port};
 
 const PASSED_PROBES: &str = r#"nacre_health_probes_total{outcome="passed"}"#;
 
@@ -86,16 +87,67 @@ fn instances_that_cannot_be_probed_keep_their_health_and_are_counted() {
     // 0.0.0.0 is never checked, although it also reaches this host.
     let server = Server::start();
     let name = service("unchecked");
-    for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81), ("host.example", 80)] {
+    for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81)] {
         register_persistent(&server, &name, ip, port);
     }
     let unchecked = |reason: &str| format!("nacre_unchecked_instances{{why=\"{reason}\"}}");
     until_metric(&server, &unchecked("address_forbidden"), 2.0);
-    until_metric(&server, &unchecked("name_not_address"), 1.0);
     assert_eq!(metric(&server, "nacre_checked_instances"), 0.0);
+    until_problems(&server, &["0.0.0.0"]);
     // With the checker `NONE`, health is set manually, so instances do not count as unchecked.
     set_checker(&server, &name, "%7B%22type%22:%22NONE%22%7D", 80);
     until("the gauge drops to 0", || metric(&server, &unchecked("address_forbidden")) == 0.0);
+    until_problems(&server, &[]);
+}
+
+/// Waits until exactly these addresses are reported as forbidden targets.
+fn until_problems(server: &Server, expected: &[&str]) {
+    until("the forbidden targets are listed", || {
+        let problems = send_ok(server, "GET", "/nacos/v3/console/nacre/problems").data();
+        let rows = problems["rows"].as_array().expect("rows").iter();
+        let forbidden = rows.filter(|row| row["kind"] == "forbidden-target");
+        forbidden.map(|row| row["address"].as_str().expect("text")).eq(expected.iter().copied())
+    });
+}
+
+#[test]
+fn a_host_name_is_probed_at_its_allowed_addresses() {
+    let mut port = Port::open();
+    let directory = Directory::new("hosts");
+    // The first address of `orders.test` refuses, and 0.0.0.0 would reach the open port.
+    let hosts = "127.0.0.2 orders.test\n127.0.0.1 orders.test\n0.0.0.0 forbidden.test\n";
+    let Some(wrapper) = binary_with_hosts(directory.path(), hosts) else { return };
+    let mut server = Server::spawn_with_binary(wrapper, free_port(), &[]);
+    server.wait_ready();
+    speed_up_checks(&server);
+
+    let name = service("checked-name");
+    register_persistent(&server, &name, "forbidden.test&healthy=false", port.number());
+    until_problems(&server, &["forbidden.test"]);
+    assert_eq!(metric(&server, PASSED_PROBES), 0.0);
+
+    let name = service("checked-orders");
+    register_persistent(&server, &name, "orders.test", port.number());
+    let subscriber = client(&server);
+    subscriber.subscribe(&name, "").unwrap();
+    until_metric(&server, PASSED_PROBES, 1.0);
+    port.set_open(false);
+    wait_for_health(&subscriber, port.number(), false);
+    port.set_open(true);
+    wait_for_health(&subscriber, port.number(), true);
+}
+
+#[test]
+fn a_host_name_that_does_not_resolve_becomes_unhealthy() {
+    let server = Server::start();
+    speed_up_checks(&server);
+    let name = service("unresolved");
+    // The empty label makes the lookup fail without a query to a name server.
+    register_persistent(&server, &name, "gone..invalid", 80);
+
+    let subscriber = client(&server);
+    assert!(subscriber.subscribe(&name, "").unwrap().hosts[0].healthy);
+    wait_for_health(&subscriber, 80, false);
 }
 
 #[test]
@@ -117,7 +169,7 @@ fn invalid_checker_is_rejected() {
 
 #[test]
 fn a_panic_in_a_grpc_check_fails_only_that_check() {
-    let port = nacre_testkit::server::free_port();
+    let port = free_port();
     let _peer = GrpcServer::listen_on_port(port, |_, _| {
         Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
     });

@@ -1,5 +1,6 @@
 //! Health check requests, their outcomes and counters.
 
+use crate::health::policy::Policy;
 use crate::health::probe::Probe;
 use std::net::SocketAddr;
 
@@ -13,8 +14,23 @@ pub struct ProbeId {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProbeRequest {
     pub id: ProbeId,
-    pub to: SocketAddr,
+    pub to: ProbeTarget,
     pub probe: Probe,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ProbeTarget {
+    /// An address that the policy allows.
+    Address(SocketAddr),
+    Name(Box<NamedTarget>),
+}
+
+/// A host name. The caller resolves it, and connects only to addresses that `policy` allows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedTarget {
+    pub host: Box<str>,
+    pub port: u16,
+    pub policy: Policy,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +53,17 @@ pub enum ProbeOutcome {
     Unimplemented,
     /// This node could not send the probe, so the instance's health is unknown.
     NotSent,
+    /// The host name has no address, or its lookup failed.
+    Unresolved,
+    /// The host name has only addresses that may not be probed, so its health is unknown.
+    Forbidden,
+}
+
+impl ProbeOutcome {
+    /// Whether the outcome says nothing about the instance's health.
+    pub fn is_inconclusive(self) -> bool {
+        matches!(self, Self::NotSent | Self::Unimplemented | Self::Forbidden)
+    }
 }
 
 /// The reason an instance is not probed. Its health status stays unchanged.
@@ -44,7 +71,7 @@ pub enum ProbeOutcome {
 #[repr(u8)]
 pub enum SkipReason {
     Forbidden,
-    /// Host names are not resolved, because a name's owner could direct probes to any address.
+    /// An ephemeral instance has a host name. Only those of persistent instances are resolved.
     HostName,
     InvalidChecker,
 }

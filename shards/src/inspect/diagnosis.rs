@@ -60,6 +60,10 @@ pub(crate) fn respond(
         DiagnosisQuery::UsedNames { namespace, from } => {
             list_used_names(home, owner, namespace, *from)
         }
+        DiagnosisQuery::ForbiddenInstances { from } => {
+            let (rows, next) = owner.check_scheduler().list_forbidden(*from);
+            DiagnosisReply::ForbiddenInstances { rows, next }
+        }
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();

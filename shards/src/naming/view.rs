@@ -4,8 +4,6 @@
 //! every enabled instance, followed by the disabled ones. The body for a filter is assembled from
 //! slices of that text.
 
-pub use api::HostState;
-
 use crate::key::ServiceKey;
 use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
 use crate::naming::check::is_blank;
@@ -24,6 +22,7 @@ mod diff;
 mod lease;
 mod protection;
 
+pub use api::HostState;
 pub use diff::ViewDiff;
 pub use lease::ViewLease;
 pub use protection::Protection;

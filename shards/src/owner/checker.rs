@@ -14,14 +14,17 @@ use crate::containers::index::RecordIndex;
 use crate::containers::intern::Interner;
 use crate::containers::slab::Slab;
 use crate::distro::LiveNodes;
-use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome, ProbeRequest, SkipReason};
+use crate::health::check::{
+    CheckCounters, NamedTarget, ProbeId, ProbeOutcome, ProbeRequest, ProbeTarget, SkipReason,
+};
 use crate::health::policy::Policy;
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::{
-    CHECKED_PER_CORE_MAX, CHECKS_IN_FLIGHT_MAX, CHECKS_PER_HOST_MAX, CHECKS_STARTED_MAX,
-    GRPC_CHECKS_IN_FLIGHT_MAX,
+    CHECKED_PER_CORE_MAX, CHECKS_BY_NAME_MAX, CHECKS_IN_FLIGHT_MAX, CHECKS_PER_HOST_MAX,
+    CHECKS_STARTED_MAX, GRPC_CHECKS_IN_FLIGHT_MAX, INSPECTION_VISITS_MAX,
 };
+use crate::message::inspection::diagnosis::ForbiddenInstance;
 use crate::naming::host::CheckStatus;
 use crate::naming::switches::{CheckInterval, Switches};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
@@ -48,7 +51,7 @@ const HIDE_AFTER_FAILURES: u16 = 3;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckedInstance<'a> {
     pub service: &'a ServiceKey,
-    /// The registered address. A host name is never resolved.
+    /// The registered address or host name.
     pub ip: &'a str,
     pub port: i32,
     pub check_port: i32,
@@ -126,7 +129,8 @@ struct RunningProbe {
     record_generation: u32,
     generation: u32,
     is_grpc: bool,
-    host: IpAddr,
+    /// `None` for a host name.
+    host: Option<IpAddr>,
     started_ms: u64,
     stalled_ms: u64,
 }
@@ -138,6 +142,25 @@ impl Record {
 
     fn is_ephemeral(&self) -> bool {
         self.revision == EPHEMERAL_REVISION
+    }
+
+    /// Why the instance is not probed. For a host name, that depends on its latest lookup.
+    fn skip_reason(&self) -> Option<SkipReason> {
+        match self.state {
+            ProbeState::Unchecked(reason) => Some(reason),
+            _ => (self.last == Some(ProbeOutcome::Forbidden)).then_some(SkipReason::Forbidden),
+        }
+    }
+
+    fn target(&self, policy: &Policy) -> ProbeTarget {
+        let port = self.check_port;
+        match self.ip.parse() {
+            Ok(ip) => ProbeTarget::Address(SocketAddr::new(ip, port)),
+            Err(_) => {
+                let named = NamedTarget { host: self.ip.clone(), port, policy: policy.clone() };
+                ProbeTarget::Name(Box::new(named))
+            }
+        }
     }
 }
 
@@ -160,8 +183,8 @@ pub struct Scheduler {
     in_flight: Slab<RunningProbe>,
     grpc_in_flight: usize,
     ephemeral_count: usize,
-    /// Number of probes in flight by host.
-    hosts: HashMap<IpAddr, usize, RandomState>,
+    /// Number of probes in flight by [`RunningProbe::host`].
+    hosts: HashMap<Option<IpAddr>, usize, RandomState>,
     /// The records with a health change to propose, as (index, generation).
     updates: VecDeque<(u32, u32)>,
     generation: u32,
@@ -308,7 +331,7 @@ impl Scheduler {
         let record = &mut self.records[at];
         let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
             (None, _) => Some(SkipReason::InvalidChecker),
-            (_, Err(_)) => Some(SkipReason::HostName),
+            (_, Err(_)) if record.is_ephemeral() => Some(SkipReason::HostName),
             (_, Ok(ip)) if !policy.allows(ip) => Some(SkipReason::Forbidden),
             _ => None,
         };
@@ -329,16 +352,26 @@ impl Scheduler {
         let record = &self.records[self.find_record((service, ip, port))?];
         let unhealthy_ms = u64::from(record.unhealthy_s) * 1_000;
         Some(CheckState {
-            unchecked: match record.state {
-                ProbeState::Unchecked(reason) => Some(reason),
-                _ => None,
-            },
+            unchecked: record.skip_reason(),
             // The last check began one interval before the next is due.
             last: record.last.map(|outcome| {
                 (outcome, record.due_ms.saturating_sub(u64::from(record.interval_ms)))
             }),
             unhealthy_ms: (!record.healthy && unhealthy_ms > 0).then_some(unhealthy_ms),
         })
+    }
+
+    /// Lists the instances whose address may not be probed, among a page of the records that starts
+    /// at `from`. Also returns the start of the next page.
+    pub fn list_forbidden(&self, from: u32) -> (Vec<ForbiddenInstance>, Option<u32>) {
+        let end = self.records.index_bound();
+        let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
+
+        let records = (from..last).filter_map(|at| self.records.get(at));
+        let rows = records.filter(|it| it.skip_reason() == Some(SkipReason::Forbidden)).map(|it| {
+            ForbiddenInstance { service: it.service.clone(), host: it.ip.clone(), port: it.port }
+        });
+        (rows.collect(), (last < end).then_some(last))
     }
 
     /// Stops checking an instance. The result of a probe in flight is ignored.
@@ -378,6 +411,8 @@ impl Scheduler {
         let is_remote = shared.and_then(|all| all.remote_owner(&record.ip, record.port)).is_some();
         if is_remote || context.is_paused || !context.switches.health_check_enabled || self.stopped
         {
+            // The name is no longer resolved here, so that finding would never be updated.
+            record.last.take_if(|last| *last == ProbeOutcome::Forbidden);
             let due_ms = context.now_ms + u64::from(record.interval_ms);
             return self.arm_timer(at, due_ms, context.wheel);
         }
@@ -401,8 +436,11 @@ impl Scheduler {
                 record.generation == generation && record.state == ProbeState::Due
             };
             let Some(record) = self.records.get(at).filter(is_current) else { continue };
-            let host = record.ip.parse().expect("validated when it was stored");
-            let to = SocketAddr::new(host, record.check_port);
+            let to = record.target(context.policy);
+            let (host, probes_max) = match &to {
+                ProbeTarget::Address(address) => (Some(address.ip()), CHECKS_PER_HOST_MAX),
+                ProbeTarget::Name(_) => (None, CHECKS_BY_NAME_MAX),
+            };
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
             let is_grpc = matches!(probe, Probe::Grpc(_));
             if is_grpc && self.grpc_in_flight >= GRPC_CHECKS_IN_FLIGHT_MAX {
@@ -410,7 +448,7 @@ impl Scheduler {
                 continue;
             }
             let probes = self.hosts.entry(host).or_insert(0);
-            if *probes >= CHECKS_PER_HOST_MAX {
+            if *probes >= probes_max {
                 self.postpone_probe(at, context);
                 continue;
             }
@@ -471,7 +509,7 @@ impl Scheduler {
         };
         match outcome {
             ProbeOutcome::Passed => self.counters.passed += 1,
-            ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => self.counters.unsent += 1,
+            _ if outcome.is_inconclusive() => self.counters.unsent += 1,
             _ => self.counters.failed += 1,
         }
         let at = probe.record;
@@ -534,13 +572,14 @@ impl Scheduler {
     /// Applies Nacos' thresholds: health changes after a number of consecutive results that
     /// contradict the replicated state, or after a single unambiguous one.
     fn evaluate_persistent_probe(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
-        let is_inconclusive =
-            matches!(outcome, ProbeOutcome::NotSent | ProbeOutcome::Unimplemented);
-        if is_inconclusive || !switches.health_check_enabled || self.stopped {
+        if outcome == ProbeOutcome::NotSent || !switches.health_check_enabled || self.stopped {
             return;
         }
         let record = &mut self.records[at];
         record.last = Some(outcome);
+        if outcome.is_inconclusive() {
+            return;
+        }
         let passed = outcome == ProbeOutcome::Passed;
         if passed == record.healthy {
             record.streak = 0;
@@ -612,6 +651,8 @@ fn adapt_interval(
         | ProbeOutcome::BadStatus
         | ProbeOutcome::DatabaseError
         | ProbeOutcome::ReadOnly
+        | ProbeOutcome::Unresolved
+        | ProbeOutcome::Forbidden
         | ProbeOutcome::Failed => f64::from(bounds.max_ms),
     };
     let next = bounds.factor * old + (1.0 - bounds.factor) * sample;

@@ -24,3 +24,20 @@ pub const GRPC_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 pub const RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 pub const READ_CHUNK_BYTES: usize = 1_024;
+
+/// How long a core reuses the addresses of a host name.
+pub const NAME_TTL_MS: u64 = 10_000;
+
+/// How long a core reuses a failed lookup. It is shorter than the default interval of checks, so
+/// that a single failure does not make an instance unhealthy.
+pub const FAILURE_TTL_MS: u64 = 1_000;
+
+/// Maximum host names that a core caches. A full cache is emptied.
+pub const CACHED_NAMES_MAX: usize = 16_384;
+
+/// Maximum concurrent lookups for health checks in the process, each on its own thread. Beyond it a
+/// check is not sent, so that slow name servers leave lookups for the links between nodes.
+pub const LOOKUPS_MAX: usize = 32;
+
+/// Maximum addresses of a host name that one check tries.
+pub const ADDRESSES_PER_NAME_MAX: usize = 4;

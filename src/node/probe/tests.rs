@@ -203,11 +203,11 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
     let open = listener.local_addr().unwrap();
     let (closed_port, _socket) = bind_closed_port();
     let outcomes = run_on_executor(move || async move {
-        let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
+        let prober = Prober::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Epoch::now());
         for slot in 0..PROBES as u32 {
             let id = ProbeId { slot, generation: 1 };
             let to = if slot % 2 == 0 { open } else { closed_port };
-            prober.start(ProbeRequest { id, to, probe: Probe::Connect });
+            prober.start(ProbeRequest { id, to: ProbeTarget::Address(to), probe: Probe::Connect });
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {

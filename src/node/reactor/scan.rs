@@ -11,7 +11,7 @@ use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
 use nacre_shards::message::inspection::diagnosis::{
-    DiagnosisQuery, DiagnosisReply, SuspectConfig, UsedNamesPage, Watcher,
+    DiagnosisQuery, DiagnosisReply, ForbiddenInstance, SuspectConfig, UsedNamesPage, Watcher,
 };
 use nacre_shards::message::inspection::drain::{self, DrainAddress};
 use nacre_shards::message::inspection::health::HealthSource;
@@ -171,6 +171,10 @@ queries! {
     SuspectConfigs { polls: bool, namespaces: Arc<BTreeSet<Box<str>>> } -> Vec<SuspectConfig>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::SuspectConfigs { polls, from, namespaces }),
     Reply::Diagnosis(DiagnosisReply::SuspectConfigs { rows, next }) => (rows, next);
+
+    ForbiddenInstances {} -> Vec<ForbiddenInstance>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::ForbiddenInstances { from }),
+    Reply::Diagnosis(DiagnosisReply::ForbiddenInstances { rows, next }) => (rows, next);
 
     Services { filter: RowFilter } -> Vec<ServiceRow>,
     |from: u32| Query::Services { from, filter },

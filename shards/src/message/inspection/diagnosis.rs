@@ -25,6 +25,8 @@ pub enum DiagnosisQuery {
     Connected { among: Arc<BTreeSet<IpAddr>>, from: u32 },
     /// A page of what the clients of a namespace discover.
     UsedNames { namespace: Box<str>, from: u32 },
+    /// A page of the instances whose address health checks may not probe.
+    ForbiddenInstances { from: u32 },
 }
 
 /// The response to the [`DiagnosisQuery`] with the same name.
@@ -53,6 +55,18 @@ pub enum DiagnosisReply {
         page: Box<UsedNamesPage>,
         next: Option<u32>,
     },
+    ForbiddenInstances {
+        rows: Vec<ForbiddenInstance>,
+        next: Option<u32>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ForbiddenInstance {
+    pub service: ServiceKey,
+    /// The registered address or host name.
+    pub host: Box<str>,
+    pub port: i32,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -312,7 +312,6 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     let mut bench = Fixture::new();
     bench.put("169.254.169.254", 80, true);
     bench.put("127.0.0.1", 80, true);
-    bench.put("host.example", 80, true);
     bench.check_port = Some(70_000);
     bench.put("10.0.0.8", 80, true);
     bench.check_port = None;
@@ -320,12 +319,12 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.run_until(60_000), []);
     let counters = bench.checks.counters();
-    assert_eq!((counters.checked, counters.unchecked), (0, [2, 1, 2]));
+    assert_eq!((counters.checked, counters.unchecked), (0, [2, 0, 2]));
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
-    assert_eq!(bench.checks.counters().unchecked, [2, 1, 1]);
-    for ip in ["169.254.169.254", "127.0.0.1", "host.example", "10.0.0.8", "10.0.0.9"] {
+    assert_eq!(bench.checks.counters().unchecked, [2, 0, 1]);
+    for ip in ["169.254.169.254", "127.0.0.1", "10.0.0.8", "10.0.0.9"] {
         bench.remove_instance(ip);
     }
     assert_eq!(bench.checks.counters().unchecked, [0; 3]);
@@ -338,13 +337,16 @@ fn changed_health_checker_applies_from_the_next_probe() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
-    assert_eq!((check.to, check.probe.clone()), ("10.0.0.1:80".parse().unwrap(), Probe::Connect));
+    assert_eq!(
+        (check.to.clone(), check.probe.clone()),
+        (ProbeTarget::Address("10.0.0.1:80".parse().unwrap()), Probe::Connect)
+    );
     bench.probe = Some(Probe::http("/up", "").unwrap());
     bench.check_port = Some(8_080);
     bench.put("10.0.0.1", 80, true);
     bench.finish_probe(&check, ProbeOutcome::Passed);
     let check = bench.await_next_probe();
-    assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
+    assert_eq!(check.to, ProbeTarget::Address("10.0.0.1:8080".parse().unwrap()));
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     bench.remove_instance("10.0.0.1");
     bench.finish_probe(&check, ProbeOutcome::Refused);
@@ -365,10 +367,11 @@ fn probes_are_limited_per_core_and_per_host_without_starvation() {
         assert!(bench.now_ms < 60_000, "only {} were probed", probed.len());
         let next_ms = bench.now_ms + 16;
         for check in bench.start_probes_at(next_ms) {
-            *probed.entry(check.to).or_default() += 1;
+            *probed.entry(address_of(&check)).or_default() += 1;
             in_flight.push(check);
         }
-        let of_host = in_flight.iter().filter(|check| check.to.ip().to_string() == "10.0.0.1");
+        let of_host =
+            in_flight.iter().filter(|check| address_of(check).ip().to_string() == "10.0.0.1");
         assert!(of_host.count() <= CHECKS_PER_HOST_MAX);
         assert!(in_flight.len() <= CHECKS_IN_FLIGHT_MAX);
         // A third of the probes in flight ends each turn.
@@ -442,8 +445,47 @@ fn check_state_reports_last_outcome_and_when_instance_became_unhealthy() {
     assert_eq!(state(&fixture).unhealthy_ms, Some(since_ms));
     fixture.put("10.0.0.1", 80, true);
     assert_eq!(state(&fixture).unhealthy_ms, None);
-    fixture.put("host.example", 80, true);
-    let named = fixture.checks.check_state(&fixture.service, "host.example", 80).unwrap();
-    assert_eq!(named.unchecked, Some(SkipReason::HostName));
     assert_eq!(fixture.checks.check_state(&fixture.service, "10.0.0.2", 80), None);
+}
+
+fn address_of(check: &ProbeRequest) -> SocketAddr {
+    let ProbeTarget::Address(address) = check.to else { panic!("{check:?}") };
+    address
+}
+
+#[test]
+fn a_name_that_does_not_resolve_becomes_unhealthy() {
+    let mut fixture = Fixture::new();
+    fixture.put("host.example", 80, true);
+    let results = [(); 3].map(|()| fixture.run_probe(ProbeOutcome::Unresolved));
+    assert_eq!(results, [None, None, Some(false)]);
+}
+
+#[test]
+fn a_name_is_listed_as_forbidden_until_it_has_an_allowed_address() {
+    let mut fixture = Fixture::new();
+    fixture.put("host.example", 80, true);
+    for _ in 0..5 {
+        assert_eq!(fixture.run_probe(ProbeOutcome::Forbidden), None);
+    }
+    assert_eq!(fixture.checks.list_forbidden(0).0.len(), 1);
+
+    fixture.run_probe(ProbeOutcome::Passed);
+    assert_eq!(fixture.checks.list_forbidden(0), (Vec::new(), None));
+}
+
+#[test]
+fn slow_lookups_leave_room_for_the_probes_of_addresses() {
+    let mut fixture = Fixture::new();
+    for number in 0..CHECKS_IN_FLIGHT_MAX {
+        fixture.put(&format!("host-{number}.example"), 80, true);
+    }
+    let mut in_flight = 0;
+    while fixture.now_ms < 10_000 {
+        in_flight += fixture.run_until(10_000).len();
+    }
+    assert_eq!(in_flight, CHECKS_BY_NAME_MAX);
+
+    fixture.put("10.0.0.1", 80, true);
+    assert_eq!(address_of(&fixture.await_next_probe()).to_string(), "10.0.0.1:80");
 }

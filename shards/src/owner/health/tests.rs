@@ -3,7 +3,7 @@ use crate::config::table::Tables;
 use crate::durable::command::Command;
 use crate::durable::naming::{ClusterDraft, NamingChange, ServiceRef};
 use crate::durable::state::ReplicatedState;
-use crate::health::check::ProbeRequest;
+use crate::health::check::{ProbeRequest, ProbeTarget};
 use crate::key::{Core, CoreMap};
 use crate::message::CoreRequest;
 use crate::message::checked_call::CheckedCall;
@@ -122,7 +122,7 @@ fn probe_results_take_effect_only_through_raft_log() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
     let check = fixture.wait_for_probes(10_000).remove(0);
-    assert_eq!(check.to, "10.0.0.1:80".parse().unwrap());
+    assert_eq!(check.to, ProbeTarget::Address("10.0.0.1:80".parse().unwrap()));
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.instance_health(), [true]);
     let mut effects = Effects::default();
@@ -162,7 +162,7 @@ fn service_cluster_health_checker_settings_select_the_probe_type() {
     assert_eq!(fixture.owner.health_check_counters().checked, 0);
     fixture.set_checker(r#"{"type":"HTTP","path":"/up"}"#);
     let check = fixture.wait_for_probes(10_000).remove(0);
-    assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
+    assert_eq!(check.to, ProbeTarget::Address("10.0.0.1:8080".parse().unwrap()));
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Passed);
     fixture.set_checker(r#"{"type":"MYSQL","user":"me","pwd":"p","cmd":"select 1"}"#);

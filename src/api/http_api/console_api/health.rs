@@ -175,7 +175,11 @@ fn health_row(
 /// The reason that a check failed; `None` if it passed or was inconclusive.
 fn failure_reason(outcome: ProbeOutcome) -> Option<&'static str> {
     match outcome {
-        ProbeOutcome::Passed | ProbeOutcome::NotSent | ProbeOutcome::Unimplemented => None,
+        ProbeOutcome::Passed
+        | ProbeOutcome::NotSent
+        | ProbeOutcome::Unimplemented
+        | ProbeOutcome::Forbidden => None,
+        ProbeOutcome::Unresolved => Some("unresolved"),
         ProbeOutcome::TimedOut => Some("timed out"),
         ProbeOutcome::Busy => Some("busy"),
         ProbeOutcome::BadStatus => Some("wrong status"),

@@ -341,6 +341,7 @@ export interface ClientProblem {
     | "unknown-namespace"
     | "missing-config"
     | "no-providers"
+    | "forbidden-target"
     | "unacknowledged"
     | "not-fetched"
     | "too-large"

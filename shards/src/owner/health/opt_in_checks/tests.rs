@@ -1,5 +1,5 @@
 use super::*;
-use crate::health::check::{ProbeOutcome, ProbeRequest};
+use crate::health::check::{ProbeOutcome, ProbeRequest, ProbeTarget};
 use crate::key::{ConnKey, Core, CoreMap, Home};
 use crate::limits::GRPC_CHECKS_IN_FLIGHT_MAX;
 use crate::message::CoreRequest;
@@ -104,7 +104,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
     let checks = fixture.wait_for_checks(8_000);
     let [ProbeRequest { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
-    assert_eq!(to.to_string(), "10.0.0.1:90");
+    assert_eq!(*to, ProbeTarget::Address("10.0.0.1:90".parse().unwrap()));
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
     fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
     assert_eq!(fixture.visible(), expected_instances(&[("1", true), ("2", true)]));

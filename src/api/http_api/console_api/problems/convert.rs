@@ -11,10 +11,16 @@ pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> 
         action: detail.to_string(),
     });
 
+    let (address, reported_address) = match kind {
+        // The instance's address may be a host name.
+        Kind::ForbiddenTarget => (client.reported_address.to_string(), String::new()),
+        _ => (client.address.to_string(), client.reported_address.to_string()),
+    };
+
     ClientProblem {
         kind: kind.name().to_owned(),
-        address: client.address.to_string(),
-        reported_address: client.reported_address.to_string(),
+        address,
+        reported_address,
         client_ids: Vec::from_iter(client.id()),
         app_name: client.app.to_string(),
         user: client.user.to_string(),

@@ -21,7 +21,7 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::problems::names::{Relation, dubbo_interface, stem};
 use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, PER_KIND_MAX, Problem, Target};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 const CACHE_TTL_US: u64 = 2_000_000;
@@ -100,6 +100,7 @@ async fn cached_scan(api: &Api, namespaces: &Namespaces) -> Result<Arc<Vec<Findi
     let mut scan = Scan::new(api, namespaces);
     scan.configs().await?;
     scan.services().await?;
+    scan.forbidden_targets().await?;
 
     let known: HashSet<_> = previous.iter().map(Finding::identity).collect();
     for finding in scan.findings.iter().filter(|finding| !known.contains(&finding.identity())) {
@@ -309,6 +310,24 @@ impl<'a> Scan<'a> {
                 if let Some(problem) = self.check_namespace(problem, is_ongoing) {
                     self.add(problem, matches.clone(), is_ongoing);
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the instances that health checks may not probe. Each stands in for its client.
+    async fn forbidden_targets(&mut self) -> Result<(), CallError> {
+        let mut pages = self.api.core_query.scan(scan::ForbiddenInstances {});
+        while let Some(rows) = pages.next_page().await? {
+            for row in rows {
+                // What a name resolves to is not revealed.
+                let address = row.host.parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+                let client = Client { reported_address: &*row.host, ..Client::at(address) };
+
+                let resource = for_service(&row.service);
+                let problem = self.ongoing(Kind::ForbiddenTarget, client.into_owned(), resource);
+                let detail = format!("{}:{}", problem.client.reported_address, row.port).into();
+                self.add(Problem { detail, ..problem }, Vec::new(), true);
             }
         }
         Ok(())

@@ -64,6 +64,9 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::UnknownNamespace => format!("namespace {namespace} was never created"),
         Kind::MissingConfig => format!("{subject} does not exist"),
         Kind::NoProviders => format!("{subject} has no available instance"),
+        Kind::ForbiddenTarget => {
+            format!("instance {detail} of {subject} is not checked: its address may not be probed")
+        }
         Kind::Unacknowledged => format!("changes of {subject} are not acknowledged"),
         Kind::NotFetched => format!("a change of {subject} was acknowledged but not fetched"),
         Kind::TooLarge => format!("{subject} is too large for the client: {detail}"),
@@ -107,6 +110,10 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::UnknownNamespace => "correct the namespace ID in the application, or create it",
         Kind::MissingConfig => "correct the name in the application, or publish the config",
         Kind::NoProviders => "start or enable a provider, or correct the name",
+        Kind::ForbiddenTarget => {
+            "register another address, or set the cluster's health check to NONE; \
+             nacre.health.allow-targets can allow a loopback address"
+        }
         Kind::Unacknowledged => "check the application for long pauses, and its network",
         Kind::NotFetched => "check the application's log, and restart it if it is stuck",
         Kind::TooLarge => "make it smaller; Java and Go clients can raise their limit to 16 MiB",

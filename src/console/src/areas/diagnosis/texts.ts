@@ -116,6 +116,13 @@ const KINDS_EN: Kinds = {
       "Start or enable a provider, or correct the name in the application.",
     ],
   },
+  "forbidden-target": {
+    title: "Instance not checked",
+    describe: ({ subject, detail }) => [
+      `${subject} has the instance ${detail}, whose address may not be probed.`,
+      "Register another address, or set the cluster's health check to None.",
+    ],
+  },
   unacknowledged: {
     title: "Not acknowledged",
     describe: ({ subject }) => [
@@ -254,6 +261,13 @@ const KINDS_ZH: Kinds = {
     describe: ({ subject }) => [
       `${subject} 没有可用实例。`,
       "请启动或上线提供者，或修正应用中的名称。",
+    ],
+  },
+  "forbidden-target": {
+    title: "实例未被检查",
+    describe: ({ subject, detail }) => [
+      `${subject} 的实例 ${detail} 使用了不允许检查的地址。`,
+      "请注册其他地址，或关闭该集群的健康检查。",
     ],
   },
   unacknowledged: {
