@@ -22,7 +22,7 @@ from faults import FAULTS
 from known import KNOWN, explain
 from operations import Step, sequence
 from servers import ROOT, Server, running
-from session import Session
+from session import OverloadError, Session
 
 # Nacos delays a push by 500 ms, and until then some of its reads are outdated.
 SETTLE_SECONDS = 0.8
@@ -53,6 +53,10 @@ def steps_of(difference: Difference) -> list[Step]:
     return [*difference.writes, *([] if is_included else [difference.step])]
 
 
+def changes_state(differences: list[Difference]) -> bool:
+    return any(cause and cause.changes_state for cause in map(explain, differences))
+
+
 class Test:
     def __init__(
         self,
@@ -69,6 +73,14 @@ class Test:
 
     async def run(self, steps: list[Step]) -> list[Difference]:
         """Returns the unlisted differences. Stops once the states of the servers differ."""
+        for _ in range(2):
+            try:
+                return await self.attempt(steps)
+            except OverloadError as error:
+                print(f"restarting a sequence: {error}", flush=True)
+        return await self.attempt(steps)
+
+    async def attempt(self, steps: list[Step]) -> list[Difference]:
         nacos = Session(self.servers[0], self.web)
         nacre = self.nacre_session(self.servers[1], self.web)
         writes: tuple[Step, ...] = ()
@@ -78,11 +90,19 @@ class Test:
             a, b = await asyncio.gather(nacos.apply(step), nacre.apply(step))
             return compare(step, a, b, writes)
 
+        async def read_once(reads: Iterable[Step]) -> list[Difference]:
+            seen: list[Difference] = []
+            for step in reads:
+                seen += await apply(step)
+                if changes_state(seen):
+                    break
+            return seen
+
         async def read(reads: Iterable[Step]) -> list[Difference]:
             """Both servers are eventually consistent, so a difference must last to count."""
             started, pause = time.monotonic(), SETTLE_SECONDS
             while True:
-                seen = [difference for each in reads for difference in await apply(each)]
+                seen = await read_once(reads)
                 is_unlisted = not all(map(explain, seen))
                 if not is_unlisted or time.monotonic() - started > self.options.patience:
                     return seen
@@ -94,15 +114,16 @@ class Test:
                 if step.checks:
                     writes += (step,)
                     seen = await apply(step)
-                    await asyncio.sleep(SETTLE_SECONDS)
-                    seen += await read(step.checks)
+                    if not changes_state(seen):
+                        await asyncio.sleep(SETTLE_SECONDS)
+                        seen += await read(step.checks)
                 else:
                     seen = await read([step])
 
                 causes = [explain(difference) for difference in seen]
                 found += [each for each, cause in zip(seen, causes, strict=True) if not cause]
                 self.known.update({cause.reason for cause in causes if cause})
-                if step.checks and any(not cause or cause.changes_state for cause in causes):
+                if step.checks and (not all(causes) or changes_state(seen)):
                     self.counts["sequences that ended early"] += 1
                     break
         return found

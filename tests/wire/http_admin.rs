@@ -139,9 +139,9 @@ fn catalogs_list_ephemeral_and_persistent_services() {
     let path = format!("{V1}/catalog/services?{query}");
     until("both services are listed", || send_ok(&server, "GET", &path).json()["count"] == 2);
     let list = send_ok(&server, "GET", &path).json()["serviceList"].clone();
-    let line = |name: &str, healthy| {
+    let line = |name: &str, healthy: u32| {
         json!({"name": name, "groupName": "DEFAULT_GROUP", "clusterCount": 1, "ipCount": 1,
-            "healthyInstanceCount": healthy, "triggerFlag": "false"})
+            "healthyInstanceCount": healthy, "triggerFlag": (healthy == 0).to_string()})
     };
     assert_eq!(list, json!([line("catalog_of_clients", 1), line("catalog_of_the_log", 0)]));
     let query = query.replace("pageSize=10", "pageSize=1");
