@@ -26,7 +26,7 @@ pub enum OnRisk {
 }
 
 impl OnRisk {
-    /// Selects the response from the flag or the variable. Without a terminal, `Ask` becomes `Warn`.
+    /// Selects the response from the flag or the variable. Without a terminal, `Ask` is `Warn`.
     ///
     /// # Errors
     /// The variable has an invalid value.

@@ -7,7 +7,7 @@ use crate::config::sharing::record::Kind;
 use crate::distro::Route;
 use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
-use crate::message::call::{ExistenceCheck, Page, RawName};
+use crate::message::call::{CaseSensitivity, ExistenceCheck, Page, RawName};
 use crate::message::checked_call::{CheckedCall, InstanceAddr};
 use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::labels::{MATCHES_MAX, has_same_label};
@@ -96,9 +96,7 @@ impl OwnerState {
             }
             CheckedCall::Search { namespace, name, case, page_no, page_size } => {
                 let page = Page { page_no, page_size };
-                let (count, services) =
-                    self.directory.search(&namespace, &name.service, &name.group, case, page);
-                Ok(CallResult::Services { count, services })
+                Ok(search_services(&mut self.directory, &namespace, &name, case, page))
             }
             CheckedCall::FindByLabels { namespace, name } => {
                 Ok(api_find_by_labels(&self.directory, cx.services.sharing(), &namespace, &name))
@@ -116,6 +114,17 @@ impl OwnerState {
         };
         outcome.unwrap_or_else(CallResult::Rejected)
     }
+}
+
+fn search_services(
+    directory: &mut Directory,
+    namespace: &str,
+    name: &RawName,
+    case: CaseSensitivity,
+    page: Page,
+) -> CallResult {
+    let (count, services) = directory.search(namespace, &name.service, &name.group, case, page);
+    CallResult::Services { count, services }
 }
 
 /// The service that a call would change; `None` for a read.

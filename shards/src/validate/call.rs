@@ -130,14 +130,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
             let (service, settings) = checked_settings(&name, settings, rules)?;
             Ok(CheckedCall::Create { service, settings, persistent: !ephemeral })
         }
-        Call::Update { name, settings } => {
-            let (service, settings) = checked_settings(&name, settings, rules)?;
-            let draft = settings_draft(&settings);
-            let change =
-                NamingChange::Update { service: ServiceRef::from_key(&service), settings: draft };
-            let approved = ApprovedCommand::new(change, Purpose::Http);
-            Ok(CheckedCall::ProposeIf { service, check: Precondition::Exists, approved })
-        }
+        Call::Update { name, settings } => validate_update(&name, settings, rules),
         Call::KeepPersistent { name } => {
             check(&name.params(), rules)?;
             Ok(CheckedCall::KeepPersistent { service: name.required_key()? })
@@ -152,6 +145,19 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
         }
         other => unreachable!("{other:?} is handled before"),
     }
+}
+
+fn validate_update(
+    name: &RawName,
+    settings: RawSettings,
+    rules: &NamingSettings,
+) -> Result<CheckedCall, CallError> {
+    let (service, settings) = checked_settings(name, settings, rules)?;
+    let draft = settings_draft(&settings);
+    let change = NamingChange::Update { service: ServiceRef::from_key(&service), settings: draft };
+
+    let approved = ApprovedCommand::new(change, Purpose::Http);
+    Ok(CheckedCall::ProposeIf { service, check: Precondition::Exists, approved })
 }
 
 impl RawName {
