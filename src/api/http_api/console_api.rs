@@ -22,7 +22,8 @@ mod watchers;
 
 use super::changes::local_survey;
 use super::client::subscribers;
-use super::config::{metrics, own_listeners};
+use super::config::metrics::query::local_client_metrics;
+use super::config::own_listeners;
 use super::document::Document;
 use super::input::Input;
 use super::namespace::sites;
@@ -81,7 +82,7 @@ async fn query_local_node(api: &Api, query: &NodeQuery) -> Result<Value, CallErr
         }
         NodeQuery::Listeners(target) => own_listeners(api, target).await?.into(),
         NodeQuery::ClientMetrics(query) => {
-            to_large_json(metrics::local_client_metrics(api, query).await?).await
+            to_large_json(local_client_metrics(api, query).await?).await
         }
         NodeQuery::RolloutSurvey(query) => {
             to_large_json(local_survey::survey_this_node(api, query, false).await?).await

@@ -5,7 +5,7 @@ use crate::enforcement::EvidenceQuery;
 use crate::http_api::changes::local_survey::SurveyQuery;
 use crate::http_api::client::subscribers::SubscriberQuery;
 use crate::http_api::config::ListenerQuery;
-use crate::http_api::config::metrics::ClientMetricsQuery;
+use crate::http_api::config::metrics::query::ClientMetricsQuery;
 use crate::http_api::console_api::WatchKind;
 use crate::http_api::drain::query::DeliveryQuery;
 use crate::http_api::service_alerts::query::OutageQuery;

@@ -1,41 +1,20 @@
 //! Metrics reported by config clients (`http-api.md` 2.4, 7.2; `config.md` 15). The server requests
 //! them from each client, which has a second to respond.
 
+pub mod query;
+
 use super::{HandlerError, HandlerResult, NameParams, required_param};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::nodes::{NodeQuery, gather};
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, pages, unexpected_result};
-use nacre_shards::key::{ConfigKey, Core, PUBLIC};
-use nacre_shards::message::call::Call;
-use nacre_shards::message::config::Call as ConfigCall;
-use nacre_shards::message::config::MetricsQuery;
-use nacre_shards::message::result::CallResult;
+use crate::http_api::{Api, CallError, pages};
+use nacre_shards::key::{ConfigKey, PUBLIC};
 use nacre_shards::naming::check::is_blank;
 use nacre_shards::response::config::group_key;
 use nacre_shards::validate;
-use serde::{Deserialize, Serialize};
+use query::{ClientMetrics, ClientMetricsQuery, local_client_metrics};
 use serde_json::{Map, Value};
-
-#[derive(Deserialize)]
-struct MetricResponse {
-    metrics: Option<Map<String, Value>>,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct ClientMetricsQuery {
-    client_ip: Box<str>,
-    /// The key of a config, as the client sends it.
-    config: Option<Box<str>>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct ClientMetrics {
-    metrics: Map<String, Value>,
-    /// Whether the response of a client or of a node is missing.
-    is_partial: bool,
-}
 
 /// Merges the metrics of all clients at an address, keeping one value per metric name. The routes
 /// that end in `/cluster` include the clients of the other nodes.
@@ -72,30 +51,6 @@ async fn cluster_client_metrics(
     Ok(all)
 }
 
-pub async fn local_client_metrics(
-    api: &Api,
-    query: &ClientMetricsQuery,
-) -> Result<ClientMetrics, CallError> {
-    let query = MetricsQuery { client_ip: query.client_ip.clone(), config: query.config.clone() };
-    let send = |core| {
-        let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
-        api.call_shard(Call::Config(call))
-    };
-    // All cores are queried before the first reply is awaited, because each may take a second.
-    let pending: Vec<_> = (0..api.info.cores).map(send).collect();
-    let mut all = ClientMetrics::default();
-    for call in pending {
-        match call.await? {
-            CallResult::Metrics { responses, is_partial } => {
-                responses.iter().for_each(|json| merge_client_metrics(&mut all.metrics, json));
-                all.is_partial |= is_partial;
-            }
-            other => return Err(unexpected_result(&other)),
-        }
-    }
-    Ok(all)
-}
-
 /// The config's key as the client sends it. Clients up to 2.x omit the default namespace.
 fn client_config_key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
@@ -104,11 +59,4 @@ fn client_config_key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerEr
     let is_blank = parts[2].is_none_or(is_blank) && input.version != Version::V3;
     let plain = key.strip_suffix(&format!("+{PUBLIC}")).filter(|_| is_blank);
     Ok(plain.unwrap_or(&key).into())
-}
-
-/// Adds the metrics of one client response to `metrics`. Ignores an invalid response.
-fn merge_client_metrics(metrics: &mut Map<String, Value>, json: &[u8]) {
-    if let Ok(MetricResponse { metrics: Some(reported) }) = serde_json::from_slice(json) {
-        metrics.extend(reported);
-    }
 }

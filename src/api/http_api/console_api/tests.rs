@@ -1,6 +1,7 @@
 //! Pins the JSON between nodes. Each line of the fixture is a query and a reply; only add lines.
 
 use super::*;
+use crate::http_api::config::metrics::query::ClientMetrics;
 use nacre_messages::explain::{ConfigClient, ServiceClient};
 use nacre_messages::problems::ClientProblem;
 use serde::de::DeserializeOwned;
@@ -28,7 +29,7 @@ fn node_queries_and_replies_keep_their_json() {
             }
             NodeQuery::Subscribers { .. } => round_trip::<subscribers::SubscriberPage>,
             NodeQuery::Listeners { .. } => round_trip::<BTreeMap<String, String>>,
-            NodeQuery::ClientMetrics(_) => round_trip::<metrics::ClientMetrics>,
+            NodeQuery::ClientMetrics(_) => round_trip::<ClientMetrics>,
             NodeQuery::RolloutSurvey { .. } => round_trip::<local_survey::LocalSurvey>,
             NodeQuery::DrainDelivery { .. } => round_trip::<drain::delivery::NodeDelivery>,
             NodeQuery::Problems => round_trip::<Vec<ClientProblem>>,
