@@ -81,7 +81,11 @@ fn replacing_the_data_in_the_default_directory() {
     let count_entries = || fs::read_dir(cli.path("data")).unwrap().count();
     let directory = format!("default directory {}", cli.path("data").display());
 
-    for line in ["restore --replace saved", "cluster recover", "cluster reset"] {
+    for (line, kept) in [
+        ("restore --replace saved", "replaced-"),
+        ("cluster recover", "recovery-"),
+        ("cluster reset", "replaced-"),
+    ] {
         cli.fails(2, line, "has no data; specify --data");
         assert!(!cli.path("data").exists());
 
@@ -95,7 +99,7 @@ fn replacing_the_data_in_the_default_directory() {
             allowed.fails(0, line, &directory);
             let mut names =
                 fs::read_dir(cli.path("data")).unwrap().map(|it| it.unwrap().file_name());
-            assert!(names.any(|it| it.to_str().unwrap().starts_with("replaced-")), "{line}");
+            assert!(names.any(|it| it.to_str().unwrap().starts_with(kept)), "{line}");
             fs::remove_dir_all(cli.path("data")).unwrap();
         }
     }

@@ -136,7 +136,7 @@ fn an_edit_that_cuts_off_a_link_or_a_site_can_be_refused() {
     let (shanghai, beijing) = start_pair();
     let narrow = "site mirror shanghai/prod --to public";
     beijing.cli.fails(5, &format!("{narrow} --on-risk refuse"), "link prod/failover");
-    beijing.cli.at_terminal("n").fails(2, narrow, "nacre: link prod/failover would lose");
+    beijing.cli.at_terminal("n").fails(2, narrow, "of shanghai-prod. Continue?");
     assert_eq!(beijing.ports("prod", "orders"), [1]);
 
     for cli in [beijing.cli.clone(), beijing.cli.at_terminal("y")] {
