@@ -12,8 +12,8 @@ ABSENT = "(absent)"
 VOLATILE = re.compile(r"id|lastId|clientId|requestId|timestamp|lastModified|.*Time")
 # The fields by which the items of two lists are paired.
 IDENTITY = (
-    "groupName group name serviceName dataId ip port clusterName weight enabled healthy valid "
-    "metadata instanceId"
+    "groupName group name serviceName dataId ip port clusterName metadata healthy valid "
+    "weight enabled instanceId"
 ).split()
 
 

@@ -68,6 +68,18 @@ def resets_to_default(d: Difference) -> bool:
     return d.nacos == 1 and any(field not in edit.fields for edit in edits)
 
 
+def merges_reset_instances(d: Difference) -> bool:
+    """Instances that differed only in the reset fields have become one in Nacos."""
+
+    def without_reset_fields(hosts: list[Any]) -> set[str]:
+        return {json.dumps(host | {"weight": 1, "enabled": True}, sort_keys=True) for host in hosts}
+
+    nacos, nacre = (data.get("instances", []) for data in d.parents[-1])
+    is_edited = bool(earlier(d, f"PATCH .*|{BATCH_EDIT}"))
+    is_same = without_reset_fields(nacos) == without_reset_fields(nacre)
+    return is_edited and len(nacos) < len(nacre) and is_same
+
+
 def is_added(d: Difference) -> bool:
     return d.nacos in BLANK
 
@@ -77,17 +89,9 @@ def items(side: Any) -> list[str]:
     return sorted(subject(item) for item in side)
 
 
-def serves_gray(response: Any) -> bool:
-    return any(response.get(name) for name in ("beta", "isBeta", "tag", "Vipserver-Tag"))
-
-
-def serves_orphaned_gray(d: Difference) -> bool:
-    is_deleted = bool(earlier(d, CONFIG_DELETION))
-    return is_deleted and d.nacos in (404, 500) and d.nacre == 200 and serves_gray(nacre_parent(d))
-
-
-def is_tag_deleted(d: Difference) -> bool:
-    return any("tag" in step.fields for step in earlier(d, "DELETE /v1/cs/configs"))
+def serves_gray(d: Difference) -> bool:
+    """Whether nacre has served a gray release. A query with a tag never gets the regular config."""
+    return "tag" in d.step.fields or any(nacre_parent(d).get(name) for name in ("beta", "isBeta"))
 
 
 def found_configs(d: Difference) -> tuple[list[str], list[str]]:
@@ -147,6 +151,7 @@ def repeats_on_each_page(d: Difference) -> bool:
     return d.step.fields["pageNo"] == "all" and len(d.nacre) == 1 and d.nacos == d.nacre * PAGES_MAX
 
 
+BATCH_EDIT = r"\w+ /v./ns/instance/metadata/batch"
 CONFIG_DELETION = r"DELETE /v./cs/configs?(\?delType=ids)?|ConfigRemoveRequest"
 CONFIG_QUERY = "ConfigQueryRequest|GET /v./cs/configs?"
 HISTORY = r"GET /v./cs/history.*"
@@ -230,7 +235,7 @@ KNOWN = [
         "a gray release without a regular config has the type `text`",
         CONFIG_QUERY,
         r"\.(contentType|Config-Type)",
-        lambda d: values(ABSENT, "text")(d) and serves_gray(nacos_parent(d)),
+        lambda d: values(ABSENT, "text")(d) and serves_gray(d),
     ),
     Known(
         "an instance that is registered through v2 has an ID",
@@ -238,9 +243,17 @@ KNOWN = [
         r".*\.instanceId",
         lambda d: is_added(d) and any(s.operation() == "POST /v2/ns/instance" for s in d.writes),
     ),
-    Known("an import or clone gives reasons", "POST .*(import|clone)=true", r".*\.reason", is_added),
+    Known(
+        "an import or clone gives reasons", "POST .*(import|clone)=true", r".*\.reason", is_added
+    ),
     Known("an export has tags", "GET .*exportV2=true", r".*\.metadata\[\]\.configTags", is_added),
     # Other values and codes.
+    Known(
+        "the details of a namespace require a valid token in v1",
+        r"GET /v1/console/namespaces\?show=all",
+        r"\.status",
+        lambda d: d.step.user in ("anonymous", "forger") and d.nacre == 403,
+    ),
     Known(
         "a selector lacks the `labels` of its expression",
         "GET /v./ns/(catalog/)?service",
@@ -282,13 +295,15 @@ KNOWN = [
         "a gray release keeps the type that it was published with",
         CONFIG_QUERY,
         r"\.(contentType|Config-Type)",
-        lambda d: serves_gray(nacre_parent(d))
+        lambda d: serves_gray(d)
         and any(
             step.fields.keys() & {"tag", "betaIps"} and step.fields.get("type") == d.nacre
             for step in earlier(d, "POST /v1/cs/configs")
         ),
     ),
-    Known("an unknown namespace is 404", "GET /v./console/namespace.*", r"\.status", values(500, 404)),
+    Known(
+        "an unknown namespace is 404", "GET /v./console/namespace.*", r"\.status", values(500, 404)
+    ),
     Known(
         "a namespace that exists has its own code",
         "POST /v2/console/namespace",
@@ -337,7 +352,9 @@ KNOWN = [
         SEARCH_RESULT,
         lambda d: "*" not in d.step.fields["config_detail"]
         and not d.nacos
-        and all(d.step.fields["config_detail"] in it["content"] for it in nacre_parent(d)["pageItems"]),
+        and all(
+            d.step.fields["config_detail"] in it["content"] for it in nacre_parent(d)["pageItems"]
+        ),
     ),
     Known(
         "`extInfo` names the user of the change, not of the replaced version",
@@ -351,13 +368,15 @@ KNOWN = [
         r"\.body(\.data)?",
         lambda d: is_added(d) and (d.nacre["grayName"] or d.nacre["opType"].strip() == "D"),
     ),
-    Known(
-        "a deletion with a tag is in the history",
-        r"GET /v./cs/history.*",
-        SEARCH_RESULT,
-        is_tag_deleted,
-    ),
     # Mistakes in the responses of Nacos.
+    Known(
+        "a batch edit in Nacos repeats the requested kind of instance, even a wrong one",
+        BATCH_EDIT,
+        r"\.body(\.data)?\.updated\[\]",
+        lambda d: "instances" in d.step.fields
+        and d.nacos.rpartition(":")[0] == d.nacre.rpartition(":")[0]
+        and d.nacos.endswith(":ephemeral") == d.step.fields["instances"][0]["ephemeral"],
+    ),
     Known(
         "Nacos lists no publishers without an address",
         "GET /v2/ns/client/service/publisher/list",
@@ -378,7 +397,7 @@ KNOWN = [
     ),
     Known(
         "Nacos takes `_` for a wildcard, and finds a config once for each matching tag",
-        r"GET /v1/cs/configs\?(search|export).*",
+        r"GET /v1/cs/configs\?(search|export).*|GET /v2/cs/config/searchDetail",
         rf"{SEARCH_RESULT}|\.body\.(files|metadata|apps)",
         finds_too_much,
     ),
@@ -400,7 +419,7 @@ KNOWN = [
     ),
     Known(
         "a batch edit skips instances of the other kind",
-        r"\w+ /v./ns/instance/metadata/batch",
+        BATCH_EDIT,
         r"\.body(\.data)?\.updated",
         skips_other_kind,
         changes_state=True,
@@ -429,17 +448,33 @@ KNOWN = [
         changes_state=True,
     ),
     Known(
-        "gray releases outlive the deletion of their config",
-        CONFIG_QUERY,
-        r"\.(status|resultCode)",
-        serves_orphaned_gray,
+        "that reset can make two instances equal",
+        STORED_INSTANCES,
+        r"\.body\.data\.(count|instances)",
+        merges_reset_instances,
+        changes_state=True,
+    ),
+    Known(
+        "a beta release outlives the deletion of its config",
+        "ConfigQueryRequest",
+        r"\.resultCode",
+        lambda d: values(500, 200)(d) and serves_gray(d) and follows(d, CONFIG_DELETION),
+        changes_state=True,
+    ),
+    Known(
+        "a tag's release outlives the deletion of its config",
+        "GET /v1/cs/configs",
+        r"\.status",
+        lambda d: values(404, 200)(d) and follows(d, CONFIG_DELETION),
         changes_state=True,
     ),
     Known(
         "a deletion with a tag removes the tag's release",
-        CONFIG_QUERY,
-        r"\.(status|resultCode)",
-        lambda d: "tag" in d.step.fields and d.nacos == 200 and is_tag_deleted(d),
+        "GET /v1/cs/configs",
+        r"\.status",
+        lambda d: values(200, 404)(d)
+        and follows(d, CONFIG_DELETION)
+        and "tag" in d.writes[-1].fields,
         changes_state=True,
     ),
 ]

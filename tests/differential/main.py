@@ -123,7 +123,7 @@ class Test:
                 causes = [explain(difference) for difference in seen]
                 found += [each for each, cause in zip(seen, causes, strict=True) if not cause]
                 self.known.update({cause.reason for cause in causes if cause})
-                if step.checks and (not all(causes) or changes_state(seen)):
+                if changes_state(seen) or (step.checks and not all(causes)):
                     self.counts["sequences that ended early"] += 1
                     break
         return found

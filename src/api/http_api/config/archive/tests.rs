@@ -237,9 +237,10 @@ fn non_config_entries_are_reported_and_skipped() {
     let unpacked = unpack(&zip_file(&entries), true).unwrap();
     let (configs, others) = summarize(&unpacked);
     assert_eq!(configs, ["G/a.yaml yaml a: 1"]);
-    assert_eq!(others[..4], ["../../etc", ".DS_Store", "G/b.yaml", "G/deeper/c"]);
-    assert_eq!(others[4..], ["__MACOSX/._G", "__MACOSX/G/._a.yaml", "notes"]);
-    assert_eq!(reasons(&unpacked)[2..4], ["line 1 is not UTF-8: save it as UTF-8", INVALID_PATH]);
+    assert_eq!(others[..4], ["G/b.yaml", "__MACOSX/G/._a.yaml", "__MACOSX/._G", ".DS_Store"]);
+    assert_eq!(others[4..], ["notes", "G/deeper/c", "../../etc"]);
+    assert_eq!(reasons(&unpacked)[0], "line 1 is not UTF-8: save it as UTF-8");
+    assert_eq!(reasons(&unpacked)[5], INVALID_PATH);
 
     let listed = b"metadata:\n- {group: G, dataId: b.yaml, type: yaml}\n\
                    - {group: G, dataId: gone, type: text}\n\
