@@ -127,7 +127,8 @@ fn dispatch_node_command(
         let is_named = command.data.is_some() || get_variable(&environment, "NACRE_DATA").is_some();
         let path = data()?;
         if tool.replaces_data() && !is_named {
-            confirm_default_directory(&path, path.is_dir(), command, &environment)?;
+            let has_store = path.join(DIR).exists() || reset::is_reset_interrupted(&path);
+            confirm_default_directory(&path, has_store, command, &environment)?;
         }
 
         let on_risk = OnRisk::select(command.on_risk, &environment).map_err(fatal)?;

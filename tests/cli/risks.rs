@@ -105,7 +105,9 @@ fn replacing_the_data_in_the_default_directory() {
     }
 
     fs::create_dir(cli.path("data")).unwrap();
-    cli.fails(2, "restore --replace saved", "has no data; specify --data");
+    for line in ["restore --replace saved", "cluster recover", "cluster reset"] {
+        cli.fails(2, line, "has no data; specify --data");
+    }
 }
 
 #[test]
