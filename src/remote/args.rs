@@ -251,7 +251,9 @@ impl RemoteCommand {
             Self::Config { command: ConfigCommand::Apply(it), .. } => {
                 it.changes.prune && !it.mode.dry_run
             }
-            Self::Namespace { command, .. } => matches!(command, NamespaceCommand::Delete { .. }),
+            Self::Namespace { command, .. } => {
+                matches!(command, NamespaceCommand::Delete { dry_run: false, .. })
+            }
             Self::Site { command, .. } => matches!(command, site::SiteCommand::Unmirror { .. }),
             _ => false,
         }

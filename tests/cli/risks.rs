@@ -54,6 +54,7 @@ fn bulk_deletions_on_the_default_server() {
         cli.at_terminal("").fails(2, line, "127.0.0.1:8848. Continue?");
     }
     assert_eq!([cli.get_config("a"), cli.get_config("b")], ["first", "first"]);
+    cli.ok("namespace delete old --dry-run --on-risk refuse");
 
     for line in ["namespace delete old", prune, import] {
         cli.fails(0, line, DEFAULT_SERVER);
