@@ -10,7 +10,7 @@ pub const EXIT_NEGATIVE: u8 = 1;
 
 const LISTED_MAX: usize = 100;
 
-#[derive(Debug, Clone, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
     NotFound(String),

@@ -1,7 +1,6 @@
 //! The HTTP client for one nacre or Nacos server: connection pool, login and limits.
 
 use super::explain::{self, DenialReason};
-use super::output::note;
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
 use nacre_runtime::clock::Epoch;
@@ -539,12 +538,7 @@ fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
         return Ok(value);
     }
     match code {
-        0 | 200 => {
-            if let Some(warning) = value["warning"].as_str() {
-                note(&format!("warning: {warning}"));
-            }
-            Ok(value["data"].take())
-        }
+        0 | 200 => Ok(value["data"].take()),
         _ => {
             let message = ["data", "message"].iter().find_map(|key| value[key].as_str());
             Err(HttpError { code, ..HttpError::new(200, message.unwrap_or("no reason")) })

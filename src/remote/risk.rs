@@ -56,7 +56,7 @@ impl OnRisk {
     }
 
     /// Sends an edit whose risk only the server knows. `request` gets the query to use: `pairs`,
-    /// and the parameter `force` if the server is not to proceed with a warning.
+    /// and the parameter `force`.
     pub(crate) fn send_edit(
         self,
         client: &Client,
@@ -64,21 +64,25 @@ impl OnRisk {
         pairs: &[Pair<'_>],
         request: EditRequest<'_>,
     ) -> Result<(), Error> {
-        let send = |force: Option<&str>| {
+        let send = |force: &str| {
             let mut query = pairs.to_vec();
-            query.extend(force.map(|value| ("force", value)));
+            query.push(("force", force));
             client.call(|http| request(http, &query)).map(drop)
         };
 
-        match self {
-            _ if is_forced => send(Some("true")),
-            Self::Warn => send(None),
-            Self::Refuse => send(Some("false")),
-            Self::Ask => send(Some("false")).or_else(|error| {
-                ask(risk_in_refusal(&error).ok_or_else(|| error.clone())?)?;
-                send(Some("true"))
-            }),
+        if is_forced {
+            return send("true");
         }
+
+        // A server of 0.4.0 also rejects a risky edit without the parameter.
+        let Err(error) = send("false") else { return Ok(()) };
+        match risk_in_refusal(&error) {
+            Some(risk) if self != Self::Refuse => {
+                self.confirm(risk, "use --force if that is intended")?
+            }
+            _ => return Err(error),
+        }
+        send("true")
     }
 }
 
