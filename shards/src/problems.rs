@@ -74,7 +74,7 @@ kinds! {
     UnknownNamespace "unknown-namespace" "a client uses a namespace that was never created",
     MissingConfig "missing-config" "a client asks for a config that does not exist",
     NoProviders "no-providers" "a client asks for a service without available instances",
-    ForbiddenTarget "forbidden-target" "an instance has an address that may not be probed",
+    ForbiddenTarget "forbidden-target" "an instance is not an allowed health check target",
     Unacknowledged "unacknowledged" "a client does not acknowledge changes",
     NotFetched "not-fetched" "a client acknowledges a change but does not fetch it",
     TooLarge "too-large" "a list or config is too large for a client",

@@ -65,7 +65,7 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::MissingConfig => format!("{subject} does not exist"),
         Kind::NoProviders => format!("{subject} has no available instance"),
         Kind::ForbiddenTarget => {
-            format!("instance {detail} of {subject} is not checked: its address may not be probed")
+            format!("instance {detail} of {subject} is not an allowed health check target")
         }
         Kind::Unacknowledged => format!("changes of {subject} are not acknowledged"),
         Kind::NotFetched => format!("a change of {subject} was acknowledged but not fetched"),

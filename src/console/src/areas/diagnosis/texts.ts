@@ -119,7 +119,7 @@ const KINDS_EN: Kinds = {
   "forbidden-target": {
     title: "Instance not checked",
     describe: ({ subject, detail }) => [
-      `${subject} has the instance ${detail}, whose address may not be probed.`,
+      `${subject} has the instance ${detail}, which is not an allowed health check target.`,
       "Register another address, or set the cluster's health check to None.",
     ],
   },
