@@ -7,6 +7,7 @@ use nacre_node::hooks::PluginSettings;
 use nacre_node::kms::Kms;
 use nacre_proto::list;
 use nacre_runtime::engine::IoApi;
+use nacre_runtime::process::cores::{CpuPlacement, HostResources};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
 use std::net::{IpAddr, SocketAddr};
@@ -74,8 +75,7 @@ pub struct Sources {
     /// Files that Nacos would read but nacre ignores.
     pub unread_files: Vec<IgnoredSetting>,
     pub cpus: Vec<u16>,
-    /// The number of CPUs that the process's CPU quota can keep busy.
-    pub cpu_limit: Option<usize>,
+    pub host: HostResources,
     /// Whether a node is to start with these settings, and not a tool that works on its files.
     pub is_for_node: bool,
 }
@@ -92,7 +92,7 @@ pub struct Settings {
     pub kms: Option<Kms>,
     pub file: Option<PathBuf>,
     /// The number of shards and their CPUs; at least one of each.
-    pub cores: nacre_runtime::process::cores::CpuPlacement,
+    pub cores: CpuPlacement,
     pub engine: EngineSettings,
     pub log: LogSettings,
     pub transport: TransportSettings,
@@ -389,6 +389,7 @@ impl Reader<'_> {
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
         let grpc = self.read_addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
+        let memory = memory::read(self);
         Settings {
             function_mode: function_mode::read_function_mode(self),
             grpc: grpc.unwrap_or_else(as_http),
@@ -398,7 +399,7 @@ impl Reader<'_> {
             data: self.text(&keys::DATA).0.into(),
             kms: self.read_kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
-            cores: self.read_placement(sources),
+            cores: self.read_placement(sources, memory.limit),
             engine: self.read_engine(),
             log: LogSettings {
                 filter: self.read_log_filter(),
@@ -414,7 +415,7 @@ impl Reader<'_> {
             database: None,
             cluster: None,
             consistency: consistency::read(self),
-            memory: memory::read(self),
+            memory,
             address_server: None,
             address_server_list: None,
             tls: TlsSettings::default(),
@@ -660,11 +661,16 @@ impl Reader<'_> {
         if path.is_empty() { String::new() } else { format!("/{path}") }
     }
 
-    fn read_placement(&mut self, sources: &Sources) -> nacre_runtime::process::cores::CpuPlacement {
+    /// `memory_limit` is the configured one, which applies if it is lower than the host's.
+    fn read_placement(&mut self, sources: &Sources, memory_limit: Option<u64>) -> CpuPlacement {
         let cpus = self.read_cpus(&sources.cpus);
-        let listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_))).then_some(cpus.len());
+        let is_listed = matches!(self.layers.value(&keys::CORES), Ok(Some(_)));
+        let listed = is_listed.then_some((cpus.len(), keys::CORES.name));
         let shards = self.valid_value(&keys::SHARDS).and_then(|(value, _)| value.parse().ok());
-        nacre_runtime::process::cores::CpuPlacement::new(cpus, shards.or(listed), sources.cpu_limit)
+        let configured = shards.map(|shards| (shards, keys::SHARDS.name)).or(listed);
+
+        let memory_bytes = memory_limit.into_iter().chain(sources.host.memory_bytes).min();
+        CpuPlacement::new(cpus, configured, HostResources { memory_bytes, ..sources.host })
     }
 
     fn read_cpus(&mut self, cpus: &[u16]) -> Vec<u16> {

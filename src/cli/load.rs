@@ -69,7 +69,7 @@ fn read_sources_and_settings(
         cpus: host::allowed_cpus(),
         ..Sources::default()
     };
-    sources.cpu_limit = nacre_runtime::process::cores::cpu_limit();
+    sources.host = nacre_runtime::process::cores::HostResources::detect(sources.cpus.len());
     let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf_directory(&sources.environment));

@@ -2,6 +2,7 @@
 
 #![allow(unsafe_code)]
 
+mod cgroup;
 pub mod cores;
 pub mod cpu_time;
 pub mod failure;

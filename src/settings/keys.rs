@@ -144,9 +144,9 @@ keys! {
         "CPUs to run on. Defaults to all CPUs available to the process.";
     SHARDS = "nacre.shards", [], count(1, super::CORES_MAX as u64), "",
         "Number of shards, one thread each; may exceed the number of CPUs. Defaults to one per CPU \
-         in nacre.cores if that is set, otherwise one per available CPU, up to the cgroup CPU \
-         quota rounded down. Threads are pinned if there is one per CPU and no quota restricts \
-         them.";
+         in nacre.cores if that is set. Otherwise it is one per available CPU, up to the cgroup \
+         CPU quota rounded down, up to 4 in a container that shares its CPUs without a quota, and \
+         up to one per 64 MiB of the memory limit.";
     ENGINE = "nacre.engine", [], ValueType::OneOf(&["auto", "io_uring", "epoll"]), "auto",
         "Socket engine. auto selects io_uring if the host supports it, otherwise epoll.";
     LOG = "nacre.log", ["RUST_LOG"],

@@ -426,9 +426,12 @@ fn ineffective_settings_produce_warnings() {
 }
 
 #[test]
-fn cpu_quota_limits_the_default_shard_count() {
-    for (file, shards) in [("", 2), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)] {
-        let sources = Sources { cpu_limit: Some(2), ..build_sources(file, &[]) };
+fn cpu_quota_and_memory_limit_bound_the_default_shard_count() {
+    for (file, shards) in
+        [("", 2), ("nacre.memory.limit=100MiB", 1), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)]
+    {
+        let host = HostResources { cpu_limit: Some(2), ..HostResources::default() };
+        let sources = Sources { host, ..build_sources(file, &[]) };
         let cores = Settings::read(&sources).unwrap().cores;
         assert_eq!((cores.len(), cores.is_pinned), (shards, false), "{file}");
     }

@@ -5,6 +5,7 @@ use crate::startup::shared::NodeContext;
 use crate::startup::version;
 use nacre_node::problems::NO_CREDENTIALS_REMEDY;
 use nacre_runtime::escape;
+use nacre_runtime::process::cores::CpuPlacement;
 use std::io::{self, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
@@ -43,6 +44,7 @@ pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port
         ("Console:", console),
         ("Client address:", client_addresses(settings)),
         ("Data directory:", vec![data.display().to_string()]),
+        ("Shards:", vec![shard_summary(&settings.cores)]),
         ("Authentication:", authentication),
     ] {
         for (index, line) in lines.iter().enumerate() {
@@ -90,6 +92,7 @@ fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&S
         cores = ?settings.cores.cpus,
         shards = settings.cores.len(),
         pinned = settings.cores.is_pinned,
+        shards_reason = settings.cores.reason.to_string(),
         engine = settings.engine.kind.name(),
         data = %settings.data.display(),
         config = %settings.file.as_ref().map_or("none".into(), |path| path.display().to_string()),
@@ -142,6 +145,11 @@ fn client_addresses(settings: &Settings) -> Vec<String> {
         lines.push("local clients only; for remote clients, start with --host 0.0.0.0".to_owned());
     }
     lines
+}
+
+fn shard_summary(placement: &CpuPlacement) -> String {
+    let pinning = if placement.is_pinned { "pinned" } else { "not pinned" };
+    format!("{}, {pinning} ({})", placement.len(), placement.reason)
 }
 
 fn auth_summary(settings: &Settings) -> String {

@@ -45,6 +45,14 @@ fn startup_summary_shows_addresses_data_directory_and_auth_status() {
 }
 
 #[test]
+fn startup_summary_explains_the_number_of_shards() {
+    let flags = format!("--port {} {NO_CONSOLE_PORT}", free_port());
+    let summary = startup_summary(&flags);
+    assert_contains(&summary, "Shards:          1, ");
+    assert_contains(&summary, "pinned (set by nacre.shards)\n");
+}
+
+#[test]
 fn a_blocked_standard_output_does_not_delay_the_shutdown() {
     let (_reader, mut stdout) = UnixStream::pair().unwrap();
     stdout.set_nonblocking(true).unwrap();
