@@ -35,6 +35,7 @@ data:
     nacre.cluster.secret.file=/etc/nacre/cluster/secret
     nacre.cluster.bootstrap=all
     nacre.engine=epoll
+    nacre.shards=1
 
 ---
 # Source: nacre/templates/services.yaml
@@ -105,7 +106,7 @@ spec:
         app.kubernetes.io/instance: nacre
         app.kubernetes.io/version: "0.4.0"
       annotations:
-        checksum/settings: 20832306ca50d096a0b6ee0efba857312518294b87973c107894eebfdb42f403
+        checksum/settings: f2103739ec65106480eb62e4e309b71d54040788b569f2597a47775d88377d86
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

@@ -145,6 +145,28 @@ fn agent_pod_manifest_is_valid() {
 }
 
 #[test]
+fn chart_derives_the_shards_from_the_cpu_request() {
+    let Some(tools) = prepare_helm_tools() else { return };
+    for (values, expected) in [
+        ("resources.requests.cpu=250m", Some("1")),
+        ("resources.requests.cpu=2500m", Some("3")),
+        ("resources.requests.cpu=1.5", Some("2")),
+        ("resources.requests.cpu=200", Some("128")),
+        ("resources.requests.cpu=16,resources.limits.memory=512Mi", Some("8")),
+        ("resources.requests.cpu=16,resources.limits.memory=1.5Gi", Some("16")),
+        (r"resources.requests.cpu=16,settings.nacre\.memory\.limit=128MiB", Some("2")),
+        (r"settings.nacre\.shards=6", Some("6")),
+        (r"settings.nacre\.cores=0-3", None),
+        ("resources.limits.cpu=8", None),
+        ("resources=null", None),
+    ] {
+        let manifests = render_chart(&tools, &["--set", values]);
+        let shards = manifests.lines().filter_map(|line| line.trim().strip_prefix("nacre.shards="));
+        assert_eq!(shards.collect::<Vec<_>>(), Vec::from_iter(expected), "{values}");
+    }
+}
+
+#[test]
 fn kubernetes_manifests_are_valid_and_start_a_cluster() {
     if !can_run_isolated(&["unshare", "ip"]) {
         return;

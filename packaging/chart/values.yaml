@@ -69,6 +69,7 @@ maintenance:
   # The nodes to run it on, by the number at the end of their pod's name.
   nodes: []
 
+# A node gets one shard per requested CPU, unless it has a CPU limit or `settings` has nacre.shards.
 resources:
   requests:
     cpu: "1"

@@ -11,6 +11,9 @@ data:
     nacre.cluster.bootstrap=all
     {{- end }}
     nacre.engine={{ .Values.engine }}
+    {{- with include "nacre.shards" . }}
+    nacre.shards={{ . }}
+    {{- end }}
     {{- if (.Values.backup).claimName }}
     nacre.backup.directory=/var/backups/nacre
     nacre.backup.interval-seconds={{ int .Values.backup.intervalSeconds }}
