@@ -10,6 +10,7 @@ mod auth_console;
 mod auth_directory;
 mod auth_directory_tls;
 mod auth_keys;
+mod auth_logins;
 mod auth_matrix;
 mod auth_observe;
 mod auth_outages;

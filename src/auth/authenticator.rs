@@ -4,21 +4,22 @@
 
 mod denied_user;
 mod observe;
+mod passwords;
 mod revocation;
 mod shared_check;
 
 use super::credentials::Credentials;
 use super::ext_authz::{AuthzCheck, ExtAuthz, NamespaceAccess, Principal, Protocol};
 use super::ldap::PREFIX;
+use super::logins::Logins;
 use super::oidc::TokenError;
 use super::oidc::client::CodeGrant;
 use super::oidc::metadata::ProviderMetadata;
 use super::password::Password;
-use super::password_cache::PasswordCache;
 use super::policy::{AuthPolicy, Scope, has_reserved_prefix};
 use super::token::{Claims, TokenSigner};
 use super::tokens::{TokenCache, VerifiedToken};
-use super::worker::{AuthJob, JobResult, JobSender, PasswordAttempt, WorkerClient};
+use super::worker::{AuthJob, JobResult, JobSender, WorkerClient};
 use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
@@ -50,6 +51,7 @@ struct AuthenticatorInner {
     authorizes_clients: bool,
     ext_authz: Option<ExtAuthz>,
     tables: Arc<Tables>,
+    logins: Arc<Logins>,
     state: RefCell<State>,
     watchers: RevocationWatchers,
     checks: PendingPasswordChecks,
@@ -66,7 +68,6 @@ struct State {
     /// `None` before the first request.
     key_version: Option<(u64, u64)>,
     tokens: TokenCache,
-    passwords: PasswordCache,
     client: WorkerClient,
     pending: HashMap<u64, WorkerWaiter, ahash::RandomState>,
     counts: AuthCounters,
@@ -81,7 +82,7 @@ pub struct AuthCounters {
     pub wrong: u64,
     /// Attempts rejected without a comparison because of too many earlier failures.
     pub throttled: u64,
-    /// Attempts rejected without a comparison because the password thread's queue was full.
+    /// Attempts rejected without a comparison because a password thread's queue was too long.
     pub busy: u64,
     /// Password checks that joined an identical running check; also counted under their result.
     pub shared: u64,
@@ -164,12 +165,12 @@ impl Authenticator {
         core_waker: Arc<CoreWaker>,
         epoch: Epoch,
     ) -> Self {
+        let logins = job_sender.logins.clone();
         let state = State {
             clock: Clock::new(epoch),
             active_key: ActiveKey::Unset,
             key_version: None,
             tokens: TokenCache::default(),
-            passwords: PasswordCache::default(),
             client: WorkerClient::new(job_sender, core_waker),
             pending: HashMap::default(),
             counts: AuthCounters::default(),
@@ -183,6 +184,7 @@ impl Authenticator {
             authorizes_clients: checks_clients,
             ext_authz,
             tables,
+            logins,
             state,
             watchers,
             checks,
@@ -205,12 +207,13 @@ impl Authenticator {
     pub fn authenticate<'h>(
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
+        from: IpAddr,
         now: Now,
     ) -> Result<(), AuthorizeError> {
         if self.0.policy.clients {
             let mut credentials = Credentials::default();
             headers.for_each(|(name, value)| credentials.add(name, value));
-            self.resolve_user(&credentials, now, &self.identities().load())?;
+            self.resolve_user(&credentials, from, now, &self.identities().load())?;
         }
         Ok(())
     }
@@ -224,6 +227,7 @@ impl Authenticator {
         &self,
         headers: impl Iterator<Item = (&'h str, &'h str)>,
         request: &mut Request<'_>,
+        from: IpAddr,
         now: Now,
         decisions: Option<&[bool]>,
     ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
@@ -234,7 +238,7 @@ impl Authenticator {
         let cached = if self.0.policy.clients {
             let mut credentials = Credentials::default();
             headers.for_each(|(name, value)| credentials.add(name, value));
-            Some(self.resolve_user(&credentials, now, &identities)?)
+            Some(self.resolve_user(&credentials, from, now, &identities)?)
         } else {
             None
         };
@@ -377,6 +381,7 @@ impl Authenticator {
     fn resolve_user(
         &self,
         credentials: &Credentials<'_>,
+        from: IpAddr,
         now: Now,
         identities: &Identities,
     ) -> Result<Rc<VerifiedToken>, AuthorizeError> {
@@ -388,7 +393,7 @@ impl Authenticator {
                 Err(TokenError::Denied(denial)) => Err(denial.into()),
             };
         }
-        match self.identify_from_cache(credentials, now)? {
+        match self.identify_from_cache(credentials, from, now)? {
             IdentifyOutcome::User(claims) => Ok(Rc::new(VerifiedToken::new(claims))),
             IdentifyOutcome::NeedsPasswordCheck | IdentifyOutcome::NeedsKeyRefresh => {
                 Err(AuthorizeError::NeedsPasswordCheck)
@@ -396,14 +401,16 @@ impl Authenticator {
         }
     }
 
-    /// Identifies a user by a token, or else by a password that is in the cache.
+    /// Identifies a user by a token, or else by a password that is in the cache. A password that
+    /// differs from the cached one counts as a failed login of the client at `from`.
     pub fn identify_from_cache(
         &self,
         credentials: &Credentials<'_>,
+        from: IpAddr,
         now: Now,
     ) -> Result<IdentifyOutcome, Denial> {
-        let mut state = self.0.state.borrow_mut();
         if let Some(token) = credentials.token() {
+            let mut state = self.0.state.borrow_mut();
             return match self.resolve_token_user(&mut state, token, now, &self.identities().load())
             {
                 Ok(verified) => Ok(IdentifyOutcome::User(Rc::clone(&verified.claims))),
@@ -411,17 +418,20 @@ impl Authenticator {
                 Err(TokenError::Denied(denial)) => Err(denial),
             };
         }
-        let pair = credentials.username.zip(credentials.password);
-        let Some((user, password)) = pair else { return Err(Denial::BadCredentials) };
-        let identities = self.identities().load();
-        if let Some(name) =
-            state.passwords.get((user, password), identities.fingerprint(user), now.tick_ms)
-        {
-            let claims = Claims::for_password_login(identities.subject(name));
-            state.counts.correct += 1;
-            return Ok(IdentifyOutcome::User(Rc::new(claims)));
+
+        match (credentials.username, credentials.password) {
+            (Some(name), Some(password)) => {
+                Ok(match self.screen_password((name, password), from, now.tick_ms) {
+                    Some(user) => IdentifyOutcome::User(Rc::new(Claims::for_password_login(user))),
+                    None => IdentifyOutcome::NeedsPasswordCheck,
+                })
+            }
+            // An SDK whose login has failed sends its requests without credentials.
+            (None, None) if self.0.logins.may_lack_token(from, now.tick_ms) => {
+                Err(Denial::LoginIncomplete)
+            }
+            _ => Err(Denial::BadCredentials),
         }
-        Ok(IdentifyOutcome::NeedsPasswordCheck)
     }
 
     fn resolve_token_user(
@@ -492,60 +502,7 @@ impl Authenticator {
         }
     }
 
-    /// Verifies a name and a password on the password thread, and caches a success.
-    async fn verify_password(
-        &self,
-        name: &str,
-        password: &str,
-        from: IpAddr,
-    ) -> Result<Subject, Denial> {
-        if !self.0.policy.has_local_users() {
-            return Err(Denial::BadCredentials);
-        }
-        let now_ms = self.now().tick_ms;
-        let (hash, credential) = {
-            let identities = self.identities().load();
-            let local = identities.user(name).filter(|_| !has_reserved_prefix(name));
-            (local.map(|user| Box::from(&*user.hash)), identities.fingerprint(name))
-        };
-        let attempt = PasswordAttempt {
-            user: name.into(),
-            password: Password(password.to_owned()),
-            hash,
-            from,
-            now_ms,
-        };
-        let result = self.check_password_coalesced(attempt, credential).await;
-        let (mut state, identities) = (self.0.state.borrow_mut(), self.identities().load());
-        let (count, outcome) = match result {
-            // The password may have been reset during the comparison.
-            Some(JobResult::PasswordCorrect) if identities.fingerprint(name) == credential => {
-                (&mut state.counts.correct, Ok(name.into()))
-            }
-            Some(JobResult::LdapAccepted) => {
-                (&mut state.counts.correct, Ok(self.ldap_user_name(name)))
-            }
-            Some(JobResult::Unreachable) => (&mut state.counts.busy, Err(Denial::LdapUnreachable)),
-            Some(JobResult::Throttled | JobResult::AddressThrottled) => {
-                (&mut state.counts.throttled, Err(Denial::Throttled))
-            }
-            Some(_) => (&mut state.counts.wrong, Err(Denial::BadCredentials)),
-            None => (&mut state.counts.busy, Err(Denial::Busy)),
-        };
-        *count += 1;
-        let user: Box<str> = outcome?;
-        let subject = identities.subject(&user);
-        // The cache TTL starts now: the LDAP request may have taken longer than the TTL.
-        let now_ms = state.clock.start_iteration().now.tick_ms;
-        state.passwords.add((name, password), credential, user, now_ms);
-        Ok(subject)
-    }
-
-    fn ldap_user_name(&self, user: &str) -> Box<str> {
-        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.account_name(user).into())
-    }
-
-    /// Hashes a password on the password thread. Fails with `Denial::Busy` if the queue is full.
+    /// Hashes a password on a password thread. Fails with `Denial::Busy` if its queue is too long.
     pub async fn hash_password(&self, password: Password) -> Result<Option<String>, Denial> {
         match self.run_on_worker(AuthJob::Hash(password)).await {
             Some(JobResult::Hashed(hash)) => Ok(hash),
@@ -600,8 +557,7 @@ impl Authenticator {
     }
 
     pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Grant, Denial> {
-        let now_ms = self.now().tick_ms;
-        match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
+        match self.run_on_worker(AuthJob::Exchange { grant, from }).await {
             Some(JobResult::Exchanged(Ok(claims))) => self.issue_login(&claims.user, u64::MAX),
             Some(JobResult::Exchanged(Err(denial))) => Err(denial),
             _ => Err(Denial::Busy),
@@ -627,22 +583,22 @@ impl Authenticator {
         if !self.0.tables.is_ready() {
             return Err(Denial::Starting);
         }
-        match self.identify_from_cache(credentials, self.now())? {
+
+        let login = credentials.username.zip(credentials.password);
+        if let Some(login) = login.filter(|_| credentials.token().is_none()) {
+            let user = self.verify_password(login, from).await?;
+            return Ok(Rc::new(Claims::for_password_login(user)));
+        }
+
+        let identify = || self.identify_from_cache(credentials, from, self.now());
+        let mut outcome = identify()?;
+        if outcome == IdentifyOutcome::NeedsKeyRefresh {
+            self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
+            outcome = identify()?;
+        }
+        match outcome {
             IdentifyOutcome::User(claims) => Ok(claims),
-            IdentifyOutcome::NeedsPasswordCheck => {
-                let user = credentials.username.unwrap_or_default();
-                let password = credentials.password.unwrap_or_default();
-                Ok(Rc::new(Claims::for_password_login(
-                    self.verify_password(user, password, from).await?,
-                )))
-            }
-            IdentifyOutcome::NeedsKeyRefresh => {
-                self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
-                match self.identify_from_cache(credentials, self.now())? {
-                    IdentifyOutcome::User(claims) => Ok(claims),
-                    _ => Err(Denial::InvalidToken),
-                }
-            }
+            _ => Err(Denial::InvalidToken),
         }
     }
 
@@ -685,10 +641,11 @@ impl Authenticator {
     }
 
     async fn run_on_worker(&self, work: AuthJob) -> Option<JobResult> {
+        let now_ms = self.now().tick_ms;
         let ticket = {
             let mut state = self.0.state.borrow_mut();
             let is_for_provider = matches!(work, AuthJob::RefreshKeys | AuthJob::Exchange { .. });
-            let Some(ticket) = state.client.submit(work) else {
+            let Some(ticket) = state.client.submit(work, now_ms) else {
                 state.counts.provider_queue_full += u64::from(is_for_provider);
                 return None;
             };

@@ -10,6 +10,7 @@
 //!   it returns an [`authenticator::AuthorizeError`] that names the pending check.
 //! * Only a token or a password authenticates, never a user agent or a server identity header.
 //! * Changing a local user's password revokes that user's tokens.
+//! * A password is accepted, also from the cache, only if the throttle allows the attempt.
 //! * No external service delays local logins or another service.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
@@ -23,12 +24,13 @@ pub mod keys;
 pub mod known_passwords;
 pub mod ldap;
 pub mod limits;
+mod logins;
 pub mod observation;
 pub mod oidc;
 pub mod password;
 mod password_cache;
 pub mod policy;
-pub mod throttle;
+mod throttle;
 pub mod token;
 mod tokens;
 pub mod worker;

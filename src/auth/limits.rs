@@ -18,33 +18,56 @@ pub const KEY_BYTES_HS512: usize = 64;
 
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
-/// Maximum jobs queued for the password thread (3 s of work). Further requests get 503.
-pub const PASSWORD_JOBS_MAX: usize = 64;
+/// Maximum password threads. Up to this number, a node has one for each CPU that it may use.
+pub const PASSWORD_THREADS_MAX: usize = 16;
+
+/// Maximum jobs in the inbox of a password thread, and in its backlog. Further requests get 503.
+/// Each core sends one job for each distinct login, and most need no bcrypt when their turn comes.
+pub const PASSWORD_JOBS_MAX: usize = 8_192;
+
+/// A job that has waited this long for a password thread gets 503, before the HTTP server would
+/// close its connection. One thread verifies 500 to 1,000 passwords in that time.
+pub const PASSWORD_WAIT_MS_MAX: u64 = 50_000;
+
+/// A wait for a password thread after which an SDK may time out. Java's config client waits 3 s.
+pub const PASSWORD_DELAY_MS: u64 = 2_000;
+
+/// For this long after a rejected or delayed login, the denial of a request without credentials
+/// names that as a possible cause.
+pub const LOGIN_NOTICE_MS: u64 = 60_000;
 
 /// The bcrypt cost of Nacos' hashes, and the highest cost accepted in a stored hash. Each increment
 /// doubles the time, so a costly imported hash could block every login.
 pub const BCRYPT_COST: u32 = 10;
 pub const BCRYPT_COST_MAX: u32 = 12;
 
-pub const PASSWORD_CACHE_MS: u64 = 10_000;
+/// How long a password that LDAP has accepted is cached. The directory reports no changes.
+pub const LDAP_PASSWORD_CACHE_MS: u64 = 10_000;
 
-/// Identical password checks from different cores share one bcrypt comparison if they start within
-/// this window, which is about the longest wait for the password thread.
-pub const PASSWORD_DEDUP_MS: u64 = 3_000;
+/// Maximum cached passwords per node, at 64 bytes each. A further one evicts another.
+pub const PASSWORDS_CACHED_MAX: usize = 16_384;
 
-/// Maximum cached passwords per core. A full cache drops expired entries, or else all entries.
-pub const PASSWORDS_CACHED_MAX: usize = 1_024;
-
-/// Failed logins allowed per user, and per address, before further attempts are delayed.
+/// Failed logins allowed per user, and per address, before further attempts are rejected.
 pub const USER_FAILURES: u64 = 10;
 pub const ADDRESS_FAILURES: u64 = 30;
+
+/// Replaces [`USER_FAILURES`] for a client that has no recent failure itself.
+pub const USER_FAILURES_OF_OTHERS: u64 = 20;
 
 /// How long a failed login counts toward the failure limit of its user and of its address.
 pub const USER_FAILURE_MS: u64 = 3_000;
 pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 
-/// Size of each login failure table (users, addresses). Colliding keys share a slot.
+/// How long a client's failure is recent. Filling [`USER_FAILURES_OF_OTHERS`] permanently takes
+/// this time divided by [`USER_FAILURE_MS`] addresses.
+pub const CLIENT_FAILURE_MS: u64 = 60_000;
+
+/// Size of each table of login failures. Colliding keys share a slot.
 pub const FAILURE_SLOTS: usize = 16_384;
+
+/// Maximum pairs of user and address that are remembered as having logged in, at 8 bytes each. A
+/// further one replaces another, which is then throttled like a new client.
+pub const KNOWN_CLIENTS_MAX: usize = 65_536;
 
 /// Maximum user names with a baseline (first known credential): as many as fit one switch entry.
 /// For further names, tokens without a credential claim are rejected.
@@ -68,7 +91,8 @@ pub const DIRECTORY_REFERRALS_MAX: usize = 4;
 /// An LDAP login may last the LDAP timeout multiplied by (this value + the number of servers).
 pub const DIRECTORY_DEADLINE_TIMEOUTS: u32 = 2;
 
-/// Maximum size of a name or password sent to LDAP. An e-mail address has at most 254 bytes.
+/// Maximum size of a name or password sent to LDAP. An e-mail address has at most 254 bytes. Local
+/// ones are shorter, so a login with a longer one fails without a check.
 pub const DIRECTORY_TEXT_BYTES_MAX: usize = 1_024;
 
 /// How long logins skip an LDAP server after it has failed.

@@ -1,6 +1,6 @@
 //! Passwords, hashed as in Nacos (`auth.md` 8). They are never logged or stored.
 //!
-//! bcrypt is slow on purpose, so only the password thread hashes and verifies.
+//! bcrypt is slow on purpose, so only the password threads hash and verify.
 
 use super::limits::{BCRYPT_COST, BCRYPT_COST_MAX};
 use nacre_shards::durable::identity::change::PASSWORD_BYTES_MAX;

@@ -1,124 +1,110 @@
-//! Limits password guessing, by user and by address. Shared by the workers of a node.
+//! Limits password guessing, by user and by address. Shared by the cores and workers of a node.
+//!
+//! A throttled login is rejected even if its password is correct; otherwise the throttle would not
+//! slow a guesser down. So that guesses do not keep others out, the throttle tells *clients* apart:
+//! a client is one user name at one address. A client without a recent failure of its own
+//! * has a higher limit for the failures of its user, which one guessing address cannot reach;
+//! * is exempt from both limits if it has logged in with the user's current password before.
 //!
 //! Repeating a wrong password is no further guess, and is what a client with an outdated password
 //! does. Repetitions are throttled by themselves, so that they lock out neither their user nor the
 //! other clients behind their address.
 
+mod tables;
+
 use super::limits::{
-    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, FAILURE_SLOTS, USER_FAILURE_MS, USER_FAILURES,
+    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, CLIENT_FAILURE_MS, FAILURE_SLOTS, KNOWN_CLIENTS_MAX,
+    USER_FAILURE_MS, USER_FAILURES, USER_FAILURES_OF_OTHERS,
 };
 use ahash::RandomState;
-use std::hash::Hash;
+use nacre_shards::auth::Fingerprint;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+pub(crate) use tables::Deadlines;
+use tables::{Failures, KeySet};
 
-/// Failure counters in a table of fixed size; keys with the same hash share an entry.
-#[derive(Debug)]
-struct LoginFailureTable {
-    /// Per hash slot, the monotonic time at which its recorded login failures have all expired.
-    until_ms: Box<[AtomicU64]>,
-    failure_ttl_ms: u64,
-    /// Number of failures before attempts are rejected.
-    allowed: u64,
-}
-
-impl LoginFailureTable {
-    fn new(allowed: u64, each_ms: u64) -> Self {
-        Self {
-            until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
-            failure_ttl_ms: each_ms,
-            allowed,
-        }
-    }
-
-    fn slot(&self, hash: u64) -> usize {
-        (hash % self.until_ms.len() as u64) as usize
-    }
-
-    fn is_below_limit(&self, hash: u64, now_ms: u64) -> bool {
-        let ahead = self.until_ms[self.slot(hash)].load(Relaxed).saturating_sub(now_ms);
-        ahead <= (self.allowed - 1) * self.failure_ttl_ms
-    }
-
-    fn record_failure(&self, hash: u64, now_ms: u64) {
-        let until_ms = &self.until_ms[self.slot(hash)];
-        until_ms.fetch_max(now_ms, Relaxed);
-        until_ms.fetch_add(self.failure_ttl_ms, Relaxed);
-    }
-}
-
-/// A keyed digest of a user name, a password, and the stored hash that it is compared with.
+/// A keyed digest of a user name, a password, and the stored credential that it is compared with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Guess(u64);
+pub(crate) struct Guess(pub u64);
 
-#[derive(Debug)]
-pub struct LoginThrottle {
-    users: LoginFailureTable,
-    addresses: LoginFailureTable,
+/// The keyed hashes under which a client is throttled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClientKeys {
+    user: u64,
+    pub address: u64,
+    /// Covers the user, its stored credential and the address.
+    client: u64,
+}
+
+#[derive(Default)]
+pub(crate) struct LoginThrottle {
+    users: Failures<USER_FAILURE_MS>,
+    addresses: Failures<ADDRESS_FAILURE_MS>,
     /// Failures by [`Guess`].
-    repetitions: LoginFailureTable,
-    /// Recent wrong guesses. Each is stored in two slots, so that one collision does not evict it.
-    wrong_guesses: Box<[AtomicU64]>,
+    repetitions: Failures<USER_FAILURE_MS>,
+    /// Until when each client's last failure is recent.
+    failed_clients: Deadlines,
+    known_clients: KeySet<KNOWN_CLIENTS_MAX>,
+    /// Guesses that were counted against their user and address. LDAP may still accept one.
+    counted_guesses: KeySet<FAILURE_SLOTS>,
+    /// Guesses that do not match the local password.
+    wrong_guesses: KeySet<FAILURE_SLOTS>,
     hasher: RandomState,
 }
 
-impl Default for LoginThrottle {
-    fn default() -> Self {
-        Self {
-            users: LoginFailureTable::new(USER_FAILURES, USER_FAILURE_MS),
-            addresses: LoginFailureTable::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
-            repetitions: LoginFailureTable::new(USER_FAILURES, USER_FAILURE_MS),
-            wrong_guesses: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
-            hasher: RandomState::new(),
-        }
-    }
-}
-
 impl LoginThrottle {
-    pub fn allows(&self, user: &str, from: IpAddr, now_ms: u64) -> bool {
-        self.is_user_below_limit(user, now_ms)
-            && self.addresses.is_below_limit(self.hash(throttle_key(from)), now_ms)
+    pub fn client_keys(&self, user: &str, credential: Fingerprint, from: IpAddr) -> ClientKeys {
+        let user = self.hasher.hash_one(user);
+        let address = self.address_key(from);
+        ClientKeys { user, address, client: self.hasher.hash_one((user, credential, address)) }
     }
 
-    pub fn is_user_below_limit(&self, user: &str, now_ms: u64) -> bool {
-        self.users.is_below_limit(self.hash(user), now_ms)
+    pub fn address_key(&self, from: IpAddr) -> u64 {
+        self.hasher.hash_one(throttle_key(from))
     }
 
-    pub fn record_failure(&self, user: &str, from: IpAddr, now_ms: u64) {
-        let (user, from) = (self.hash(user), self.hash(throttle_key(from)));
-        self.users.record_failure(user, now_ms);
-        self.addresses.record_failure(from, now_ms);
+    pub fn allows(&self, keys: ClientKeys, now_ms: u64) -> bool {
+        let has_failed = self.failed_clients.remaining_ms(keys.client, now_ms) > 0;
+        if !has_failed && self.known_clients.contains(keys.client) {
+            return true;
+        }
+
+        let user_limit = if has_failed { USER_FAILURES } else { USER_FAILURES_OF_OTHERS };
+        self.users.count(keys.user, now_ms) < user_limit
+            && self.addresses.count(keys.address, now_ms) < ADDRESS_FAILURES
     }
 
-    pub fn guess(&self, user: &str, password: &str, stored_hash: Option<&str>) -> Guess {
-        Guess(self.hash((user, password, stored_hash)))
+    pub fn record_success(&self, keys: ClientKeys) {
+        self.known_clients.insert(keys.client);
+    }
+
+    pub fn record_failure(&self, keys: ClientKeys, now_ms: u64) {
+        self.failed_clients.extend_to(keys.client, now_ms + CLIENT_FAILURE_MS);
+        self.users.add(keys.user, USER_FAILURES_OF_OTHERS, now_ms);
+        self.addresses.add(keys.address, ADDRESS_FAILURES, now_ms);
     }
 
     /// Whether `guess` has failed before.
     pub fn is_repetition(&self, guess: Guess) -> bool {
-        self.guess_slots(guess).iter().any(|slot| slot.load(Relaxed) == guess.0)
+        self.wrong_guesses.contains(guess.0)
     }
 
-    pub fn allows_repetition(&self, guess: Guess, now_ms: u64) -> bool {
-        self.repetitions.is_below_limit(guess.0, now_ms)
+    /// False if `guess` has failed too often.
+    pub fn allows_guess(&self, guess: Guess, now_ms: u64) -> bool {
+        !self.is_repetition(guess) || self.repetitions.count(guess.0, now_ms) < USER_FAILURES
+    }
+
+    /// Counts a guess against its user and its address, unless it was counted before.
+    pub fn count_guess(&self, guess: Guess, keys: ClientKeys, now_ms: u64) {
+        if self.counted_guesses.insert(guess.0) {
+            self.record_failure(keys, now_ms);
+        }
     }
 
     /// Records a wrong password. Only its first use counts against the user and the address.
-    pub fn record_wrong_guess(&self, guess: Guess, user: &str, from: IpAddr, now_ms: u64) {
-        if !self.is_repetition(guess) {
-            self.record_failure(user, from, now_ms);
-        }
-
-        self.repetitions.record_failure(guess.0, now_ms);
-        self.guess_slots(guess).iter().for_each(|slot| slot.store(guess.0, Relaxed));
-    }
-
-    fn guess_slots(&self, Guess(digest): Guess) -> [&AtomicU64; 2] {
-        [digest, digest >> 32].map(|bits| &self.wrong_guesses[bits as usize % FAILURE_SLOTS])
-    }
-
-    fn hash(&self, key: impl Hash) -> u64 {
-        self.hasher.hash_one(key)
+    pub fn record_wrong_guess(&self, guess: Guess, keys: ClientKeys, now_ms: u64) {
+        self.count_guess(guess, keys, now_ms);
+        self.repetitions.add(guess.0, USER_FAILURES, now_ms);
+        self.wrong_guesses.insert(guess.0);
     }
 }
 
@@ -134,49 +120,91 @@ fn throttle_key(address: IpAddr) -> u128 {
 mod tests {
     use super::*;
 
-    const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
+    /// Has fixed hash keys, so that no test depends on a random collision.
+    fn new_throttle() -> LoginThrottle {
+        LoginThrottle { hasher: RandomState::with_seeds(1, 2, 3, 4), ..LoginThrottle::default() }
+    }
 
-    fn test_address(number: u8) -> IpAddr {
-        IpAddr::from([198, 51, 100, number])
+    fn keys(throttle: &LoginThrottle, user: &str, host: u64) -> ClientKeys {
+        throttle.client_keys(user, Fingerprint(1), IpAddr::from([198, 51, 100, host as u8]))
+    }
+
+    /// Guesses every 100 ms for a minute, and returns how many guesses were allowed.
+    fn guess_for_a_minute(throttle: &LoginThrottle, client: impl Fn(u64) -> ClientKeys) -> u64 {
+        let mut allowed = 0;
+        for at in 0..600 {
+            if throttle.allows(client(at), at * 100) {
+                throttle.record_failure(client(at), at * 100);
+                allowed += 1;
+            }
+        }
+        allowed
     }
 
     #[test]
-    fn failed_logins_for_one_user_are_throttled_across_addresses() {
-        let throttle = LoginThrottle::default();
-        let mut tried = 0;
-        for at in 0..600 {
-            let now_ms = at * 100;
-            if throttle.allows("nacos", test_address((at % 200) as u8), now_ms) {
-                throttle.record_failure("nacos", test_address((at % 200) as u8), now_ms);
-                tried += 1;
-            }
-        }
-        assert_eq!(tried, USER_FAILURES + 60_000 / USER_FAILURE_MS - 1);
-        assert!(throttle.allows("nacos", A, 60_000 + USER_FAILURE_MS), "throttling expires");
+    fn guesses_from_one_address_do_not_keep_other_addresses_out() {
+        let throttle = new_throttle();
+        let guesser = keys(&throttle, "nacos", 1);
+        throttle.record_success(guesser);
+
+        let allowed = guess_for_a_minute(&throttle, |_| guesser);
+
+        assert_eq!(allowed, USER_FAILURES + 60_000 / USER_FAILURE_MS - 1);
+        assert!(!throttle.allows(guesser, 59_900), "although it has logged in before");
+        assert!(throttle.allows(keys(&throttle, "nacos", 2), 59_900));
+    }
+
+    #[test]
+    fn guesses_from_many_addresses_do_not_keep_known_clients_out() {
+        let throttle = new_throttle();
+        let (known, new) = (keys(&throttle, "nacos", 250), keys(&throttle, "nacos", 251));
+        throttle.record_success(known);
+
+        let allowed = guess_for_a_minute(&throttle, |at| keys(&throttle, "nacos", at % 200));
+
+        assert_eq!(allowed, USER_FAILURES_OF_OTHERS + 60_000 / USER_FAILURE_MS - 1);
+        assert!(throttle.allows(known, 59_900));
+        assert!(!throttle.allows(new, 59_900));
+        assert!(throttle.allows(new, 60_000 + USER_FAILURE_MS), "throttling expires");
+
+        let from = IpAddr::from([198, 51, 100, 250]);
+        let after_reset = throttle.client_keys("nacos", Fingerprint(2), from);
+        assert!(!throttle.allows(after_reset, 59_900), "a new password forgets the known clients");
     }
 
     #[test]
     fn failed_logins_from_one_address_are_throttled_across_users() {
-        let throttle = LoginThrottle::default();
-        let mut tried = 0;
-        for at in 0..600 {
-            let user = format!("u{at}");
-            if throttle.allows(&user, A, at * 100) {
-                throttle.record_failure(&user, A, at * 100);
-                tried += 1;
-            }
-        }
-        assert!((ADDRESS_FAILURES..ADDRESS_FAILURES + 61).contains(&tried), "{tried}");
-        assert!(throttle.allows("fresh", test_address(7), 60_000), "others are allowed");
+        let throttle = new_throttle();
+        let known = keys(&throttle, "known", 1);
+        throttle.record_success(known);
+
+        let allowed = guess_for_a_minute(&throttle, |at| keys(&throttle, &format!("u{at}"), 1));
+
+        assert_eq!(allowed, ADDRESS_FAILURES + 60_000 / ADDRESS_FAILURE_MS - 1);
+        assert!(!throttle.allows(keys(&throttle, "fresh", 1), 59_900));
+        assert!(throttle.allows(keys(&throttle, "fresh", 7), 59_900), "others are allowed");
+        assert!(throttle.allows(known, 59_900));
+
+        throttle.record_failure(known, 59_900);
+        assert!(!throttle.allows(known, 59_900), "one failure ends the exemption");
+    }
+
+    #[test]
+    fn repeated_wrong_password_throttles_only_itself() {
+        let throttle = new_throttle();
+        let client = keys(&throttle, "u", 1);
+
+        (0..100).for_each(|_| throttle.record_wrong_guess(Guess(5), client, 0));
+
+        assert!(!throttle.allows_guess(Guess(5), 0));
+        assert!(throttle.allows_guess(Guess(6), 0) && throttle.allows(client, 0));
     }
 
     #[test]
     fn ipv6_addresses_are_grouped_by_64_bit_prefix() {
-        let a: IpAddr = "2001:db8:1:2:3:4:5:6".parse().unwrap();
-        let b: IpAddr = "2001:db8:1:2:ffff::1".parse().unwrap();
-        let c: IpAddr = "2001:db8:1:3::1".parse().unwrap();
-        assert_eq!(throttle_key(a), throttle_key(b));
-        assert_ne!(throttle_key(a), throttle_key(c));
-        assert_eq!(throttle_key("::ffff:192.0.2.1".parse().unwrap()), throttle_key(A));
+        let key = |address: &str| throttle_key(address.parse().unwrap());
+        assert_eq!(key("2001:db8:1:2:3:4:5:6"), key("2001:db8:1:2:ffff::1"));
+        assert_ne!(key("2001:db8:1:2:3:4:5:6"), key("2001:db8:1:3::1"));
+        assert_eq!(key("::ffff:192.0.2.1"), key("192.0.2.1"));
     }
 }

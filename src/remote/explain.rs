@@ -20,13 +20,14 @@ pub enum DenialReason {
 }
 
 /// Lowercase substrings of the denial messages of Nacos and nacre. The first match applies.
-const DENIAL_TEXTS: [(&str, DenialReason); 9] = [
+const DENIAL_TEXTS: [(&str, DenialReason); 10] = [
     ("policy service denied", DenialReason::Policy),
     ("too many failed logins", DenialReason::Throttled),
     ("authorization failed", DenialReason::Forbidden),
     ("token expired", DenialReason::TokenExpired),
     ("password was reset", DenialReason::TokenRevoked),
     ("user not found", DenialReason::UnknownUser),
+    ("has no token", DenialReason::UnknownUser),
     ("unknown user", DenialReason::UnknownUser),
     ("token invalid", DenialReason::TokenInvalid),
     ("signature algorithm", DenialReason::TokenInvalid),
@@ -134,6 +135,7 @@ mod tests {
         let password = Auth::Password { user: "alice".to_owned(), password: "p".to_owned() };
         for (denial, login, expected) in [
             (Denial::BadCredentials, &Auth::None, "authentication is required"),
+            (Denial::LoginIncomplete, &Auth::None, "authentication is required"),
             (Denial::BadCredentials, &password, "wrong user name or password"),
             (Denial::BadCredentials, &token, "its user does not exist"),
             (Denial::InvalidToken, &token, "malformed"),

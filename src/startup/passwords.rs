@@ -3,9 +3,9 @@
 use crate::startup::token_key::{CHECK_INTERVAL, TokenKeyFiles};
 use nacre_auth::known_passwords::KnownPasswordChecker;
 use nacre_auth::ldap::LdapDirectory;
+use nacre_auth::limits::PASSWORD_THREADS_MAX;
 use nacre_auth::oidc::client::OidcClient;
-use nacre_auth::throttle::LoginThrottle;
-use nacre_auth::worker::{self, JobSender};
+use nacre_auth::worker::{self, JobSender, PasswordWorker};
 use nacre_auth::{AuthPolicy, Authenticator, baselines};
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_runtime::clock::Epoch;
@@ -20,27 +20,33 @@ use std::time::Duration;
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Starts the unpinned auth threads. They exit once all [`JobSender`]s and the policy are dropped.
+/// `cpus` is the number of CPUs that the process can keep busy.
 pub fn start_threads(
-    mut files: TokenKeyFiles,
+    files: TokenKeyFiles,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
+    cpus: usize,
 ) -> io::Result<JobSender> {
-    let (mut sender, inbox) = worker::password_queue();
-    let throttle = Arc::<LoginThrottle>::default();
+    let threads = if policy.is_enabled() { cpus.clamp(1, PASSWORD_THREADS_MAX) } else { 1 };
+    let (mut sender, inboxes) = worker::password_queues(threads);
     if let Some(oidc) = &policy.oidc {
         let client = OidcClient::new(oidc.clone(), policy.keys.clone(), epoch);
-        let (inbox, throttle) = (sender.add_oidc_queue(), throttle.clone());
-        spawn_thread("oidc", move || {
-            worker::run_oidc_worker(inbox, &throttle, client, CHECK_INTERVAL)
+        let inbox = sender.add_oidc_queue();
+        spawn_thread("oidc", move || worker::run_oidc_worker(inbox, client, CHECK_INTERVAL))?;
+    }
+
+    let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
+    let mut key_files = Some(files);
+    for inbox in inboxes {
+        let worker = PasswordWorker::new(inbox, directory.clone(), epoch);
+        let files = key_files.take();
+        spawn_thread("passwords", move || match files {
+            Some(mut files) => worker.run(CHECK_INTERVAL, || files.sync_if_due()),
+            None => worker.run(Duration::MAX, || {}),
         })?;
     }
-    let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
-    spawn_thread("passwords", move || {
-        worker::run_password_worker(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || {
-            files.sync_if_due()
-        });
-    })?;
+
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());
     spawn_thread("known-passwords", move || {
         let mut checker = KnownPasswordChecker::default();

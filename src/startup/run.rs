@@ -280,8 +280,8 @@ fn start_auth_threads(
     let members = metrics.config().members.clone();
     let files =
         TokenKeyFiles::new(settings, &policy.keys, tables, epoch, key.file_cipher(), members);
-    passwords::start_threads(files, policy, tables, epoch)
-        .map_err(|error| startup_error("failed to start the password thread", &error))
+    passwords::start_threads(files, policy, tables, epoch, settings.cores.usable_cpus)
+        .map_err(|error| startup_error("failed to start a password thread", &error))
 }
 
 /// Waits until all cores have started or one fails; returns how many started, and the error. A

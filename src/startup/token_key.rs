@@ -1,7 +1,7 @@
 //! Token signing key files: watches the properties file for a changed key, and copies the
 //! replicated key to a local file.
 //!
-//! Runs on the password thread, so a slow file system can delay logins but never a core.
+//! Runs on a password thread, so a slow file system can delay logins but never a core.
 
 use crate::settings::source;
 use crate::settings::{self, Settings};

@@ -14,6 +14,7 @@ use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::state::ReplicatedState;
 use nacre_shards::time::Now;
 use std::hint::black_box;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 /// Half of the time that authentication may add to a call. Excludes request parsing.
@@ -29,12 +30,13 @@ const USERS: usize = 1_000;
 const PERMISSIONS: [&str; 3] = ["test:*:*", "stage:*:naming/*", "dev:*:*"];
 
 const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
+const FROM: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const KEY: [u8; 64] = [7; 64];
 const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"application.yaml"}"#;
 
-fn new_authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
+fn new_authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, Vec<worker::JobQueue>) {
     let policy = AuthPolicy { clients, token_ttl_s: 60, ..AuthPolicy::default() };
-    let (job_sender, job_queue) = worker::password_queue();
+    let (job_sender, job_queue) = worker::password_queues(1);
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
     (Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now()), job_queue)
 }
@@ -80,7 +82,8 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
                 ("Client-RequestToken", "0123456789abcdef0123456789abcdef"),
                 ("accessToken", &*tokens[at % USERS]),
             ];
-            let decision = authenticator.authorize(headers.into_iter(), &mut request, NOW, None);
+            let decision =
+                authenticator.authorize(headers.into_iter(), &mut request, FROM, NOW, None);
             assert!(black_box(decision).is_ok());
         });
     }

@@ -7,6 +7,9 @@ pub const DEFAULT_STATUS: u16 = 403;
 pub enum Denial {
     /// Missing credentials, an unknown user, or a wrong password; the response does not say which.
     BadCredentials,
+    /// Missing credentials, after this node has rejected or delayed a login that may have been the
+    /// client's.
+    LoginIncomplete,
     /// The token is malformed, or signed with another key.
     InvalidToken,
     /// The token has an unsupported signature algorithm.
@@ -41,6 +44,10 @@ impl Denial {
         match self {
             Denial::BadCredentials => {
                 "Code: 401, Message: User not found! Please check user exist or password is right!."
+            }
+            Denial::LoginIncomplete => {
+                "Code: 401, Message: the request has no token. If the client has a password, its \
+                 login was throttled, or the server was too busy for it; please try again later."
             }
             Denial::InvalidToken => "Code: 401, Message: token invalid!.",
             Denial::BadAlgorithm => "Code: 401, Message: unsupported signature algorithm.",

@@ -81,6 +81,7 @@ impl From<Denial> for RpcError {
             | Denial::PolicyUnavailable
             | Denial::PolicyBusy => Status::Unavailable,
             Denial::BadCredentials
+            | Denial::LoginIncomplete
             | Denial::InvalidToken
             | Denial::BadAlgorithm
             | Denial::Expired

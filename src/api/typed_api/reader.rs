@@ -122,7 +122,8 @@ impl StreamAccess {
             self.authenticator.check_not_revoked(user)?;
             let credentials = self.credentials();
             if credentials.token().is_some() && user.authentication_error().is_none() {
-                self.authenticator.identify_from_cache(&credentials, self.authenticator.now())?;
+                let now = self.authenticator.now();
+                self.authenticator.identify_from_cache(&credentials, self.peer, now)?;
             }
         }
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())

@@ -13,7 +13,14 @@ impl Authenticator {
         if !matches!(denial, Forbidden | PolicyDenied | PolicyUnavailable | PolicyBusy) {
             return String::new();
         }
-        let cached = self.resolve_user(credentials, self.now(), &self.identities().load());
+        let Some(token) = credentials.token() else {
+            let login = credentials.username.zip(credentials.password);
+            return login.and_then(|login| self.cached_account_name(login)).unwrap_or_default();
+        };
+
+        let (now, identities) = (self.now(), self.identities().load());
+        let cached =
+            self.resolve_token_user(&mut self.0.state.borrow_mut(), token, now, &identities);
         cached.map(|cached| cached.claims.user.name.to_string()).unwrap_or_default()
     }
 
@@ -47,12 +54,14 @@ impl Authenticator {
                 (Kind::RevokedToken, String::new())
             }
             (Denial::InvalidToken | Denial::BadAlgorithm, _) => (Kind::InvalidToken, String::new()),
-            (Denial::BadCredentials, None) => match credentials.username {
-                Some(_) if known.is_empty() && !has_directory => (Kind::UnknownUser, known),
-                Some(_) => (Kind::WrongPassword, known),
-                None if has_access_key => (Kind::AccessKeyOnly, known),
-                None => (Kind::NoCredentials, known),
-            },
+            (Denial::BadCredentials | Denial::LoginIncomplete, None) => {
+                match credentials.username {
+                    Some(_) if known.is_empty() && !has_directory => (Kind::UnknownUser, known),
+                    Some(_) => (Kind::WrongPassword, known),
+                    None if has_access_key => (Kind::AccessKeyOnly, known),
+                    None => (Kind::NoCredentials, known),
+                }
+            }
             _ => return None,
         })
     }

@@ -68,7 +68,7 @@ impl Authenticator {
         unverified: Option<Denial>,
         now: Now,
     ) -> Option<ObservedUser> {
-        let verified = match self.identify_from_cache(credentials, now) {
+        let verified = match self.identify_from_cache(credentials, client.address, now) {
             Ok(IdentifyOutcome::User(claims)) => Ok(claims),
             Ok(_) => Err(unverified?),
             Err(denial) => Err(denial),
@@ -145,7 +145,8 @@ impl Authenticator {
     /// A token without permissions, for an SDK whose login has failed in the observe mode. Any
     /// password worked without authentication, and the Python SDK sends nothing without a token.
     pub fn placeholder_grant(&self, denial: Denial) -> Option<Grant> {
-        let is_wrong = matches!(denial, Denial::BadCredentials | Denial::Throttled);
+        let is_wrong =
+            matches!(denial, Denial::BadCredentials | Denial::LoginIncomplete | Denial::Throttled);
         (is_wrong && self.is_observing()).then(|| Grant {
             token: DISABLED_TOKEN.to_owned(),
             ttl_s: PLACEHOLDER_TTL_S,

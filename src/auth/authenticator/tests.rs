@@ -1,6 +1,5 @@
 use super::*;
 use crate::oidc::OidcProvider;
-use crate::throttle::LoginThrottle;
 use crate::{ext_authz, oidc, worker};
 use futures_lite::future::{block_on, poll_once};
 use nacre_proto::request::Kind;
@@ -10,6 +9,7 @@ use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::state;
 
 const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
+const FROM: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 const CONFIG: &str = r#"{"tenant":"dev","group":"G","dataId":"d"}"#;
 const LISTEN: &str = r#"{"configListenContexts":[{"tenant":"dev","group":"G","dataId":"d"},
     {"tenant":"prod","group":"G","dataId":"e"}]}"#;
@@ -17,7 +17,7 @@ const LISTEN: &str = r#"{"configListenContexts":[{"tenant":"dev","group":"G","da
 struct Fixture {
     authenticator: Authenticator,
     state: state::ReplicatedState,
-    _inbox: worker::JobQueue,
+    inboxes: Vec<worker::JobQueue>,
 }
 
 /// A fixture that authenticates clients and the admin API, and signs with the replicated key.
@@ -47,11 +47,11 @@ fn fixture_with_oidc(oidc: Option<Arc<OidcProvider>>) -> Fixture {
     tables.set_ready();
     let policy =
         AuthPolicy { clients: true, admin: true, token_ttl_s: 60, oidc, ..AuthPolicy::default() };
-    let (job_sender, inbox) = worker::password_queue();
+    let (job_sender, inboxes) = worker::password_queues(1);
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let authenticator =
         Authenticator::new(Arc::new(policy), tables, job_sender, core_waker, Epoch::now());
-    Fixture { authenticator, state, _inbox: inbox }
+    Fixture { authenticator, state, inboxes }
 }
 
 impl Fixture {
@@ -74,7 +74,9 @@ impl Fixture {
         body: &str,
     ) -> Result<(), AuthorizeError> {
         let mut request = Request::parse(kind, body.as_bytes()).unwrap().unwrap();
-        self.authenticator.authorize(headers.iter().copied(), &mut request, NOW, None).map(drop)
+        self.authenticator
+            .authorize(headers.iter().copied(), &mut request, FROM, NOW, None)
+            .map(drop)
     }
 
     fn query_config(&self, token: &str) -> Result<(), AuthorizeError> {
@@ -87,7 +89,7 @@ impl Fixture {
 fn login_during_startup_returns_503() {
     let policy = Arc::new(AuthPolicy { clients: true, ..AuthPolicy::default() });
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
-    let (job_sender, _inbox) = worker::password_queue();
+    let (job_sender, _inbox) = worker::password_queues(1);
     let authenticator =
         Authenticator::new(policy, Arc::default(), job_sender, core_waker, Epoch::now());
     for (name, value) in [("accessToken", "a.b.c"), ("username", "bob")] {
@@ -190,7 +192,7 @@ fn expired_and_forged_tokens_are_rejected() {
     let headers = [("accessToken", &*token)].into_iter();
     let expired = Err(AuthorizeError::Denied(Denial::Expired));
     assert_eq!(
-        env.authenticator.authorize(headers, &mut request, late, None).map(drop),
+        env.authenticator.authorize(headers, &mut request, FROM, late, None).map(drop),
         expired,
         "cached tokens expire too"
     );
@@ -301,7 +303,7 @@ fn batch_listen_drops_unauthorized_configs() {
     let mut request = Request::parse(Kind::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
     let token = env.issue_token("bob");
     let headers = [("accessToken", &*token)].into_iter();
-    assert!(env.authenticator.authorize(headers, &mut request, NOW, None).is_ok());
+    assert!(env.authenticator.authorize(headers, &mut request, FROM, NOW, None).is_ok());
     let Request::ConfigBatchListen(listen) = request else { panic!("it stays a listen") };
     let left: Vec<_> = listen.contexts.iter().flatten().map(|c| c.tenant.as_deref()).collect();
     assert_eq!(left, [Some("dev")]);
@@ -310,7 +312,7 @@ fn batch_listen_drops_unauthorized_configs() {
 #[test]
 fn disabled_authentication_ignores_credentials() {
     let env = fixture();
-    let (job_sender, _inbox) = worker::password_queue();
+    let (job_sender, _inbox) = worker::password_queues(1);
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let policy = Arc::new(AuthPolicy::default());
     let open = Authenticator::new(
@@ -322,14 +324,14 @@ fn disabled_authentication_ignores_credentials() {
     );
     let mut request = Request::parse(Kind::ConfigPublish, CONFIG.as_bytes()).unwrap().unwrap();
     let headers = [("accessToken", "forged")].into_iter();
-    assert_eq!(open.authorize(headers, &mut request, NOW, None), Ok(None));
+    assert_eq!(open.authorize(headers, &mut request, FROM, NOW, None), Ok(None));
 }
 
 /// A batch listen waits for the policy service, and each of its configs gets its own decision.
 #[test]
 fn policy_service_is_queried_only_for_its_namespaces() {
     let env = fixture();
-    let (job_sender, _inbox) = worker::password_queue();
+    let (job_sender, _inbox) = worker::password_queues(1);
     let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
     let rules = ext_authz::ExtAuthzSettings {
         address: ext_authz::PolicyAddress::Unix("/nowhere/policy.sock".into()),
@@ -343,7 +345,7 @@ fn policy_service_is_queried_only_for_its_namespaces() {
     let authenticator = Authenticator::new(policy, tables, job_sender, core_waker, Epoch::now());
     let listen = || Request::parse(Kind::ConfigBatchListen, LISTEN.as_bytes()).unwrap().unwrap();
     let authorize = |request: &mut Request<'_>, decisions: Option<&[bool]>| {
-        authenticator.authorize(std::iter::empty(), request, NOW, decisions).map(drop)
+        authenticator.authorize(std::iter::empty(), request, FROM, NOW, decisions).map(drop)
     };
     let Err(AuthorizeError::NeedsPolicyCheck(checks)) = authorize(&mut listen(), None) else {
         panic!("expected a policy check")
@@ -362,53 +364,95 @@ fn policy_service_is_queried_only_for_its_namespaces() {
     assert!(!left.is_empty() && !left.contains(&Some("dev")), "{left:?}");
 }
 
-/// Checks each (password, source host) login concurrently and cancels the first. Returns the other
-/// logins' results, and the number of jobs that the password thread received.
-fn check_logins_concurrently(
-    logins: &[(&'static str, u8)],
-    throttle: LoginThrottle,
-) -> (Vec<Result<(), Denial>>, usize) {
+/// A fixture with a password thread, and the user `amy`, whose password is `right`.
+fn fixture_with_worker() -> (Fixture, worker::PasswordWorker) {
     let mut env = fixture();
     let hash = bcrypt::hash("right", 4).unwrap();
     env.apply_change(IdentityChange::CreateUser { name: "amy", hash: Secret(&hash) });
-    let Fixture { authenticator, _inbox: inbox, .. } = env;
-    let verify = async |(password, host): (&'static str, u8)| {
-        let mut credentials = Credentials::default();
-        credentials.add("username", "amy");
-        credentials.add("password", password);
-        authenticator
-            .verify_credentials(&credentials, IpAddr::from([127, 0, 0, host]))
-            .await
-            .map(drop)
-    };
-    let mut checks: Vec<_> = logins.iter().map(|login| Box::pin(verify(*login))).collect();
+    let worker = worker::PasswordWorker::new(env.inboxes.remove(0), None, Epoch::now());
+    (env, worker)
+}
+
+async fn verify(
+    authenticator: &Authenticator,
+    (password, host): (&'static str, u8),
+) -> Result<(), Denial> {
+    let mut credentials = Credentials::default();
+    credentials.add("username", "amy");
+    credentials.add("password", password);
+    authenticator.verify_credentials(&credentials, IpAddr::from([127, 0, 0, host])).await.map(drop)
+}
+
+/// Starts each (password, source host) login, cancels the first, and calls `meanwhile`. Returns the
+/// other logins' results, and the number of bcrypt runs.
+fn check_logins_concurrently(
+    logins: &[(&'static str, u8)],
+    meanwhile: impl FnOnce(&mut Fixture),
+) -> (Vec<Result<(), Denial>>, usize) {
+    let (mut env, mut worker) = fixture_with_worker();
+    let authenticator = env.authenticator.clone();
+    let mut checks: Vec<_> =
+        logins.iter().map(|it| Box::pin(verify(&authenticator, *it))).collect();
     assert!(checks.iter_mut().all(|check| block_on(poll_once(check)).is_none()));
     drop(checks.remove(0));
-    let (mut jobs, throttle) = (0, Arc::new(throttle));
+    meanwhile(&mut env);
+
+    let mut runs = 0;
     let finish = |mut check| loop {
-        jobs += worker::run_queued_jobs(&inbox, &throttle);
+        runs += usize::from(worker.run_next_job(0));
         authenticator.wake_waiting_tasks();
         if let Some(result) = block_on(poll_once(&mut check)) {
             return result;
         }
     };
     let results = checks.into_iter().map(finish).collect();
-    (results, jobs)
+    (results, runs)
 }
 
 #[test]
 fn concurrent_logins_with_the_same_password_share_one_hashing_job() {
     let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
-    let (results, jobs) = check_logins_concurrently(&logins, LoginThrottle::default());
+    let (results, runs) = check_logins_concurrently(&logins, |_| {});
     assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::BadCredentials); 100]].concat());
-    assert_eq!(jobs, 2);
+    assert_eq!(runs, 2);
 }
 
 #[test]
 fn throttled_address_does_not_fail_others_waiting_on_the_same_password_check() {
-    let throttle = LoginThrottle::default();
-    (0..1_000).for_each(|_| throttle.record_failure("", IpAddr::from([127, 0, 0, 1]), 0));
-    let (results, jobs) =
-        check_logins_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
-    assert_eq!((results, jobs), (vec![Err(Denial::Throttled), Ok(())], 2));
+    let throttle_first_host = |env: &mut Fixture| {
+        let throttle = &env.authenticator.0.logins.throttle;
+        let guesser = throttle.client_keys("", Fingerprint::ABSENT, FROM);
+        (0..1_000).for_each(|_| throttle.record_failure(guesser, 0));
+    };
+    let (results, runs) =
+        check_logins_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle_first_host);
+    assert_eq!((results, runs), (vec![Err(Denial::Throttled), Ok(())], 1));
+}
+
+#[test]
+fn user_who_is_deleted_during_the_check_does_not_log_in() {
+    let delete = |env: &mut Fixture| env.apply_change(IdentityChange::DeleteUser { name: "amy" });
+    let (results, _) = check_logins_concurrently(&[("right", 1), ("right", 1)], delete);
+    assert_eq!(results, [Err(Denial::BadCredentials)]);
+}
+
+#[test]
+fn password_in_a_request_is_cached_for_hours_and_throttled() {
+    let (env, mut worker) = fixture_with_worker();
+    let mut login = Box::pin(verify(&env.authenticator, ("right", 1)));
+    assert!(block_on(poll_once(&mut login)).is_none());
+    worker.run_next_job(0);
+
+    let later = Now { tick_ms: 100_000_000, ..NOW };
+    let authenticate = |password: &str, host| {
+        let headers = [("username", "amy"), ("password", password)].into_iter();
+        env.authenticator.authenticate(headers, IpAddr::from([127, 0, 0, host]), later)
+    };
+    assert_eq!(authenticate("right", 2), Ok(()));
+
+    for number in 0..100 {
+        assert_eq!(authenticate(&number.to_string(), 2), Err(AuthorizeError::NeedsPasswordCheck));
+    }
+    assert_eq!(authenticate("right", 2), Err(AuthorizeError::NeedsPasswordCheck));
+    assert_eq!(authenticate("right", 3), Ok(()));
 }

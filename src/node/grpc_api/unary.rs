@@ -19,6 +19,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::body::Body;
 use nacre_shards::response;
 use nacre_shards::time::Now;
+use std::net::IpAddr;
 use std::rc::Rc;
 
 #[derive(Debug)]
@@ -28,7 +29,7 @@ pub enum UnaryOutcome<'a> {
     /// be sent the connection's authenticated user; see [`identity_message`].
     MessageWithUser(SubscribingUser, Message<'a>),
     Response(Body),
-    /// The password thread must verify these credentials; then the payload is translated again.
+    /// A password thread must verify these credentials; then the payload is translated again.
     NeedsPasswordCheck(OwnedCredentials),
     /// The policy service must decide these checks, and the payload is then translated again.
     NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
@@ -58,9 +59,10 @@ pub struct SubscribingUser {
 
 #[derive(Debug, Clone, Copy)]
 pub enum AuthGate<'g> {
-    Authenticator(&'g Authenticator, Now),
+    /// The authenticator authorizes a request from this address.
+    Authenticator(&'g Authenticator, IpAddr, Now),
     /// The authenticator authorizes, given these decisions of the external policy service.
-    PolicyChecked(&'g Authenticator, Now, &'g [bool]),
+    PolicyChecked(&'g Authenticator, IpAddr, Now, &'g [bool]),
     /// The observe mode has identified the user. The policy service may have decided, too.
     Observed(&'g Authenticator, &'g ObservedUser, Option<&'g [bool]>),
     /// The request is already denied: the password is wrong or could not be verified.
@@ -85,9 +87,9 @@ impl<'g> AuthGate<'g> {
 
     fn authenticate(self, view: &PayloadView<'_>) -> Result<(), AuthorizeError> {
         match self {
-            AuthGate::Authenticator(authenticator, now)
-            | AuthGate::PolicyChecked(authenticator, now, _) => {
-                authenticator.authenticate(view.headers(), now)
+            AuthGate::Authenticator(authenticator, from, now)
+            | AuthGate::PolicyChecked(authenticator, from, now, _) => {
+                authenticator.authenticate(view.headers(), from, now)
             }
             AuthGate::Observed(..) => Ok(()),
             AuthGate::Denied(denial) => Err(denial.into()),
@@ -100,11 +102,11 @@ impl<'g> AuthGate<'g> {
         request: &mut Request<'_>,
     ) -> Result<Option<Rc<Claims>>, AuthorizeError> {
         match self {
-            AuthGate::Authenticator(authenticator, now) => {
-                authenticator.authorize(view.headers(), request, now, None)
+            AuthGate::Authenticator(authenticator, from, now) => {
+                authenticator.authorize(view.headers(), request, from, now, None)
             }
-            AuthGate::PolicyChecked(authenticator, now, decisions) => {
-                authenticator.authorize(view.headers(), request, now, Some(decisions))
+            AuthGate::PolicyChecked(authenticator, from, now, decisions) => {
+                authenticator.authorize(view.headers(), request, from, now, Some(decisions))
             }
             AuthGate::Observed(authenticator, user, decisions) => {
                 authenticator.authorize_observed(user, request, decisions)

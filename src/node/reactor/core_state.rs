@@ -171,7 +171,8 @@ impl CoreState {
     ) -> Result<(Kind, UnaryOutcome<'a>), ReadError> {
         let request = (call.conn, &*call.bytes);
         let user;
-        let mut gate = decision.gate(&self.authenticator, self.now)?;
+        let from = self.shard.peer_ip(call.conn).unwrap_or(UNKNOWN_PEER);
+        let mut gate = decision.gate(&self.authenticator, from, self.now)?;
         if self.authenticator.is_observing() {
             let shard = (&mut self.shard, &mut self.effects);
             user = observe::identify(shard, &self.authenticator, request, Some(gate), self.now);

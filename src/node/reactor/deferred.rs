@@ -49,15 +49,16 @@ impl DeferredOutcome {
     pub fn gate<'a>(
         &'a self,
         authenticator: &'a Authenticator,
+        from: IpAddr,
         now: Now,
     ) -> Result<AuthGate<'a>, ReadError> {
         Ok(match self {
             Self::ReadFailed(error) => return Err(*error),
             Self::Authenticated | Self::Linearized(None) => {
-                AuthGate::Authenticator(authenticator, now)
+                AuthGate::Authenticator(authenticator, from, now)
             }
             Self::PolicyChecked(decisions) | Self::Linearized(Some(decisions)) => {
-                AuthGate::PolicyChecked(authenticator, now, decisions)
+                AuthGate::PolicyChecked(authenticator, from, now, decisions)
             }
             Self::Denied(denial) => AuthGate::Denied(*denial),
         })

@@ -161,7 +161,8 @@ impl IncomingHandler<'_> {
     fn translate<'b>(&mut self, stream: u32, bytes: &'b [u8]) -> (Kind, unary::UnaryOutcome<'b>) {
         let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
         let user;
-        let mut gate = AuthGate::Authenticator(self.authenticator, self.now);
+        let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
+        let mut gate = AuthGate::Authenticator(self.authenticator, from, self.now);
         if self.authenticator.is_observing() {
             let shard = (&mut *self.shard, &mut *self.effects);
             user = observe::identify(shard, self.authenticator, (self.conn, bytes), None, self.now);
