@@ -82,6 +82,7 @@ mod scheduled_backups;
 mod sdk_models;
 pub mod sharing;
 mod shortages;
+mod spare_shards;
 mod starting;
 pub mod support;
 mod switches;

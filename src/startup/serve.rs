@@ -42,6 +42,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const GAUGE_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct CoreResources {
     pub core: usize,
@@ -482,7 +483,13 @@ async fn wait_for_forced_stop(stop: &Stop) {
 
 async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) {
     loop {
-        executor::tick(GAUGE_INTERVAL).await;
+        // Without connections, the values can wait for the wake-up that all periodic tasks share.
+        let active = async {
+            server.wait_until_in_use().await;
+            executor::tick(GAUGE_INTERVAL).await;
+        };
+        future::or(active, executor::tick(IDLE_GAUGE_INTERVAL)).await;
+
         let counters = server.counters();
         for (counter, cell) in [
             (Counter::HttpAccepted, &counters.accepted),

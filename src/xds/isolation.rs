@@ -8,7 +8,7 @@ use super::limits::ISOLATION_CHECK_INTERVAL;
 use super::session::Session;
 use super::watch::{Kind, Watch, WatchEntry};
 use nacre_api::typed_api::RpcError;
-use nacre_runtime::executor::sleep;
+use nacre_runtime::executor::tick;
 use nacre_shards::limits::RECONNECT_GAP_MS;
 use nacre_transport::grpc::Status;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ impl XdsServer {
     pub async fn wake_on_isolation_change(self: Rc<Self>) {
         let mut seen = self.readiness.stream_redirect_count();
         loop {
-            sleep(ISOLATION_CHECK_INTERVAL).await;
+            tick(ISOLATION_CHECK_INTERVAL).await;
             let redirects = self.readiness.stream_redirect_count();
             let has_ended = !self.is_isolated() && self.was_isolated.take();
             if std::mem::replace(&mut seen, redirects) != redirects || has_ended {

@@ -8,7 +8,7 @@ use super::names::ResourceNames;
 use super::rules::{self, RouteRules};
 use super::signal::ChangeSignal;
 use arc_swap::ArcSwap;
-use nacre_runtime::executor::{Task, sleep, spawn};
+use nacre_runtime::executor::{Task, spawn, tick};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigKey, PUBLIC, SLOTS, ServiceKey};
@@ -175,7 +175,7 @@ fn store_last_valid(key: &ConfigKey, rules: Option<&Arc<RouteRules>>) {
 
 async fn scan_loop(weak: Weak<RuleCache>) {
     loop {
-        sleep(RULES_SCAN_INTERVAL).await;
+        tick(RULES_SCAN_INTERVAL).await;
         let Some(cache) = weak.upgrade() else { return };
         let has_changed = cache.rescan_configs();
         let mut streams = cache.streams.borrow_mut();

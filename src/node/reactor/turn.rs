@@ -139,11 +139,13 @@ impl Reactor {
         self.send_shard_output(all_input_seen);
         self.stop_if_requested();
         self.flush_outgoing();
+        self.reporter.is_stale |= messages > 0;
         if self.reporter.is_due(now_ms) {
             let replica = self.replica.as_deref();
             self.reporter.update_metrics(now_ms, &self.core_state, replica, self.engine.sends());
         }
-        self.reporter.is_stale |= messages + calls > 0;
+        // Tasks run after this iteration, so an update that was just made lacks their counts.
+        self.reporter.is_stale |= calls > 0 || progress.has_task_events;
         progress.has_more |=
             self.core_state.shard.has_work() || self.core_state.has_overdue_timers();
         progress.has_more |= self.core_state.handshakes.has_pending();

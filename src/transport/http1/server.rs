@@ -96,6 +96,20 @@ impl Server {
         self.table.len()
     }
 
+    /// Completes if the server has a connection, or else when one arrives. For one task at a time.
+    pub async fn wait_until_in_use(&self) {
+        let arrivals = || self.counters().accepted.get() + self.counters().refused.get();
+        let before = arrivals();
+        poll_fn(|cx| {
+            if self.connection_count() > 0 || arrivals() != before {
+                return Poll::Ready(());
+            }
+            self.table.arrival_waker.replace(Some(cx.waker().clone()));
+            Poll::Pending
+        })
+        .await;
+    }
+
     pub fn unfinished_head_bytes(&self) -> usize {
         self.table.buffered_head_bytes()
     }
@@ -141,6 +155,10 @@ impl Server {
         H: Fn(ConnectionInfo, Request) -> F + 'static,
         F: Future<Output = Reply> + 'static,
     {
+        if let Some(waker) = self.table.arrival_waker.take() {
+            waker.wake();
+        }
+
         let has_memory = || self.connection_count() < UNCHECKED_CONNECTIONS || heap::admit(0);
         let has_resources =
             |_: &ConnectionPermit| has_memory() && open_files::admit_client(&stream);
@@ -177,7 +195,7 @@ impl Server {
     /// Checks deadlines once a second and never returns; spawn it once per core.
     pub async fn enforce_deadlines(&self) {
         loop {
-            executor::sleep(Duration::from_secs(1)).await;
+            executor::tick(Duration::from_secs(1)).await;
             self.table.tick_deadlines();
         }
     }

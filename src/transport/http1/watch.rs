@@ -55,6 +55,8 @@ pub(super) struct ConnectionTable {
     /// The ID of the connection whose input is in `buffer`, and the length of that input.
     buffer_owner: Cell<(u64, usize)>,
     pub(super) counters: Counters,
+    /// The task that waits for the next connection.
+    pub(super) arrival_waker: RefCell<Option<Waker>>,
 }
 
 impl Default for ConnectionTable {
@@ -73,6 +75,7 @@ impl ConnectionTable {
             buffer: RefCell::new(vec![0; limits::READ_BYTES].into()),
             buffer_owner: Cell::default(),
             counters: Counters::default(),
+            arrival_waker: RefCell::default(),
         }
     }
 
