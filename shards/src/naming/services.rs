@@ -14,6 +14,7 @@ use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewLease, ViewParam
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -364,6 +365,8 @@ impl Service {
 #[derive(Debug)]
 pub struct Services {
     by_key: RecordIndex,
+    /// The replication slot of each service, and its index in `slots`.
+    by_replication_slot: BTreeSet<(u16, u32)>,
     slots: Vec<ServiceSlabEntry>,
     free: Vec<u32>,
     /// The highest revision served so far for a service that was missing or has been removed.
@@ -380,7 +383,14 @@ struct ServiceSlabEntry {
 impl Services {
     pub fn new(hasher: RandomState) -> Self {
         let by_key = RecordIndex::new(hasher);
-        Self { by_key, slots: Vec::new(), free: Vec::new(), revision_floor: 0, created_revision: 0 }
+        Self {
+            by_key,
+            by_replication_slot: BTreeSet::new(),
+            slots: Vec::new(),
+            free: Vec::new(),
+            revision_floor: 0,
+            created_revision: 0,
+        }
     }
 
     /// Raises the revision that is reported for missing services. New services start above it.
@@ -412,6 +422,12 @@ impl Services {
             Some(ServiceId { slot: slot as u32, generation: entry.generation })
         };
         self.slots.iter().enumerate().filter_map(to_id).collect()
+    }
+
+    /// The services whose names hash to a replication slot.
+    pub fn in_replication_slot(&self, slot: u16) -> impl Iterator<Item = (ServiceId, &Service)> {
+        let indexes = self.by_replication_slot.range((slot, 0)..=(slot, u32::MAX));
+        indexes.filter_map(|&(_, index)| Some((self.id_at(index), self.at_slot(index)?)))
     }
 
     pub fn slot_count(&self) -> u32 {
@@ -454,6 +470,7 @@ impl Services {
             u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
+        self.by_replication_slot.insert((key.slot() as u16, slot));
         let (entry, revision) =
             (&mut self.slots[slot as usize], unix_ms.max(self.revision_floor + 1));
         self.created_revision = self.created_revision.max(revision);
@@ -471,6 +488,7 @@ impl Services {
         entry.generation = entry.generation.wrapping_add(1);
         self.revision_floor = self.revision_floor.max(service.revision);
         self.by_key.remove(&service.key, id.slot);
+        self.by_replication_slot.remove(&(service.key.slot() as u16, id.slot));
         self.free.push(id.slot);
     }
 

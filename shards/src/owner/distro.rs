@@ -15,7 +15,7 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::effect::Effect;
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
-use crate::naming::services::{Service, ServiceId};
+use crate::naming::services::Service;
 use crate::owner::context::Context;
 use crate::owner::environment::OwnerEnv;
 use crate::owner::exchange::DistroExchange;
@@ -167,38 +167,25 @@ pub(super) fn full_slots_page(
     slots: &[u16],
     after: u32,
 ) -> Reply {
-    let mut items: BTreeMap<u16, Items> = BTreeMap::new();
-    let requested: HashSet<u16> = slots.iter().copied().collect();
-    // Pages end at slot boundaries, because a slot must be sent in full.
-    let (mut bytes, mut next) = (0, None);
     let mut sorted: Vec<u16> = slots.to_vec();
     sorted.sort_unstable();
-    let mut by_slot: BTreeMap<u16, Vec<ServiceId>> = BTreeMap::new();
-    for id in services.ids() {
-        let Some(service) = services.get_ref(id) else { continue };
-        let slot = service.key.slot() as u16;
-        if requested.contains(&slot) && !service.publishers.is_empty() {
-            by_slot.entry(slot).or_default().push(id);
-        }
-    }
-    for (at, slot) in sorted.iter().enumerate().skip(after as usize) {
+
+    // Pages end at slot boundaries, because a slot must be sent in full.
+    let (mut items, mut bytes) = (Items::new(), 0);
+    for (at, &slot) in sorted.iter().enumerate().skip(after as usize) {
         if bytes >= REPLY_BYTES {
-            next = Some(at as u32);
-            break;
+            return Reply::Slots { items, next: Some(at as u32) };
         }
-        let mut slot_items: Items = Vec::new();
-        for id in by_slot.get(slot).into_iter().flatten() {
-            if let Some(service) = services.get_ref(*id) {
-                append_local_items(core, service, &mut slot_items, &mut bytes);
-            }
+
+        let mut slot_items = Items::new();
+        for (_, service) in services.in_replication_slot(slot) {
+            append_local_items(core, service, &mut slot_items, &mut bytes);
         }
-        let revision = item::encode_revision(services.highest_revision());
-        items.entry(*slot).or_default().push((*slot, revision.into()));
-        let head = item::encode_full_slot(slot_items.len() as u32);
-        items.entry(*slot).or_default().push((*slot, head.into()));
-        items.entry(*slot).or_default().extend(slot_items);
+        items.push((slot, item::encode_revision(services.highest_revision()).into()));
+        items.push((slot, item::encode_full_slot(slot_items.len() as u32).into()));
+        items.extend(slot_items);
     }
-    Reply::Slots { items: items.into_values().flatten().collect(), next }
+    Reply::Slots { items, next: None }
 }
 
 /// Returns a page of the snapshot for the `instances` file. The first page resets the change log.
@@ -318,12 +305,12 @@ fn remove_absent_publications(
     full: &BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>>,
 ) {
     let mut missing = Vec::new();
-    for id in cx.services.ids() {
-        let Some(service) = cx.services.get_ref(id) else { continue };
-        let Some(present) = full.get(&(service.key.slot() as u16)) else { continue };
-        for (_, client, _) in service.publishers.iter_from(0) {
-            if client.is_from(peer) && !present.contains(&(service.key.clone(), client)) {
-                missing.push((id, client));
+    for (slot, present) in full {
+        for (id, service) in cx.services.in_replication_slot(*slot) {
+            for (_, client, _) in service.publishers.iter_from(0) {
+                if client.is_from(peer) && !present.contains(&(service.key.clone(), client)) {
+                    missing.push((id, client));
+                }
             }
         }
     }
