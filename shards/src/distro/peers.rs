@@ -398,6 +398,7 @@ impl Peers {
     fn set_identity(&mut self, feed_id: u32, identity: PeerIdentity) {
         let Some(feed) = self.feed_mut(feed_id) else { return };
         feed.identity = Some(identity);
+        feed.serving_run = identity.serves.then_some(identity.run);
         let has_sent_retained = feed.retained_sent_to == Some(identity.run);
         if self.is_stopping {
             self.send_control(feed_id, &Control::Shutdown);

@@ -42,6 +42,8 @@ pub struct PeerFeed {
     compared_slots: Option<DigestSlots>,
     /// The peer's identity; `None` while it is unreachable.
     pub identity: Option<PeerIdentity>,
+    /// The peer's run (incarnation) that is known to serve clients, even while it is unreachable.
+    pub serving_run: Option<RunId>,
     /// The peer's run (incarnation) that was sent the initial state: the retained publications.
     pub retained_sent_to: Option<RunId>,
     pub is_repairing: bool,
@@ -68,6 +70,7 @@ impl PeerFeed {
             queue: PeerQueue::default(),
             compared_slots: None,
             identity: None,
+            serving_run: None,
             retained_sent_to: None,
             is_repairing: false,
             repair_rate: RepairLimiter::default(),

@@ -34,8 +34,8 @@ impl Peers {
             let is_syncing = self.last_tick_ms < sender.contact_since_ms + INITIAL_SYNC_WAIT_MS
                 && waited_ms < longest_ms + INITIAL_SYNC_WAIT_MS;
             // Wait for a core link that is down or slow, because no other peer relays its slots.
-            let has_clients =
-                sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
+            let uses_links = self.uses_core_links || sender.links_since_ms.is_some();
+            let has_clients = uses_links && feed.serving_run == Some(sender.run);
             let is_awaited = (sender.lacks_core_links() || has_clients) && waited_ms < longest_ms;
             if !sender.is_synced() && (is_syncing || is_awaited) {
                 return None;
@@ -55,9 +55,23 @@ impl Peers {
         let can_relay = |(sender, feed): &(&Sender, &PeerFeed)| {
             sender.retained_end.is_some() && !has_relayed(sender) && !feed.is_down()
         };
-        let timeout_ms =
-            if synced.iter().any(can_relay) { longest_ms } else { INITIAL_SYNC_WAIT_MS };
+        let expects_more = synced.iter().any(can_relay) || self.has_interrupted_transfer();
+        let timeout_ms = if expects_more { longest_ms } else { INITIAL_SYNC_WAIT_MS };
         (waited_ms >= timeout_ms).then_some(SyncStatus::Partial)
+    }
+
+    /// Whether a serving peer has disconnected before it sent all its instances, so recently that
+    /// it may be reconnecting. Overload on either side causes that.
+    fn has_interrupted_transfer(&self) -> bool {
+        let is_interrupted = |sender: &Sender| {
+            let feed = self.feeds.get(&sender.address);
+            feed.is_some_and(|feed| feed.serving_run == Some(sender.run))
+                && sender.is_departed
+                && !sender.is_stopping
+                && !sender.is_synced()
+                && sender.ms_since_last_message(self.last_tick_ms) < DISTRO_EXPIRY_MS
+        };
+        self.senders.values().any(is_interrupted)
     }
 
     pub fn finish_startup(&mut self, instances: SyncStatus) {

@@ -1,6 +1,8 @@
 use super::*;
 use crate::distro::message::encode;
-use crate::limits::{HELLO_RETRY_MS, UNREACHABLE_RETENTION_MS};
+use crate::limits::{
+    DISTRO_EXPIRY_MS, HELLO_RETRY_MS, INITIAL_SYNC_WAIT_MS, UNREACHABLE_RETENTION_MS,
+};
 
 const ONE_CORE: CoreMap = CoreMap { cores: 1 };
 
@@ -131,4 +133,54 @@ fn links_are_revoked_before_a_peer_departs_and_admitted_after_it_returns() {
     peers.on_link_request(0, PEER_RUN, 21, ALL_SLOTS);
     let admit = Request::Link(LinkRequest::Admit { peer, connection: 21, slots: ALL_SLOTS });
     assert_eq!(run_queued(&mut peers).0, [Request::Departed { peer, is_departed: false }, admit]);
+}
+
+/// A starting node that has received `item` from a serving peer every 500 ms, for longer than it
+/// waits for a peer that is down. Returns it with the current time.
+fn node_in_initial_transfer(item: &Control) -> (Peers, u64) {
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
+    peers.enable_core_links();
+    peers.set_addresses(0, &["other".to_owned()]);
+    let feed = peers.feeds["other"].number;
+    peers.on_hello(0, feed, Some(PeerIdentity { run: PEER_RUN, is_settled: true, serves: true }));
+
+    let from = MessageSource { run: PEER_RUN, address: "other".to_owned(), connection: 1 };
+    let end_ms = 2 * INITIAL_SYNC_WAIT_MS;
+    for now_ms in (0..=end_ms).step_by(500) {
+        peers.on_message(now_ms, &from, 9, item::pack(&vec![item.to_item(0)]).into());
+        if now_ms == 0 {
+            peers.senders.values_mut().for_each(|sender| sender.add_link(0, 2, ALL_SLOTS));
+        }
+        peers.tick(now_ms);
+    }
+    (peers, end_ms)
+}
+
+#[test]
+fn starting_node_waits_for_a_long_transfer_of_retained_instances() {
+    let run = RunId { node: 3, incarnation: 1 };
+    let (peers, now_ms) =
+        node_in_initial_transfer(&Control::Retained { run, left_ms: 60_000, item: Bytes::new() });
+    assert_eq!(peers.initial_sync_status(now_ms), None);
+}
+
+#[test]
+fn starting_node_keeps_waiting_for_instances_after_a_stall() {
+    let (mut peers, now_ms) = node_in_initial_transfer(&Control::CoreLinks);
+    let later_ms = now_ms + 2 * STALL_MS;
+    peers.tick(later_ms);
+    assert_eq!(peers.initial_sync_status(later_ms), None);
+}
+
+#[test]
+fn starting_node_waits_a_limited_time_for_an_interrupted_transfer() {
+    let (mut peers, start_ms) = node_in_initial_transfer(&Control::CoreLinks);
+    peers.on_disconnect(PEER_RUN, 1);
+
+    let end_ms = start_ms + DISTRO_EXPIRY_MS;
+    for now_ms in (start_ms..=end_ms).step_by(500) {
+        peers.tick(now_ms);
+        let expected = (now_ms == end_ms).then_some(SyncStatus::Partial);
+        assert_eq!(peers.initial_sync_status(now_ms), expected, "at {now_ms} ms");
+    }
 }
