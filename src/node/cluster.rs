@@ -2,6 +2,7 @@
 
 pub mod balance;
 pub mod bootstrap;
+pub mod compression;
 pub mod core_links;
 mod distro;
 pub mod hello;

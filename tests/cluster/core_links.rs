@@ -115,6 +115,41 @@ fn nodes_with_different_core_counts_converge_over_per_core_links() {
 }
 
 #[test]
+fn restarted_node_receives_the_instances_compressed() {
+    const REPLICAS: u16 = 40;
+    let mut nodes = Nodes::start_with(3, &["nacre.shards=1"]);
+    let payload = "x".repeat(PAYLOAD_BYTES);
+    let batch = |ip| (1..=REPLICAS).map(|port| instance(ip, port, &[("p", &payload)])).collect();
+    let has_all = |client: &Client| {
+        let count = |number| client.query(&service(number), "", false).expect("query").hosts.len();
+        (0..SERVICES).all(|number| count(number) == 2 * usize::from(REPLICAS))
+    };
+
+    // The peers retain the instances of the restarted node's client, and send them back.
+    let providers = [(nodes.client(0), "10.0.0.1"), (nodes.client(2), "10.0.0.3")];
+    for (provider, ip) in &providers {
+        let instances: Vec<_> = batch(*ip);
+        for number in 0..SERVICES {
+            provider.batch_register(&service(number), &instances).expect("register");
+        }
+    }
+    for client in [nodes.client(0), nodes.client(1)] {
+        until("the instances are replicated", || has_all(&client));
+    }
+
+    nodes.nodes[2].kill();
+    std::fs::remove_file(nodes.nodes[2].instances_file()).expect("remove the saved instances");
+    nodes.nodes[2].start_again();
+    assert!(has_all(&nodes.client(2)));
+
+    let plain_bytes = SERVICES * usize::from(REPLICAS) * PAYLOAD_BYTES;
+    for path in ["core_link", "control"] {
+        let bytes = distro_bytes_received(&nodes.nodes[2], path);
+        assert!(bytes < plain_bytes / 2, "{bytes} bytes on the path {path}");
+    }
+}
+
+#[test]
 fn upgrade_to_per_core_replication_links_pushes_no_empty_instance_list() {
     const LIMIT: &str = "nacre.cluster.max-version";
     let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);

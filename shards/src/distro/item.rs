@@ -264,14 +264,15 @@ pub fn concat_packed(packed: &[Bytes]) -> Vec<u8> {
 pub fn unpack(packed: &mut Bytes) -> Option<Items> {
     let mut items = Vec::new();
     for _ in 0..packed.try_get_u32_le().ok()? {
-        let slot = packed.try_get_u16_le().ok()?;
-        let length = packed.try_get_u32_le().ok()? as usize;
-        if u32::from(slot) >= SLOTS || length > packed.len() {
-            return None;
-        }
-        items.push((slot, packed.split_to(length)));
+        items.push(unpack_one(packed)?);
     }
     Some(items)
+}
+
+pub(super) fn unpack_one(packed: &mut Bytes) -> Option<SlotItem> {
+    let slot = packed.try_get_u16_le().ok()?;
+    let length = packed.try_get_u32_le().ok()? as usize;
+    (u32::from(slot) < SLOTS && length <= packed.len()).then(|| (slot, packed.split_to(length)))
 }
 
 #[cfg(test)]

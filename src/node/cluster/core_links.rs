@@ -5,6 +5,7 @@ mod http2;
 pub mod metrics;
 pub mod setup;
 
+use super::compression;
 use super::limits::{BUSY_RETRY_DELAY, LINK_INBOX_MAX};
 use super::stream::{DetachedStream, TokioStream};
 use crate::reactor::shard_client::ShardClient;
@@ -137,8 +138,10 @@ impl LinkRunner {
     }
 
     async fn send_messages(&self, io: TokioStream, link: u32) -> Result<(), LinkError> {
-        let next = async |response| {
+        let next = async |response: Option<Bytes>| {
+            let accepts_compression = response.as_deref().is_some_and(compression::is_announced);
             let message = self.call_shard(LinkRequest::Next { link, response }).await?;
+            let message = compression::encode_message(message, accepts_compression);
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
             Some(message)
         };
@@ -148,7 +151,9 @@ impl LinkRunner {
     async fn receive_messages(&self, io: TokioStream, connection: u64) -> Result<(), LinkError> {
         let apply = async |message: Bytes| {
             self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
-            self.call_shard(LinkRequest::Receive { connection, message }).await
+            let message = compression::decode_message(message)?;
+            let response = self.call_shard(LinkRequest::Receive { connection, message }).await?;
+            Some(compression::announce(response))
         };
         http2::receive_all_messages(io, apply).await
     }

@@ -1,6 +1,7 @@
 //! Replicates ephemeral instances to and from the other nodes. [`Peers`] decides what to send and
 //! how to handle departed nodes; this module performs the I/O.
 
+use super::compression;
 use super::core_links::metrics::Direction;
 use super::core_links::setup::{self, IncomingLinkRequest};
 use super::core_links::{self, CoreLinks, LinkError, Role};
@@ -23,7 +24,7 @@ use nacre_storage::raft::runtime::{
     LocalOneshotReceiver, LocalOneshotSender, oneshot_channel, spawn,
 };
 use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,8 @@ pub struct Distro {
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
     pending_replies: RefCell<HashMap<u64, LocalOneshotSender<Bytes>>>,
     last_request: Cell<u64>,
+    /// The addresses of the peers whose last response announced that they accept compression.
+    accepts_compression: RefCell<HashSet<String>>,
     started_at: Instant,
     core: usize,
     sudden_losses: Cell<u64>,
@@ -60,6 +63,7 @@ impl Distro {
             peers: RefCell::new(Peers::new(map, 0, retention_ms)),
             pending_replies: RefCell::default(),
             last_request: Cell::new(0),
+            accepts_compression: RefCell::default(),
             started_at: now(),
             core: usize::from(map.raft_core().0.0),
             sudden_losses: Cell::new(0),
@@ -96,6 +100,7 @@ impl Distro {
     }
 
     pub fn set_peers(self: &Rc<Self>, addresses: &[String]) {
+        self.accepts_compression.borrow_mut().retain(|address| addresses.contains(address));
         self.peers.borrow_mut().set_addresses(self.now_ms(), addresses);
         self.run_actions();
     }
@@ -152,11 +157,13 @@ impl Distro {
     ) -> Bytes {
         let Some(run) = from.run_id() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
+        let Some(message) = compression::decode_message(message) else { return Bytes::new() };
+
         let caller = MessageSource { run, address: from.address.clone(), connection };
         let (number, reply) = self.register_request();
         self.peers.borrow_mut().on_message(self.now_ms(), &caller, number, message);
         self.run_actions();
-        reply.await.unwrap_or_default()
+        compression::announce(reply.await.unwrap_or_default())
     }
 
     /// Handles a peer's core link request, even before the cluster version enables links here.
@@ -214,7 +221,7 @@ impl Distro {
                     spawn(async move { distro.send_hello(feed, &to).await });
                 }
                 PeerAction::Send { feed, to, message } => {
-                    spawn(async move { distro.send_message(feed, &to, &message).await });
+                    spawn(async move { distro.send_message(feed, &to, message).await });
                 }
                 PeerAction::Call { to, core, call } => {
                     spawn(async move { distro.forward_call(&to, core, &call).await });
@@ -340,10 +347,17 @@ impl Distro {
         self.run_actions();
     }
 
-    async fn send_message(self: &Rc<Self>, feed: u32, to: &str, message: &Bytes) {
+    async fn send_message(self: &Rc<Self>, feed: u32, to: &str, message: Bytes) {
+        let accepts_compression = self.accepts_compression.borrow_mut().remove(to);
+        let message = compression::encode_message(message, accepts_compression);
+
         let (channel, service) = (PeerChannel::Changes, Service::Distro);
         self.core_links.metrics.count_control_bytes(Direction::Sent, message.len());
-        let response = self.links.request(to, channel, service, message, DISTRO_TIMEOUT).await;
+        let response = self.links.request(to, channel, service, &message, DISTRO_TIMEOUT).await;
+        if response.as_deref().is_ok_and(compression::is_announced) {
+            self.accepts_compression.borrow_mut().insert(to.to_owned());
+        }
+
         let hello = self.links.last_hello(to, channel);
         let response = response.ok().zip(hello.map(|hello| hello.incarnation));
         self.peers.borrow_mut().on_sent(self.now_ms(), feed, response);
