@@ -9,6 +9,7 @@ mod file;
 
 pub use carry_over::carry_over;
 pub use file::encrypt_plaintext_file;
+use file::{ChunkKind, Written};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
@@ -37,14 +38,13 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a snapshot, as a multiple of the time that it took.
 const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 
-/// Maximum snapshot size. Publications that do not fit are omitted.
+/// Maximum size of a snapshot in the file. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// Changes appended to a snapshot may grow to this size or to the snapshot's, whichever is larger.
+/// Changes appended to a snapshot may grow to the size of its uncompressed items, within these
+/// bounds. They are not compressed, and a starting node holds them in memory together.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
-
-/// The number of saved publications that a core loads per request.
-const LOAD_BATCH: usize = 2_048;
+const APPENDED_BYTES_MAX: u64 = 128 << 20;
 
 /// Delay before retrying a request to a core whose queue was full.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
@@ -89,16 +89,17 @@ impl SavedInstances {
                 return false;
             }
         };
-        if saved.is_empty() {
+        let mut batches = saved.batches().peekable();
+        if batches.peek().is_none() {
             return false;
         }
         for core in (0..self.map.cores).map(Core) {
             self.call(core, Request::Departed { peer: PeerId::PREVIOUS_RUN, is_departed: true })
                 .await;
         }
-        for items in saved.chunks(LOAD_BATCH) {
+        for items in batches {
             let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(self.map.cores)];
-            for (slot, item) in items.iter().cloned() {
+            for (slot, item) in items {
                 by_core[usize::from(self.map.core_of_slot(u32::from(slot)).0)].push((slot, item));
             }
             for (core, items) in (0..).map(Core).zip(by_core) {
@@ -184,10 +185,12 @@ impl SavedInstances {
                 let appended = self.ok_or_log_error(self.append_changes(capacity).await).flatten();
                 capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
             }
-            if capacity == 0 && now() >= snapshot_at {
+            let is_last_write = is_stopping && hold.is_some();
+            if capacity == 0 && (now() >= snapshot_at || is_last_write) {
                 let started_at = now();
                 let written = self.ok_or_log_error(self.replace_with_snapshot().await);
-                capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
+                capacity = written
+                    .map_or(0, |it| it.item_bytes.clamp(APPENDED_BYTES_MIN, APPENDED_BYTES_MAX));
                 snapshot_at = now() + (now() - started_at) * SNAPSHOT_PAUSE_FACTOR;
             }
             if is_stopping {
@@ -233,39 +236,44 @@ impl SavedInstances {
                 }
             }
             if !changes.is_empty() {
-                written += self.write_chunk(self.path.clone(), changes).await?;
+                let chunk =
+                    self.write_chunk(self.path.clone(), changes, ChunkKind::Changes).await?;
+                written += chunk.file_bytes;
             }
         }
         Ok(Some(written))
     }
 
     /// Replaces the file with all current registrations. Those of other nodes are included, because
-    /// all nodes may restart together. Returns the file size.
-    async fn replace_with_snapshot(&self) -> io::Result<u64> {
+    /// all nodes may restart together.
+    async fn replace_with_snapshot(&self) -> io::Result<Written> {
         let (path, part) = (self.path.clone(), self.path.with_extension("part"));
         let written = self.write_snapshot(&part).await;
         let replaced = run_blocking(move || {
-            let replaced = written.and_then(|bytes| fs::rename(&part, path).map(|()| bytes));
+            let replaced = written.and_then(|written| fs::rename(&part, path).map(|()| written));
             // Remove a partial file, which would take the last space of a full disk.
             replaced.inspect_err(|_| drop(fs::remove_file(&part)))
         });
         replaced.await.inspect(|_| self.metrics.inc(Counter::InstancesFileSnapshots))
     }
 
-    async fn write_snapshot(&self, part: &Path) -> io::Result<u64> {
+    async fn write_snapshot(&self, part: &Path) -> io::Result<Written> {
         let path = part.to_owned();
         run_blocking(move || file::create(&path)).await?;
-        let mut written = 0;
+        let mut written = Written::default();
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
             // Request the first page even at the size limit: that restarts change recording.
             while let Some(from) = next
                 && let Reply::Slots { items, next: rest } =
                     self.call(core, Request::Published { from }).await
-                && written < SNAPSHOT_BYTES_MAX
+                && written.file_bytes < SNAPSHOT_BYTES_MAX
             {
                 if !items.is_empty() {
-                    written += self.write_chunk(part.to_owned(), items).await?;
+                    let chunk =
+                        self.write_chunk(part.to_owned(), items, ChunkKind::Snapshot).await?;
+                    written.file_bytes += chunk.file_bytes;
+                    written.item_bytes += chunk.item_bytes;
                 }
                 next = rest;
             }
@@ -273,11 +281,16 @@ impl SavedInstances {
         Ok(written)
     }
 
-    async fn write_chunk(&self, path: PathBuf, items: Items) -> io::Result<u64> {
+    async fn write_chunk(
+        &self,
+        path: PathBuf,
+        items: Items,
+        kind: ChunkKind,
+    ) -> io::Result<Written> {
         let cipher = self.cipher.clone();
-        let bytes = run_blocking(move || file::append(&path, &cipher, &items)).await?;
-        self.metrics.add(Counter::InstancesFileBytes, bytes);
-        Ok(bytes)
+        let written = run_blocking(move || file::append(&path, &cipher, &items, kind)).await?;
+        self.metrics.add(Counter::InstancesFileBytes, written.file_bytes);
+        Ok(written)
     }
 
     async fn call(&self, core: Core, request: Request) -> Reply {

@@ -137,11 +137,21 @@ fn instances_saved_by_release_0_1_0_are_listed_after_a_restart() {
 /// a deregistration.
 #[test]
 fn an_instances_file_with_appended_changes_is_loaded() {
-    let home = Directory::new("appended-instances");
+    assert_instances_file_is_loaded("appended");
+}
+
+/// The fixture has the same chunks as `data/appended`. The second and third are compressed.
+#[test]
+fn an_instances_file_with_compressed_chunks_is_loaded() {
+    assert_instances_file_is_loaded("compressed");
+}
+
+fn assert_instances_file_is_loaded(fixture: &str) {
+    let home = Directory::new("saved-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");
-    let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/appended/instances");
-    fs::copy(saved, data.join("instances")).expect("copy the file");
+    let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data").join(fixture);
+    fs::copy(saved.join("instances"), data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
     let list = get_text(server.http_port(), "/nacos/v1/ns/instance/list?serviceName=kept");
     let list = list.expect("a response");

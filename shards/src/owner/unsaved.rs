@@ -120,6 +120,21 @@ pub fn compact_items(items: &Items) -> Items {
     latest.into_iter().flatten().cloned().collect()
 }
 
+/// The publications that items put or remove.
+#[derive(Debug)]
+pub struct PublicationKeys<'a>(HashSet<&'a [u8]>);
+
+impl<'a> PublicationKeys<'a> {
+    pub fn new(items: &'a Items) -> Self {
+        Self(items.iter().filter_map(|(_, item)| Some(parse_publication_key(item)?.0)).collect())
+    }
+
+    /// Whether `item` is about one of these publications.
+    pub fn covers(&self, item: &[u8]) -> bool {
+        parse_publication_key(item).is_some_and(|(key, _)| self.0.contains(key))
+    }
+}
+
 /// Returns the encoded service and client of an item, and true if it is a put (a removal has no
 /// further bytes). This avoids decoding every instance twice at startup.
 fn parse_publication_key(item: &[u8]) -> Option<(&[u8], bool)> {

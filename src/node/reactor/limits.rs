@@ -137,7 +137,4 @@ const _: () =
 const _: () = assert!(PUSH_RESUME_BYTES < CONGESTED_BYTES, "or congestion would flap");
 const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confirms a large config");
 
-/// How long a stopping core without clients waits for the last write of the `instances` file.
-pub const STOP_HOLD_MS_MAX: u64 = 5_000;
-
 pub const STOP_POLL_MS: u64 = 5;

@@ -4,7 +4,7 @@ use super::core_state::CoreState;
 use super::limits::{
     BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, CORE_MESSAGES_PER_TURN_MAX,
     OUTSTANDING_BYTES_MAX, PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT,
-    PUSHES_WITH_PENDING_INPUT, STOP_HOLD_MS_MAX, STOP_POLL_MS,
+    PUSHES_WITH_PENDING_INPUT, STOP_POLL_MS,
 };
 use super::locks::LockService;
 use super::parker::Parker;
@@ -315,7 +315,7 @@ impl Reactor {
         if over {
             self.core_state.close_all_connections(self.engine.sends());
         }
-        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_shutdown_delayed() {
+        if !over && self.stop.is_shutdown_delayed() {
             return false;
         }
         // Allow an extra second to flush the last bytes to closed connections.

@@ -1,17 +1,13 @@
 //! Keeps a node's saved instances when its store is replaced, so that running consumers do not get
 //! empty lists after a restore.
 
-use super::file;
+use super::file::{self, ChunkKind, SavedFile};
 use nacre_api::local_admin::reset;
 use nacre_node::kms::Kms;
-use nacre_shards::distro::item::Items;
 use nacre_storage::at_rest::{KeyEnvelope, SmallFileCipher};
 use nacre_storage::raft::DIR;
 use std::path::Path;
 use std::{fs, io};
-
-/// Publications per chunk of the new file.
-const CHUNK_ITEMS: usize = 4_096;
 
 /// Runs `replace_store`, which moves the state in `data` aside and returns a report. Then saves the
 /// instances again, encrypted with the new store's key. A failure of that is added to the report.
@@ -27,7 +23,7 @@ pub fn carry_over<E>(
 
     let saved = store_cipher(data, kms).and_then(|cipher| file::read(&path, &cipher));
     let mut report = replace_store()?;
-    if let Err(error) = saved.and_then(|items| write(data, kms, &items)) {
+    if let Err(error) = saved.and_then(|saved| write(data, kms, &saved)) {
         report += &format!(
             "warning: failed to keep the ephemeral instances ({error}); this node lists them when \
              their clients have registered again\n"
@@ -48,16 +44,17 @@ fn store_cipher(data: &Path, configured: Option<&Kms>) -> io::Result<SmallFileCi
     Ok(SmallFileCipher::new(Some(kms.unwrap_key(envelope)?.key)))
 }
 
-fn write(data: &Path, kms: Option<&Kms>, items: &Items) -> io::Result<()> {
-    if items.is_empty() {
+fn write(data: &Path, kms: Option<&Kms>, saved: &SavedFile) -> io::Result<()> {
+    let mut batches = saved.batches().peekable();
+    if batches.peek().is_none() {
         return Ok(());
     }
 
     let cipher = store_cipher(data, kms)?;
     let path = data.join(file::NAME);
     file::create(&path)?;
-    for chunk in items.chunks(CHUNK_ITEMS) {
-        file::append(&path, &cipher, &chunk.to_vec())?;
+    for items in batches {
+        file::append(&path, &cipher, &items, ChunkKind::Snapshot)?;
     }
     fs::File::open(path)?.sync_all()
 }

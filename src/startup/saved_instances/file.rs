@@ -2,9 +2,10 @@
 //! replication items. All functions block.
 
 use bytes::{Buf, Bytes};
+use nacre_node::cluster::compression;
 use nacre_runtime::file::{FILE_MODE, write_atomic};
 use nacre_shards::distro::item::{self, Items};
-use nacre_shards::owner::unsaved;
+use nacre_shards::owner::unsaved::{self, PublicationKeys};
 use nacre_storage::at_rest::SmallFileCipher;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
@@ -19,6 +20,30 @@ const HEADER: &[u8] = b"nacre instances 1\n";
 /// Size of a chunk's header: the payload's length and checksum.
 const FRAME_BYTES: usize = 8;
 
+/// The chunks of a snapshot are compressed from this file size on. A smaller file is not worth it,
+/// and can be read by releases up to 0.4.0.
+const COMPRESSED_FROM_BYTES: u64 = 1 << 20;
+
+/// Maximum size of a compressed chunk's items. A larger chunk is stored as it is.
+const UNCOMPRESSED_BYTES_MAX: usize = 1 << 30;
+
+/// The number of uncompressed publications that [`SavedFile::batches`] returns at once.
+const BATCH_ITEMS: usize = 2_048;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ChunkKind {
+    Snapshot,
+    /// Never compressed, so all chunks up to the last compressed one belong to the snapshot.
+    Changes,
+}
+
+/// The size of chunks in the file, and that of their uncompressed items.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Written {
+    pub file_bytes: u64,
+    pub item_bytes: u64,
+}
+
 pub fn create(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?.write_all(HEADER)
@@ -26,19 +51,58 @@ pub fn create(path: &Path) -> io::Result<()> {
 
 /// Appends a chunk to an existing file and returns its size. After an error the file may end with
 /// a partial chunk, which hides anything appended later.
-pub fn append(path: &Path, cipher: &SmallFileCipher, items: &Items) -> io::Result<u64> {
-    let chunk = encode_chunk(&cipher.seal(NAME, item::pack(items))?);
+pub fn append(
+    path: &Path,
+    cipher: &SmallFileCipher,
+    items: &Items,
+    kind: ChunkKind,
+) -> io::Result<Written> {
     let mut file = OpenOptions::new().append(true).open(path)?;
-    if file.metadata()?.len() < HEADER.len() as u64 {
+    let length = file.metadata()?.len();
+    if length < HEADER.len() as u64 {
         return Err(io::Error::other("the file was truncated"));
     }
+
+    let packed = item::pack(items);
+    let item_bytes = packed.len() as u64;
+    let is_compressed = kind == ChunkKind::Snapshot
+        && length >= COMPRESSED_FROM_BYTES
+        && packed.len() <= UNCOMPRESSED_BYTES_MAX;
+    let payload = if is_compressed { compression::compress(&packed) } else { packed };
+
+    let chunk = encode_chunk(&cipher.seal(NAME, payload)?);
     file.write_all(&chunk)?;
-    Ok(chunk.len() as u64)
+    Ok(Written { file_bytes: chunk.len() as u64, item_bytes })
 }
 
-/// Reads the saved publications, up to the first damaged chunk.
-pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
-    let mut items = Items::new();
+/// The contents of a file. A large snapshot stays compressed, and is expanded chunk by chunk.
+#[derive(Debug)]
+pub struct SavedFile {
+    /// The payloads up to the last compressed one.
+    snapshot: Vec<Bytes>,
+    /// The items of the remaining chunks.
+    rest: Items,
+}
+
+impl SavedFile {
+    /// The latest item of each publication that was not removed, in batches that are not empty.
+    pub fn batches(&self) -> impl Iterator<Item = Items> {
+        let changed = PublicationKeys::new(&self.rest);
+        let unchanged = self.snapshot.iter().filter_map(move |payload| {
+            let mut packed = compression::decompress(payload.clone(), UNCOMPRESSED_BYTES_MAX)?;
+            let mut items = item::unpack(&mut packed)?;
+            items.retain(|(_, item)| !changed.covers(item));
+            Some(items)
+        });
+
+        let mut latest = unsaved::compact_items(&self.rest).into_iter();
+        let rest = std::iter::repeat_with(move || latest.by_ref().take(BATCH_ITEMS).collect());
+        unchanged.filter(|it| !it.is_empty()).chain(rest.take_while(|it: &Items| !it.is_empty()))
+    }
+}
+
+/// Reads the file, up to the first damaged chunk.
+pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<SavedFile> {
     let file = fs::read(path)?;
     let (length, payloads) = (file.len(), parse_chunks(file)?);
     let valid: usize = payloads.iter().map(|payload| FRAME_BYTES + payload.len()).sum();
@@ -50,12 +114,14 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
             "the instances file is incomplete or damaged; loading the part before that"
         );
     }
-    for payload in payloads {
-        let mut packed = Bytes::from(cipher.open(NAME, payload.into())?);
-        let Some(chunk) = item::unpack(&mut packed) else { break };
-        items.extend(chunk);
-    }
-    Ok(unsaved::compact_items(&items))
+
+    let open = |payload: Bytes| cipher.open(NAME, payload.into()).map(Bytes::from);
+    let mut snapshot = payloads.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
+    let last_compressed = snapshot.iter().rposition(|it| compression::is_compressed(it));
+    let rest = snapshot.split_off(last_compressed.map_or(0, |at| at + 1));
+
+    let rest = rest.into_iter().map_while(|mut packed| item::unpack(&mut packed));
+    Ok(SavedFile { snapshot, rest: rest.flatten().collect() })
 }
 
 pub fn encrypt_plaintext_file(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
