@@ -45,6 +45,7 @@ mod dns;
 mod encryption;
 mod events;
 mod ext_authz;
+mod fleet;
 mod function_mode;
 mod fuzzy_watch;
 mod graceful_stop;

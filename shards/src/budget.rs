@@ -6,9 +6,11 @@
 //! The thresholds are shares of the capacity, so that a tenant that exhausts one leaves room for
 //! the others, for request buffers, and for replaying the log after a restart.
 
+pub mod list_cache;
 pub mod quota;
 pub mod usage;
 
+use list_cache::ListCache;
 use quota::Quotas;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -88,6 +90,7 @@ pub struct Budget {
     overhead: AtomicU64,
     quotas: Quotas,
     usage: Arc<Usage>,
+    list_cache: Arc<ListCache>,
     rejections: [AtomicU64; 3],
 }
 
@@ -109,6 +112,7 @@ impl Budget {
             overhead: AtomicU64::new(0),
             quotas,
             usage: Arc::default(),
+            list_cache: Arc::new(ListCache::new(limit)),
             rejections: Default::default(),
         }
     }
@@ -125,6 +129,10 @@ impl Budget {
 
     pub fn usage(&self) -> &Arc<Usage> {
         &self.usage
+    }
+
+    pub fn list_cache(&self) -> &Arc<ListCache> {
+        &self.list_cache
     }
 
     pub fn storage_quota(&self, namespace: &str) -> Option<u64> {
@@ -144,7 +152,7 @@ impl Budget {
         self.overhead.store(bytes + sockets * SOCKET_BYTES, Relaxed);
     }
 
-    /// Bytes in use: the heap, or the state's estimated size if higher (lists are built on demand).
+    /// Bytes in use: the heap, or the state's estimated size if higher.
     pub fn used(&self) -> u64 {
         self.heap_used().max(self.usage.total_bytes())
     }

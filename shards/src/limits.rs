@@ -18,11 +18,11 @@ pub const PUSHES_PER_TURN_MAX: usize = 1_024;
 /// Publications of a closed connection that are withdrawn per event-loop turn, in about 1 ms.
 pub const WITHDRAWALS_PER_TURN_MAX: usize = 256;
 
-/// Maximum filtered instance lists cached per service and core; further ones are rebuilt on each
+/// Maximum filters whose encodings a view shares; the lists of further ones are rebuilt on each
 /// use. The filter is the client's `clusters` text, so there can be any number of them.
-pub const FILTERED_BODIES_MAX: usize = 16;
+pub const FILTERED_BODIES_MAX: usize = 32;
 
-/// Maximum bytes of a service's cached filtered instance lists. More are rebuilt on each use.
+/// A view shares no further filter once its lists exceed its whole list by this many bytes.
 pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 
 /// Subscriptions of one service that a fan-out processes before it moves to the next service.

@@ -80,7 +80,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
 #[derive(Debug)]
 pub struct BudgetMetrics {
     budget: Arc<Budget>,
-    counters: [SharedCounter; 5],
+    counters: [SharedCounter; 6],
 }
 
 impl BudgetMetrics {
@@ -95,8 +95,15 @@ impl BudgetMetrics {
         };
         let panics =
             SharedCounter::new("nacre_panics_recovered", "Operations that failed with a panic", []);
-        let counters =
-            [memory("state"), memory("buffer"), quota("instances"), quota("stored_bytes"), panics];
+        let help = "Instance lists that were built and not kept, because their cache was full";
+        let counters = [
+            memory("state"),
+            memory("buffer"),
+            quota("instances"),
+            quota("stored_bytes"),
+            panics,
+            SharedCounter::new("nacre_list_cache_rejected", help, []),
+        ];
         Arc::new(Self { budget: budget.clone(), counters })
     }
 }
@@ -109,6 +116,7 @@ impl MetricSource for BudgetMetrics {
             self.budget.rejection_count(BudgetRejection::InstanceQuota),
             self.budget.rejection_count(BudgetRejection::StorageQuota),
             panic::recovered_count(),
+            self.budget.list_cache().rejection_count(),
         ];
         self.counters.iter().zip(values).for_each(|(counter, value)| counter.raise_to(value));
         self.counters.iter().collect()
@@ -123,6 +131,11 @@ impl MetricSource for BudgetMetrics {
                 "nacre_memory_state_limit_bytes",
                 "Use of the memory budget from which state may not grow",
                 self.budget.state_limit(),
+            ),
+            gauge(
+                "nacre_list_cache_bytes",
+                "Uncompressed instance lists that are kept because clients read them",
+                self.budget.list_cache().bytes(),
             ),
         ]
     }

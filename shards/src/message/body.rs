@@ -1,5 +1,6 @@
 //! Messages for clients, each consisting of a type name and a JSON body.
 
+use crate::naming::view::{ListJson, SharedList};
 use bytes::Bytes;
 use std::borrow::Cow;
 
@@ -28,6 +29,12 @@ pub enum Json {
         before: InlineBytes,
         shared: Bytes,
         after: Cow<'static, [u8]>,
+    },
+    /// Like `Shared`, for an instance list that is built only if it is sent uncompressed.
+    List {
+        before: InlineBytes,
+        list: SharedList,
+        after: &'static [u8],
     },
 }
 
@@ -59,17 +66,37 @@ impl InlineBytes {
 }
 
 impl Json {
-    /// The three chunks in order. Unused ones are empty.
-    pub fn chunks(&self) -> [&[u8]; 3] {
-        match self {
-            Json::Static(text) => [text.as_bytes(), &[], &[]],
-            Json::Owned(bytes) => [bytes, &[], &[]],
-            Json::Shared { before, shared, after } => [before.as_bytes(), shared, after],
+    pub fn around_list(before: InlineBytes, list: ListJson, after: &'static [u8]) -> Self {
+        match list {
+            ListJson::Built(shared) => Json::Shared { before, shared, after: after.into() },
+            ListJson::Shared(list) => Json::List { before, list, after },
         }
     }
 
+    /// The three chunks in order. Unused ones are empty. An instance list is copied.
+    pub fn chunks(&self) -> [Cow<'_, [u8]>; 3] {
+        let chunks: [&[u8]; 3] = match self {
+            Json::Static(text) => [text.as_bytes(), &[], &[]],
+            Json::Owned(bytes) => [bytes, &[], &[]],
+            Json::Shared { before, shared, after } => [before.as_bytes(), shared, after],
+            Json::List { before, list, after } => {
+                return [before.as_bytes().into(), list.json().to_vec().into(), (*after).into()];
+            }
+        };
+        chunks.map(Cow::Borrowed)
+    }
+
     pub fn len(&self) -> usize {
-        self.chunks().iter().map(|chunk| chunk.len()).sum()
+        match self {
+            Json::Static(text) => text.len(),
+            Json::Owned(bytes) => bytes.len(),
+            Json::Shared { before, shared, after } => {
+                before.as_bytes().len() + shared.len() + after.len()
+            }
+            Json::List { before, list, after } => {
+                before.as_bytes().len() + list.json_len() + after.len()
+            }
+        }
     }
 
     pub fn is_empty(&self) -> bool {

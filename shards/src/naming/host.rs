@@ -2,12 +2,15 @@
 //!
 //! An instance's JSON (`grpc-protocol.md` 2.4) is about 380 bytes, mostly keys and values that all
 //! instances of the service share. A [`Host`] stores only the rest: 48 bytes, plus a string of 20
-//! to 100 bytes. The shared part is added when a view is built.
+//! to 100 bytes and its metadata. The shared part is added when a list is encoded. Metadata that
+//! the instances of a service repeat is stored once.
 
 mod checked;
 mod edit;
 mod encoding;
 pub mod mirror;
+pub(crate) mod store;
+mod text;
 
 use crate::budget::usage::Amount;
 use crate::key::{Core, ServiceKey};
@@ -20,7 +23,9 @@ pub use edit::{Edit, cluster_or_default};
 use nacre_proto::json;
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
+use std::borrow::Cow;
 use std::hash::{Hash, Hasher};
+use text::Text;
 
 /// The instances that one client has registered for one service. Replaces its previous publication.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,35 +45,16 @@ impl Publication {
         }
     }
 
-    fn hosts_mut(&mut self) -> &mut [Host] {
+    pub(super) fn hosts_mut(&mut self) -> &mut [Host] {
         match self {
             Publication::One(host) => std::slice::from_mut(host),
             Publication::Batch(hosts) => hosts,
         }
     }
-
-    /// Returns what the publication counts against the memory budget and the instance quota.
-    pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Memory of the publication's record, plus that of the service record that it may create.
-        const RECORD_BYTES: usize = 256;
-        let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
-        let hosts = self.hosts().iter().map(|host| host.footprint(service));
-        Amount { instance_bytes, ..Amount::default() } + hosts.sum()
-    }
-
-    /// The publication's inline size plus the heap bytes that it requested from the allocator.
-    pub fn memory_bytes(&self) -> usize {
-        let heap: usize = self.hosts().iter().map(|host| host.text.len()).sum();
-        let listed = match self {
-            Publication::One(_) => 0,
-            Publication::Batch(hosts) => size_of_val::<[Host]>(hosts),
-        };
-        size_of::<Self>() + heap + listed
-    }
 }
 
 /// A service instance. Equal hosts have the same JSON, so Nacos treats them as one instance.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Host {
     port: i32,
     ip_bytes: u16,
@@ -78,7 +64,7 @@ pub struct Host {
     weight_bits: u64,
     /// The concatenation of: ip, cluster (empty for `DEFAULT`), instance id (empty if derived),
     /// metadata as JSON (empty if none), and any non-default JSON members that follow the metadata.
-    text: Box<str>,
+    text: Text,
     healthy: bool,
     enabled: bool,
     /// False if the client sent no ip, which is then omitted from the JSON.
@@ -97,13 +83,34 @@ pub struct Host {
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
+/// Compares values, however the metadata is stored.
+impl PartialEq for Host {
+    fn eq(&self, other: &Self) -> bool {
+        let numbers = |host: &Self| {
+            let lengths = (host.ip_bytes, host.cluster_bytes, host.id_bytes, host.metadata_bytes);
+            let flags = (host.healthy, host.enabled, host.has_ip, host.ephemeral);
+            (host.port, host.weight_bits, lengths, flags, host.opt_in, host.id)
+        };
+        let has_same_text = || {
+            self.address_and_id() == other.address_and_id()
+                && self.custom_json_fields() == other.custom_json_fields()
+                && self.metadata() == other.metadata()
+        };
+        numbers(self) == numbers(other)
+            && (self.text.is_same_allocation(&other.text) || has_same_text())
+    }
+}
+
+impl Eq for Host {}
+
 /// Hashes every field that can take many values, so that clients cannot craft colliding instances.
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let lengths = u64::from(self.ip_bytes) << 48
             | u64::from(self.cluster_bytes) << 32
             | u64::from(self.id_bytes);
-        self.text.hash(state);
+        self.address_and_id().hash(state);
+        self.metadata().hash(state);
         state.write_u64(lengths);
         state.write_u64(u64::from(self.metadata_bytes) << 32 | u64::from(self.port as u32));
         state.write_u64(self.weight_bits);
@@ -126,6 +133,17 @@ enum IdForm {
 /// Maximum bytes of an ip or a cluster name; reachable only if the parameter check is off.
 pub const FIELD_BYTES_MAX: usize = u16::MAX as usize;
 
+/// Estimates the JSON of `instances` whose strings have `text_bytes` in all.
+pub(crate) fn estimate_list_bytes(
+    service: &ServiceKey,
+    instances: usize,
+    text_bytes: usize,
+) -> usize {
+    /// Size of the field names and default values of one instance in a list's JSON.
+    const LIST_ENTRY_JSON_BYTES: usize = 320;
+    instances * (LIST_ENTRY_JSON_BYTES + 2 * service.grouped().len()) + text_bytes
+}
+
 /// The cluster name that is used if an instance specifies none.
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 
@@ -146,8 +164,6 @@ const COMMON_JSON: &str = concat!(
     r#","weight":1.0,"healthy":true,"enabled":true,"ephemeral":true,"#,
     r#""clusterName":"DEFAULT","serviceName":""#
 );
-/// Offset of the value of `healthy` in [`COMMON_JSON`].
-const HEALTHY_OFFSET: usize = r#","weight":1.0,"healthy":"#.len();
 /// The JSON that follows `metadata`, for a host with the default heartbeat times.
 const TIMES_JSON: &str = concat!(
     r#","instanceHeartBeatInterval":5000,"instanceHeartBeatTimeOut":15000,"#,
@@ -237,7 +253,7 @@ impl Host {
             id_bytes: to_u32(id_text.len()),
             metadata_bytes: to_u32(metadata_bytes),
             weight_bits: instance.weight.to_bits(),
-            text: text.into_boxed_str(),
+            text: Text::Whole(text.into()),
             healthy: instance.healthy,
             enabled: instance.enabled,
             has_ip: ip.is_some(),
@@ -255,31 +271,31 @@ impl Host {
 
     /// The instance's IP address as the client sent it; empty if it sent none.
     pub fn ip(&self) -> &str {
-        &self.text[..usize::from(self.ip_bytes)]
+        &self.text.own()[..usize::from(self.ip_bytes)]
     }
 
     pub fn port(&self) -> i32 {
         self.port
     }
 
+    /// The size of the instance's strings, including metadata that it shares with others.
     pub fn text_len(&self) -> usize {
-        self.text.len()
+        self.id_end_offset() + self.metadata_bytes as usize + self.custom_json_fields().len()
     }
 
-    /// Returns what the instance counts against the memory budget and instance quota. Its list JSON
-    /// counts twice, because the previous list is still being sent while the next is built.
+    /// Returns what a persistent or mirrored instance counts against the memory budget and instance
+    /// quota. Its list JSON counts twice, because the previous list is still being sent while the
+    /// next is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Size of the field names and default values of one instance in a list's JSON.
-        const LIST_ENTRY_JSON_BYTES: usize = 320;
-        let listed = LIST_ENTRY_JSON_BYTES + self.text.len() + 2 * service.grouped().len();
-        let instance_bytes = (size_of::<Self>() + self.text.len() + 2 * listed) as i64;
+        let listed = estimate_list_bytes(service, 1, self.text_len());
+        let instance_bytes = (size_of::<Self>() + self.text_len() + 2 * listed) as i64;
         Amount { instances: 1, instance_bytes, ..Amount::default() }
     }
 
     /// The cluster name; `DEFAULT` if the client sent none.
     pub fn cluster(&self) -> &str {
         let start = usize::from(self.ip_bytes);
-        match &self.text[start..start + usize::from(self.cluster_bytes)] {
+        match &self.text.own()[start..start + usize::from(self.cluster_bytes)] {
             "" => DEFAULT_CLUSTER,
             name => name,
         }
@@ -309,26 +325,53 @@ impl Host {
     /// The instance ID, unless it is derived from the address; then it is empty.
     pub fn stored_id(&self) -> &str {
         let start = usize::from(self.ip_bytes) + usize::from(self.cluster_bytes);
-        &self.text[start..start + self.id_bytes as usize]
+        &self.text.own()[start..start + self.id_bytes as usize]
     }
 
     /// The metadata as a JSON object of strings; empty if there is none.
-    pub fn metadata(&self) -> &str {
-        let start = self.id_end_offset();
-        &self.text[start..start + self.metadata_bytes as usize]
+    pub fn metadata(&self) -> Cow<'_, str> {
+        if let Text::Whole(text) = &self.text {
+            return text[self.id_end_offset()..][..self.metadata_bytes as usize].into();
+        }
+
+        let mut metadata = String::with_capacity(self.metadata_bytes as usize);
+        self.for_each_metadata_part(|part| metadata.push_str(part));
+        metadata.into()
+    }
+
+    fn for_each_metadata_part(&self, mut write: impl FnMut(&str)) {
+        let rest = &self.text.own()[self.id_end_offset()..];
+        match &self.text {
+            Text::Whole(_) => write(&rest[..self.metadata_bytes as usize]),
+            Text::Patched(patched) => patched.patch.apply(rest, &patched.base, write),
+        }
+    }
+
+    /// The concatenation of ip, cluster and instance id.
+    fn address_and_id(&self) -> &str {
+        &self.text.own()[..self.id_end_offset()]
     }
 
     fn custom_json_fields(&self) -> &str {
-        &self.text[self.id_end_offset() + self.metadata_bytes as usize..]
+        let own_metadata_bytes = match &self.text {
+            Text::Whole(_) => self.metadata_bytes as usize,
+            Text::Patched(patched) => patched.patch.literal_bytes(),
+        };
+        &self.text.own()[self.id_end_offset() + own_metadata_bytes..]
     }
 
     fn id_end_offset(&self) -> usize {
         usize::from(self.ip_bytes) + usize::from(self.cluster_bytes) + self.id_bytes as usize
     }
 
-    /// The size of [`Self::write_json`]'s output without escapes. An upper bound unless
-    /// `is_common`.
-    pub fn json_len_hint(&self, grouped: &EscapedName) -> usize {
+    /// The exact size of [`Self::write_json`]'s output.
+    pub fn json_len(&self, grouped: &EscapedName) -> usize {
+        if !self.is_json_safe || !self.has_ip || self.port < 0 {
+            let mut json = Vec::new();
+            self.write_json(grouped, &mut json);
+            return json.len();
+        }
+
         let cluster = self.cluster().len();
         let id = match self.id {
             IdForm::Text => self.stored_id().len(),
@@ -339,25 +382,34 @@ impl Host {
         };
         let port = Decimal::new(u64::from(self.port.unsigned_abs())).as_str().len();
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
-        // Headroom for non-default values: a weight of up to 24 characters, a null ip, a negative
-        // port.
-        let unusual = if self.is_common { 0 } else { 40 };
+        // `false` is one byte longer than `true`.
+        let flags = [self.healthy, self.enabled, self.ephemeral].iter().filter(|it| !**it).count();
         let tail = match (self.metadata_bytes, self.custom_json_fields()) {
             (0, _) => "{}".len() + TIMES_JSON.len() + GENERATOR_JSON.len(),
             (_, "") => TIMES_JSON.len(),
             (_, tail) => tail.len(),
         };
-        FIXED_BYTES + COMMON_JSON.len() + unusual + id + self.ip().len() + port + cluster
-            - DEFAULT_CLUSTER.len()
+        let defaults = "1.0".len() + DEFAULT_CLUSTER.len();
+        let values = id + self.ip().len() + port + self.weight_json_len() + flags + cluster;
+        FIXED_BYTES + COMMON_JSON.len() - defaults
+            + values
             + grouped.0.len()
-            + self.metadata().len()
+            + self.metadata_bytes as usize
             + tail
     }
 
-    /// Appends this host as a `hosts[]` JSON element, typically in 50 ns. Returns the offset of the
-    /// `healthy` value in the element, so that a copy can show an unhealthy host as healthy.
-    pub fn write_json(&self, grouped: &EscapedName, out: &mut Vec<u8>) -> usize {
-        let start = out.len();
+    fn weight_json_len(&self) -> usize {
+        if self.weight() == 1.0 {
+            return "1.0".len();
+        }
+
+        let mut json = Vec::new();
+        json::write_f64(&mut json, self.weight());
+        json.len()
+    }
+
+    /// Appends this host as a `hosts[]` JSON element, typically in 50 ns.
+    pub fn write_json(&self, grouped: &EscapedName, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"instanceId\":\"");
         self.write_id(grouped, out);
         if self.has_ip {
@@ -366,25 +418,21 @@ impl Host {
         }
         out.extend_from_slice(b"\",\"port\":");
         json::write_i64(out, i64::from(self.port));
-        let healthy_at = if self.is_common {
-            out.extend_from_slice(COMMON_JSON.as_bytes());
-            out.len() - start - COMMON_JSON.len() + HEALTHY_OFFSET
-        } else {
-            self.write_non_default_fields(out) - start
-        };
+        match self.is_common {
+            true => out.extend_from_slice(COMMON_JSON.as_bytes()),
+            false => self.write_non_default_fields(out),
+        }
         out.extend_from_slice(&grouped.0);
         out.extend_from_slice(b"\",\"metadata\":");
         self.write_metadata(out);
         out.push(b'}');
-        healthy_at
     }
 
-    /// Writes the [`COMMON_JSON`] fields with this host's values. Returns the offset of `healthy`.
-    fn write_non_default_fields(&self, out: &mut Vec<u8>) -> usize {
+    /// Writes the [`COMMON_JSON`] fields with this host's values.
+    fn write_non_default_fields(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b",\"weight\":");
         json::write_f64(out, self.weight());
         out.extend_from_slice(b",\"healthy\":");
-        let healthy_at = out.len();
         json::write_bool(out, self.healthy);
         out.extend_from_slice(b",\"enabled\":");
         json::write_bool(out, self.enabled);
@@ -393,7 +441,6 @@ impl Host {
         out.extend_from_slice(b",\"clusterName\":\"");
         self.write_escaped(out, self.cluster());
         out.extend_from_slice(b"\",\"serviceName\":\"");
-        healthy_at
     }
 
     fn write_escaped(&self, out: &mut Vec<u8>, text: &str) {
@@ -428,7 +475,7 @@ impl Host {
             out.extend_from_slice(GENERATOR_JSON.as_bytes());
             return;
         }
-        out.extend_from_slice(self.metadata().as_bytes());
+        self.for_each_metadata_part(|part| out.extend_from_slice(part.as_bytes()));
         match self.custom_json_fields() {
             "" => out.extend_from_slice(TIMES_JSON.as_bytes()),
             tail => out.extend_from_slice(tail.as_bytes()),

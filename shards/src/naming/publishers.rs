@@ -1,6 +1,8 @@
 //! The publications of one service, in the order of first registration.
 
-use crate::key::ClientKey;
+use crate::budget::usage::Amount;
+use crate::key::{ClientKey, ServiceKey};
+use crate::naming::host::store::{HostStore, HostTotals};
 use crate::naming::host::{Host, Publication};
 use crate::naming::version::Flags;
 use ahash::RandomState;
@@ -17,6 +19,7 @@ pub struct Publishers {
     retained_count: u32,
     /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
     index: Option<Box<ClientIndex>>,
+    store: HostStore,
 }
 
 /// Maps clients to entry positions. Boxed in [`Publishers`], because most services need no index.
@@ -43,7 +46,23 @@ pub enum PutOutcome {
     Unchanged,
 }
 
+/// What publications with these instances count against the memory budget and the instance quota.
+pub fn footprint(service: &ServiceKey, publications: usize, hosts: HostTotals) -> Amount {
+    /// Memory of a publication's records, plus that of the service record that it may create.
+    const RECORD_BYTES: usize = 256;
+    let bytes = publications * (RECORD_BYTES + service.text().len()) + hosts.held_bytes;
+    Amount { instances: hosts.instances as i64, instance_bytes: bytes as i64, ..Amount::default() }
+}
+
 impl Publishers {
+    pub fn store(&self) -> &HostStore {
+        &self.store
+    }
+
+    pub fn footprint(&self, service: &ServiceKey) -> Amount {
+        footprint(service, self.len(), self.store.totals())
+    }
+
     pub fn is_empty(&self) -> bool {
         self.live_count == 0
     }
@@ -78,6 +97,7 @@ impl Publishers {
         self.entries[self.position_of(client)?].publication.as_deref()
     }
 
+    /// Returns a publication to change the health of its instances, never their strings.
     pub fn get_mut(&mut self, client: ClientKey) -> Option<&mut Publication> {
         let at = self.position_of(client)?;
         self.entries[at].publication.as_deref_mut()
@@ -119,17 +139,21 @@ impl Publishers {
     pub fn put(
         &mut self,
         client: ClientKey,
-        publication: Box<Publication>,
+        mut publication: Box<Publication>,
         hasher: &RandomState,
     ) -> PutOutcome {
         if let Some(at) = self.position_of(client) {
-            let stored = &mut self.entries[at].publication;
-            if stored.as_ref() == Some(&publication) {
+            let Some(before) = self.entries[at].publication.take_if(|it| *it != publication) else {
                 return PutOutcome::Unchanged;
-            }
-            let before = stored.replace(publication);
-            return PutOutcome::Replaced(before.map_or(0, |before| before.hosts().len()));
+            };
+            // Add before removing, so that a base that only this publication uses is kept.
+            self.add_to_store(&mut publication);
+            self.store.remove(before.hosts());
+            self.entries[at].publication = Some(publication);
+            return PutOutcome::Replaced(before.hosts().len());
         }
+
+        self.add_to_store(&mut publication);
         let at = self.entries.len() as u32;
         if self.entries.len() == self.entries.capacity() {
             // Grow by 25 %: doubling would waste six entries per service with ten publishers.
@@ -147,10 +171,17 @@ impl Publishers {
         PutOutcome::Inserted
     }
 
+    fn add_to_store(&mut self, publication: &mut Publication) {
+        let mut recent = self.entries.iter_mut().rev().take(LINEAR_SEARCH_MAX);
+        let previous = recent.find_map(|entry| entry.publication.as_mut()?.hosts_mut().last_mut());
+        self.store.add(publication.hosts_mut(), previous);
+    }
+
     /// Removes a client's publication, and returns how many instances it had; `None` if absent.
     pub fn withdraw(&mut self, client: ClientKey, hasher: &RandomState) -> Option<usize> {
         let at = self.position_of(client)?;
-        let before = self.entries[at].publication.take();
+        let before = self.entries[at].publication.take()?;
+        self.store.remove(before.hosts());
         self.live_count -= 1;
         self.retained_count -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
         if let Some(index) = &mut self.index {
@@ -161,7 +192,7 @@ impl Publishers {
         } else if self.entries.len() > 2 * self.len() + LINEAR_SEARCH_MAX / 4 {
             self.compact(hasher);
         }
-        Some(before.map_or(0, |before| before.hosts().len()))
+        Some(before.hosts().len())
     }
 
     /// Removes withdrawn entries. Called once they outnumber the live ones, to amortize the cost.
@@ -188,7 +219,7 @@ impl Publishers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key::{Core, Home, ServiceKey};
+    use crate::key::{Core, Home};
     use crate::naming::host::IdGenerator;
     use crate::time::Now;
     use nacre_proto::naming::Instance;

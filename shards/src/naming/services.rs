@@ -1,5 +1,6 @@
 //! The services of an owner core, indexed by name and by a generational ID that queues can store.
 
+use crate::budget::list_cache::ListCache;
 use crate::containers::index::RecordIndex;
 use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS, CHANGE_PACE_MS_MAX};
@@ -10,7 +11,7 @@ use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::schedule::PushSchedule;
 use crate::naming::sources::SourceCopy;
-use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewLease, ViewParams};
+use crate::naming::view::{ServiceMetadata, View, ViewLease, ViewParams};
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -105,7 +106,6 @@ pub struct Service {
     view: Option<Arc<View>>,
     /// Keeps the leases of `view` valid. Dropping it revokes them.
     lease_token: Option<Arc<()>>,
-    bodies: Option<Box<BodyCache>>,
     counts: Cell<Option<InstanceCounts>>,
     /// True if service lists include it: from creation or first instance until it is cleaned up.
     pub listed: bool,
@@ -139,6 +139,7 @@ pub struct ViewContext<'a> {
     pub cache_ms: u64,
     pub merge_list_bytes: &'a Range<usize>,
     pub hasher: &'a RandomState,
+    pub list_cache: &'a Arc<ListCache>,
 }
 
 impl Service {
@@ -154,7 +155,6 @@ impl Service {
             push_schedule: PushSchedule::default(),
             view: None,
             lease_token: None,
-            bodies: None,
             counts: Cell::new(None),
             listed: false,
             name_queued: false,
@@ -296,6 +296,12 @@ impl Service {
     }
 
     fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> View {
+        let mut view = self.list_hosts(context, sources);
+        view.list_cache = Some(Arc::clone(context.list_cache));
+        view
+    }
+
+    fn list_hosts(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> View {
         let entry = self.replicated_entry();
         let frame = ViewParams {
             service: &self.key,
@@ -334,8 +340,9 @@ impl Service {
         Some(self.view(context))
     }
 
-    pub fn body_cache(&mut self) -> &mut BodyCache {
-        self.bodies.get_or_insert_default()
+    pub fn drop_unread_bodies(&self) {
+        let own_view = self.linked.as_ref().and_then(|part| part.own_view.as_ref());
+        self.view.iter().chain(own_view).for_each(|view| view.drop_unread_bodies());
     }
 
     pub fn mark_changed(&mut self, unix_ms: u64) {
@@ -345,7 +352,6 @@ impl Service {
         // changes does not push revisions ahead of the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
         (self.view, self.lease_token) = (None, None);
-        self.bodies = None;
         self.invalidate_counts();
     }
 

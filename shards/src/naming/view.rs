@@ -1,11 +1,11 @@
 //! A service at one revision, immutable and shared between cores.
 //!
-//! A view is encoded once: the default body (`clusters` `""`, unhealthy instances included) with
-//! every enabled instance, followed by the disabled ones. The body for a filter is assembled from
-//! slices of that text.
+//! A view holds the instances, whose strings it shares with the service. The JSON for a filter is
+//! built when a reader needs it; see `encodings`.
 
+use crate::budget::list_cache::ListCache;
 use crate::key::ServiceKey;
-use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
+use crate::limits::VIEW_BYTES_MAX;
 use crate::naming::check::is_blank;
 use crate::naming::digits::Decimal;
 use crate::naming::host::{EscapedName, Host};
@@ -13,17 +13,21 @@ use crate::naming::linked::{SOURCES_MAX, SourceSelection};
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::json;
-use std::borrow::Borrow;
+use std::borrow::{Borrow, Cow};
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
-use std::hash::Hash;
+use std::sync::Arc;
 
 mod api;
 mod diff;
+mod encodings;
 mod lease;
 mod protection;
 
 pub use api::HostState;
 pub use diff::ViewDiff;
+use encodings::Encodings;
+pub use encodings::{ListJson, SharedList};
 pub use lease::ViewLease;
 pub use protection::Protection;
 
@@ -52,6 +56,12 @@ impl Filter {
         parts.peek()?;
         Some(parts)
     }
+
+    fn sorted_clusters(&self) -> Option<Vec<&str>> {
+        let mut clusters: Vec<_> = self.selected_clusters()?.collect();
+        clusters.sort_unstable();
+        Some(clusters)
+    }
 }
 
 /// A service's explicit settings, set through the console or the API; a registration creates none.
@@ -61,7 +71,7 @@ pub struct ServiceMetadata {
     pub protect_threshold: f32,
 }
 
-/// A snapshot of all instances of a service at one revision, encoded as JSON.
+/// A snapshot of all instances of a service at one revision.
 #[derive(Debug, PartialEq)]
 pub struct View {
     /// Strictly increasing per service. Sent as `lastRefTime`; Go clients ignore a repeated value.
@@ -75,50 +85,37 @@ pub struct View {
     metadata: Option<ServiceMetadata>,
     /// The settings of a linked service's sources; `None` if no source has any.
     source_metadata: Option<Box<SourceMetadata>>,
-    /// The JSON list of enabled instances (without protect threshold), then the disabled ones.
-    text: Bytes,
-    /// The prebuilt instance list JSON for [`Filter::all`].
-    body: Bytes,
-    hosts: Box<[HostSpan]>,
-    clusters: Box<[Box<str>]>,
+    /// The enabled instances, then the disabled ones.
+    hosts: Box<[ListedHost]>,
+    /// The size of all instances' JSON, with the commas between them.
+    hosts_json_bytes: usize,
+    /// Whether an enabled instance is unhealthy.
+    has_unhealthy: bool,
+    encodings: Encodings,
+    /// Bounds the JSON that `encodings` keeps. `None` for a view that is not stored.
+    pub(crate) list_cache: Option<Arc<ListCache>>,
 }
 
 type SourceMetadata = [Option<ServiceMetadata>; SOURCES_MAX];
 
-#[derive(Debug, Clone, Copy, PartialEq)]
-struct HostSpan {
-    start: u32,
-    bytes: u32,
-    /// Byte offset of the JSON value of `healthy`, relative to `start`.
-    healthy_at: u32,
-    /// Index into `View::clusters`, combined with the origin, `HEALTHY_BIT` and `ENABLED_BIT`.
-    cluster: u32,
+#[derive(Debug, PartialEq)]
+struct ListedHost {
+    host: Host,
+    json_bytes: u32,
+    /// See [`origin_of`].
+    origin: u8,
 }
 
-const HEALTHY_BIT: u32 = 1 << 31;
-const ENABLED_BIT: u32 = 1 << 30;
-const ORIGIN_SHIFT: u32 = 27;
+const _: () = assert!(size_of::<ListedHost>() <= 56);
 
-const _: () = assert!(size_of::<HostSpan>() == 16);
-const _: () = assert!(SOURCES_MAX < (ENABLED_BIT >> ORIGIN_SHIFT) as usize);
-// Offsets fit in 32 bits: the last instance starts below the limit, and came in one gRPC message.
-const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
-
-impl HostSpan {
-    fn is_healthy(self) -> bool {
-        self.cluster & HEALTHY_BIT != 0
-    }
-
-    fn is_enabled(self) -> bool {
-        self.cluster & ENABLED_BIT != 0
-    }
-
-    fn cluster_number(self) -> usize {
-        (self.cluster & ((1 << ORIGIN_SHIFT) - 1)) as usize
-    }
-
-    fn origin(self) -> usize {
-        ((self.cluster & !(HEALTHY_BIT | ENABLED_BIT)) >> ORIGIN_SHIFT) as usize
+impl ListedHost {
+    /// The instance as a client sees it: healthy, if its origin has reached its protect threshold.
+    fn shown(&self, protection: Protection) -> Cow<'_, Host> {
+        let mut host = Cow::Borrowed(&self.host);
+        if protection.hides_failure_of(self) {
+            host.to_mut().set_healthy(true);
+        }
+        host
     }
 }
 
@@ -137,14 +134,19 @@ pub struct ViewParams<'a> {
     pub hasher: &'a RandomState,
 }
 
-/// Up to this many instances or clusters, duplicates are found by comparing all pairs.
+/// Up to this many instances, duplicates are found by comparing all pairs.
 const LINEAR_SEARCH_MAX: usize = 8;
 
+/// Maximum value of [`View::available_clusters`].
+const COUNTED_CLUSTERS_MAX: usize = 64;
+
+/// An instance, with the index of the source that it comes from.
+type SourcedHost<'a> = (Option<usize>, &'a Host);
+
 impl View {
-    /// Builds the view, listing equal instances once (`naming.md` 5.1). About 0.1 µs per instance.
+    /// Builds the view, listing equal instances once (`naming.md` 5.1).
     pub fn build<'h>(frame: &ViewParams<'_>, hosts: impl Iterator<Item = &'h Host>) -> Self {
-        let hosts = distinct_hosts(hosts.collect(), frame.hasher);
-        Self::encode(frame, hosts.iter().map(|host| (None, *host)), None)
+        Self::new(frame, hosts.map(|host| (None, host)).collect(), None)
     }
 
     /// Builds the view of a linked service from its `own` instances and those of its included
@@ -154,48 +156,51 @@ impl View {
         own: &[impl Borrow<Host>],
         selection: &SourceSelection,
     ) -> Self {
-        let hosts = distinct_hosts(selection.merge(own), frame.hasher);
         let sources = selection.included_sources();
         let metadata: SourceMetadata =
             std::array::from_fn(|index| sources.get(index)?.copy.as_ref()?.metadata);
         let metadata = metadata.iter().any(Option::is_some).then(|| Box::new(metadata));
-        Self::encode(frame, hosts.iter().copied(), metadata)
+        Self::new(frame, selection.merge(own), metadata)
     }
 
-    /// Encodes distinct instances, each with the index of its source.
-    fn encode<'h>(
+    fn new(
         frame: &ViewParams<'_>,
-        hosts: impl ExactSizeIterator<Item = (Option<usize>, &'h Host)> + Clone,
+        hosts: Vec<SourcedHost<'_>>,
         source_metadata: Option<Box<SourceMetadata>>,
     ) -> Self {
-        let mut writer = ViewWriter::new(frame, hosts.clone().map(|(_, host)| host));
-        for (source, host) in hosts.clone().filter(|(_, host)| host.enabled()) {
-            writer.push(source, host);
+        let hosts = distinct_hosts(hosts, frame.hasher);
+        let enabled = hosts.iter().filter(|(_, host)| host.enabled());
+        let disabled = hosts.iter().filter(|(_, host)| !host.enabled());
+
+        let grouped = EscapedName::new(frame.service);
+        let (mut listed, mut bytes) = (Vec::with_capacity(hosts.len()), 0);
+        for &(source, host) in enabled.chain(disabled) {
+            if bytes >= VIEW_BYTES_MAX {
+                break;
+            }
+            let json_bytes = host.json_len(&grouped);
+            bytes += json_bytes + 1;
+            listed.push(ListedHost {
+                host: host.clone(),
+                json_bytes: u32::try_from(json_bytes).expect("an instance came in one message"),
+                origin: origin_of(source) as u8,
+            });
         }
-        writer.text.extend_from_slice(TAIL_START.as_bytes());
-        write_tail(&mut writer.text, frame.revision, false);
-        let body_bytes = writer.text.len();
-        for (source, host) in hosts.filter(|(_, host)| !host.enabled()) {
-            writer.push(source, host);
-        }
-        let text = Bytes::from(writer.text.into_boxed_slice());
-        let mut view = Self {
+
+        Self {
             revision: frame.revision,
             push_due_ms: 0,
-            available_clusters: writer.available_clusters.count_ones(),
+            available_clusters: count_available_clusters(&listed),
             cache_ms: frame.cache_ms,
             service: frame.service.clone(),
             metadata: frame.metadata,
             source_metadata,
-            body: text.slice(..body_bytes),
-            text,
-            hosts: writer.spans.into_boxed_slice(),
-            clusters: writer.clusters.into_boxed_slice(),
-        };
-        if view.has_metadata() {
-            view.body = view.build_body(&Filter::all(), true);
+            hosts_json_bytes: bytes.saturating_sub(1),
+            has_unhealthy: listed.iter().any(|it| it.host.enabled() && !it.host.healthy()),
+            hosts: listed.into(),
+            encodings: Encodings::default(),
+            list_cache: None,
         }
-        view
     }
 
     /// Returns an empty view at the same revision, for users who may not read the service.
@@ -221,149 +226,79 @@ impl View {
 
     /// Approximate size of the largest instance list JSON that any filter can produce.
     pub fn json_len(&self) -> usize {
-        self.text.len()
-    }
-
-    /// The `ServiceInfo` JSON for a filter. Reuses the body of [`Filter::all`] if it is identical.
-    pub fn body(&self, filter: &Filter) -> Bytes {
-        self.prebuilt_body(filter).unwrap_or_else(|| self.build_body(filter, true))
-    }
-
-    /// The length of [`Self::body`], without building it. Escapes in names are not counted.
-    pub(crate) fn body_len(&self, filter: &Filter) -> usize {
-        match self.prebuilt_body(filter) {
-            Some(body) => body.len(),
-            None => self.selection_len(&self.select_hosts(filter, true), filter),
-        }
-    }
-
-    fn selection_len(&self, selected: &[HostSpan], filter: &Filter) -> usize {
-        let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
-        let clusters = filter.clusters.as_deref();
-        let frame = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
-        bytes.saturating_sub(1) + frame
-    }
-
-    /// Returns the JSON prebuilt for [`Filter::all`], if `filter` would produce the same JSON.
-    pub(crate) fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
-        let is_unfiltered = filter.clusters.as_deref() == Some("");
-        let unhealthy = |span: &HostSpan| span.is_enabled() && !span.is_healthy();
-        let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
-        same.then(|| self.body.clone())
+        let envelope = envelope_json_len(&self.service, Some(""), self.cache_ms, self.revision);
+        envelope + self.hosts_json_bytes
     }
 
     /// Builds the body for a filter (`naming.md` 5.2). Only admins pass `enabled_only = false`.
     pub fn build_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select_hosts(filter, enabled_only);
         let protection = self.protection_of(&selected);
-        let mut out = Vec::with_capacity(self.selection_len(&selected, filter));
-        write_head(&mut out, &self.service, filter.clusters.as_deref(), self.cache_ms);
-        for (at, span) in selected.iter().enumerate() {
-            if at > 0 {
-                out.push(b',');
-            }
-            self.write_host(&mut out, *span, protection);
-        }
-        out.extend_from_slice(TAIL_START.as_bytes());
+        let clusters = filter.clusters.as_deref();
+        let envelope = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
+
+        let mut out = Vec::with_capacity(envelope + hosts_json_len(&selected, protection));
+        write_head(&mut out, &self.service, clusters, self.cache_ms);
+        self.write_hosts(&mut out, &selected, protection);
         write_tail(&mut out, self.revision, protection.is_active());
         Bytes::from(out.into_boxed_slice())
     }
 
-    fn select_hosts(&self, filter: &Filter, enabled_only: bool) -> Vec<HostSpan> {
-        let clusters: Option<Vec<bool>> = filter.selected_clusters().map(|parts| {
-            let parts: HashSet<&str> = parts.collect();
-            self.clusters.iter().map(|name| parts.contains(&**name)).collect()
-        });
-        let is_selected = |span: &&HostSpan| {
-            (!enabled_only || span.is_enabled())
-                && (!filter.healthy_only || span.is_healthy())
-                && clusters.as_ref().is_none_or(|clusters| clusters[span.cluster_number()])
+    /// The exact length of the body for a client's filter.
+    fn measure_body(&self, filter: &Filter) -> usize {
+        let selected = self.select_hosts(filter, true);
+        let protection = self.protection_of(&selected);
+        let clusters = filter.clusters.as_deref();
+        let capacity = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
+
+        let mut envelope = Vec::with_capacity(capacity);
+        write_head(&mut envelope, &self.service, clusters, self.cache_ms);
+        write_tail(&mut envelope, self.revision, protection.is_active());
+        envelope.len() + hosts_json_len(&selected, protection)
+    }
+
+    fn select_hosts(&self, filter: &Filter, enabled_only: bool) -> Vec<&ListedHost> {
+        let clusters = filter.sorted_clusters();
+        let is_selected = |ListedHost { host, .. }: &&ListedHost| {
+            (!enabled_only || host.enabled())
+                && (!filter.healthy_only || host.healthy())
+                && clusters.as_ref().is_none_or(|it| it.binary_search(&host.cluster()).is_ok())
         };
-        self.hosts.iter().filter(is_selected).copied().collect()
+
+        let mut selected = Vec::with_capacity(self.hosts.len());
+        selected.extend(self.hosts.iter().filter(is_selected));
+        selected
     }
 
-    fn write_host(&self, out: &mut Vec<u8>, span: HostSpan, protection: Protection) {
-        let text = &self.text[span.start as usize..][..span.bytes as usize];
-        if span.is_healthy() || !protection.covers_host(span) {
-            return out.extend_from_slice(text);
+    /// Appends the instances' JSON, separated by commas.
+    fn write_hosts(&self, out: &mut Vec<u8>, hosts: &[&ListedHost], protection: Protection) {
+        let (grouped, start) = (EscapedName::new(&self.service), out.len());
+        for (at, listed) in hosts.iter().enumerate() {
+            if at > 0 {
+                out.push(b',');
+            }
+            listed.shown(protection).write_json(&grouped, out);
         }
-        let (before, after) = text.split_at(span.healthy_at as usize);
-        out.extend_from_slice(before);
-        out.extend_from_slice(b"true");
-        out.extend_from_slice(&after[b"false".len()..]);
+        debug_assert_eq!(out.len() - start, hosts_json_len(hosts, protection));
     }
 }
 
-struct ViewWriter<'a> {
-    grouped: EscapedName,
-    text: Vec<u8>,
-    spans: Vec<HostSpan>,
-    clusters: Vec<Box<str>>,
-    /// One bit for the index of each cluster that has an available instance, modulo 64.
-    available_clusters: u64,
-    /// Maps cluster names to their indices, for all clusters after the first [`LINEAR_SEARCH_MAX`].
-    index: HashMap<&'a str, u32, RandomState>,
+/// The exact size of the output of [`View::write_hosts`].
+fn hosts_json_len(hosts: &[&ListedHost], protection: Protection) -> usize {
+    // A comma follows each instance but the last, and `true` is one byte shorter than `false`.
+    let bytes =
+        |it: &&ListedHost| it.json_bytes as usize + usize::from(!protection.hides_failure_of(it));
+    hosts.iter().map(bytes).sum::<usize>().saturating_sub(1)
 }
 
-impl<'a> ViewWriter<'a> {
-    fn new<'h>(frame: &ViewParams<'a>, hosts: impl ExactSizeIterator<Item = &'h Host>) -> Self {
-        let count = hosts.len();
-        let grouped = EscapedName::new(frame.service);
-        // Reserve one comma per instance, although the last instance needs none.
-        let bytes = hosts.map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
-        let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
-            + envelope_json_len(frame.service, Some(""), frame.cache_ms, frame.revision);
-        let mut text = Vec::with_capacity(bytes);
-        write_head(&mut text, frame.service, Some(""), frame.cache_ms);
-        Self {
-            grouped,
-            text,
-            spans: Vec::with_capacity(count),
-            clusters: Vec::new(),
-            available_clusters: 0,
-            index: HashMap::with_hasher(frame.hasher.clone()),
+fn count_available_clusters(hosts: &[ListedHost]) -> u32 {
+    let mut clusters = Vec::new();
+    for ListedHost { host, .. } in hosts.iter().filter(|it| it.host.is_available()) {
+        if clusters.len() < COUNTED_CLUSTERS_MAX && !clusters.contains(&host.cluster()) {
+            clusters.push(host.cluster());
         }
     }
-
-    /// Appends an instance, unless the view has reached its maximum size.
-    fn push<'h: 'a>(&mut self, source: Option<usize>, host: &'h Host) {
-        if self.text.len() >= VIEW_BYTES_MAX {
-            return;
-        }
-        if self.text.last() == Some(&b'}') && !self.spans.is_empty() {
-            self.text.push(b',');
-        }
-        let start = self.text.len();
-        let healthy_at = host.write_json(&self.grouped, &mut self.text);
-        let cluster = self.cluster_index(host.cluster());
-        self.available_clusters |= u64::from(host.is_available()) << (cluster % u64::BITS);
-        let healthy = if host.healthy() { HEALTHY_BIT } else { 0 };
-        let enabled = if host.enabled() { ENABLED_BIT } else { 0 };
-        let origin = (origin_of(source) as u32) << ORIGIN_SHIFT;
-        self.spans.push(HostSpan {
-            start: start as u32,
-            bytes: (self.text.len() - start) as u32,
-            healthy_at: healthy_at as u32,
-            cluster: cluster | origin | healthy | enabled,
-        });
-    }
-
-    fn cluster_index(&mut self, name: &'a str) -> u32 {
-        let listed = &self.clusters[..self.clusters.len().min(LINEAR_SEARCH_MAX)];
-        if let Some(at) = listed.iter().position(|listed| **listed == *name) {
-            return at as u32;
-        }
-        let next = self.clusters.len() as u32;
-        if self.clusters.len() < LINEAR_SEARCH_MAX {
-            self.clusters.push(name.into());
-            return next;
-        }
-        let index = *self.index.entry(name).or_insert(next);
-        if index == next {
-            self.clusters.push(name.into());
-        }
-        index
-    }
+    clusters.len() as u32
 }
 
 /// Returns the offset of the JSON key `allIps`, and the rest of the body with that key spelled
@@ -374,6 +309,7 @@ pub(crate) fn tail_with_legacy_all_ips(body: &[u8]) -> Option<(usize, Vec<u8>)> 
     Some((at, [b"\"allIPs\"".as_slice(), &body[at + NAME.len()..]].concat()))
 }
 
+const HEAD_END: &str = ",\"hosts\":[";
 const TAIL_START: &str = "],\"lastRefTime\":";
 
 fn write_head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, cache_ms: u64) {
@@ -387,10 +323,11 @@ fn write_head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, c
     }
     out.extend_from_slice(b",\"cacheMillis\":");
     out.extend_from_slice(Decimal::new(cache_ms).as_str().as_bytes());
-    out.extend_from_slice(b",\"hosts\":[");
+    out.extend_from_slice(HEAD_END.as_bytes());
 }
 
 fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
+    out.extend_from_slice(TAIL_START.as_bytes());
     out.extend_from_slice(Decimal::new(revision).as_str().as_bytes());
     out.extend_from_slice(b",\"checksum\":\"\",\"allIps\":false,\"reachProtectionThreshold\":");
     json::write_bool(out, protected);
@@ -421,52 +358,28 @@ fn envelope_json_len(
 }
 
 /// Removes duplicate hosts, keeping the first occurrence of each.
-fn distinct_hosts<T: Copy + Eq + Hash>(hosts: Vec<T>, hasher: &RandomState) -> Vec<T> {
+fn distinct_hosts<'a>(
+    mut hosts: Vec<SourcedHost<'a>>,
+    hasher: &RandomState,
+) -> Vec<SourcedHost<'a>> {
     if hosts.len() <= LINEAR_SEARCH_MAX {
         let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
         if !repeated {
             return hosts;
         }
     }
-    let mut seen = HashSet::with_capacity_and_hasher(hosts.len(), hasher.clone());
-    hosts.into_iter().filter(|host| seen.insert(*host)).collect()
-}
 
-/// Caches a service's instance list JSON per filter, for the latest revision only. Beyond
-/// [`FILTERED_BODIES_MAX`] filters, the JSON is rebuilt for each use.
-#[derive(Debug, Default)]
-pub struct BodyCache {
-    revision: u64,
-    entries: Vec<(Filter, Bytes)>,
-}
-
-impl BodyCache {
-    pub fn get(&mut self, view: &View, filter: &Filter) -> Bytes {
-        if let Some(body) = view.prebuilt_body(filter) {
-            return body;
+    // Hashing metadata is slow, so compare an address's first instance directly with its others.
+    let mut first_hosts = HashMap::with_capacity_and_hasher(hosts.len(), hasher.clone());
+    let mut other_hosts = HashSet::with_hasher(hasher.clone());
+    hosts.retain(|&sourced| match first_hosts.entry((sourced.1.ip(), sourced.1.port())) {
+        Entry::Occupied(first) => *first.get() != sourced && other_hosts.insert(sourced),
+        Entry::Vacant(first) => {
+            first.insert(sourced);
+            true
         }
-        if self.revision != view.revision {
-            self.entries.clear();
-            self.revision = view.revision;
-        }
-        if let Some((_, body)) = self.entries.iter().find(|(cached, _)| cached == filter) {
-            return body.clone();
-        }
-        let body = view.build_body(filter, true);
-        let cached_bytes: usize = self.entries.iter().map(|(_, body)| body.len()).sum();
-        if self.entries.len() < FILTERED_BODIES_MAX && cached_bytes < FILTERED_BYTES_MAX {
-            self.entries.push((filter.clone(), body.clone()));
-        }
-        body
-    }
-
-    pub fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
-    }
+    });
+    hosts
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ impl OwnerEnv {
             cache_ms: self.rules.cache_ms,
             merge_list_bytes: &self.rules.merge_list_bytes,
             hasher: &self.hasher,
+            list_cache: self.tables.budget().list_cache(),
         }
     }
 

@@ -122,20 +122,19 @@ pub fn query_service(
                 revision = view.revision;
             }
             lease = service.lease_view();
-            if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
-                view.body(filter)
-            } else if purpose == QueryPurpose::Query
+            let is_filtered = filter.clusters.as_deref() != Some("") || filter.healthy_only;
+            if is_filtered
+                && purpose == QueryPurpose::Query
                 && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.json_len())
             {
                 let error = response::naming::GrpcRejection::from(rejection);
                 return reply(error.body(Kind::ServiceQuery), 0, None);
-            } else {
-                service.body_cache().get(&view, filter)
             }
+            view.message_body(filter)
         }
         None => {
             let revision = cx.services.revision_for_missing_service(cx.now.unix_ms);
-            empty_view(key, revision, context).body(filter)
+            empty_view(key, revision, context).build_body(filter, true).into()
         }
     };
     let body = match purpose {

@@ -44,6 +44,11 @@ use std::sync::Arc;
 /// Number of services that [`ServiceTable::bump_mcp_revisions`] visits per tick.
 const SCOPE_VISITS_PER_TICK: usize = 8_192;
 
+/// Minimum time between the starts of two passes of [`ServiceTable::drop_unread_bodies`], and the
+/// number of services that it visits per tick.
+const BODY_PASS_MS: u64 = 5_000;
+const BODY_VISITS_PER_TICK: usize = 2_048;
+
 #[derive(Debug)]
 pub struct ServiceTable {
     services: Services,
@@ -64,6 +69,8 @@ pub struct ServiceTable {
     pub(super) drains: DrainTracker,
     /// The user table epoch that [`Self::bump_mcp_revisions`] handles, and the unvisited slots.
     scope_pass: (u64, Range<u32>),
+    /// When the next pass of [`Self::drop_unread_bodies`] is due, and the unvisited slots.
+    body_pass: (u64, Range<u32>),
 }
 
 impl Deref for ServiceTable {
@@ -170,6 +177,7 @@ impl ServiceTable {
             events: EventRecorder::new(env.core, env.hasher.clone()),
             drains: DrainTracker::default(),
             scope_pass: (0, 0..0),
+            body_pass: (0, 0..0),
         }
     }
 
@@ -277,10 +285,10 @@ impl ServiceTable {
 
         let earlier = self.events.copy_hosts(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
-        let old = service.publishers.get(publisher).map(|old| old.footprint(key));
-        self.ledger.add(quota_account(key), publication.footprint(key) - old.unwrap_or_default());
+        let old_footprint = service.publishers.footprint(key);
         self.drains.on_leaving(service, publisher, now.tick_ms);
         let put = service.publishers.put(publisher, publication, &env.hasher);
+        self.ledger.add(quota_account(key), service.publishers.footprint(key) - old_footprint);
         self.drains.on_stored(service, publisher, now.tick_ms);
         if let Some(distro) = &mut self.distro
             && (put != PutOutcome::Unchanged || version != 0)
@@ -350,7 +358,7 @@ impl ServiceTable {
         let Some((version, publication)) = service.publishers.get_with_version(publisher) else {
             return;
         };
-        self.ledger.add(quota_account(&service.key), -publication.footprint(&service.key));
+        let old_footprint = service.publishers.footprint(&service.key);
         let earlier = self.events.copy_hosts(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, publication);
 
@@ -359,6 +367,8 @@ impl ServiceTable {
             _ => self.drains.on_leaving(service, publisher, now.tick_ms),
         }
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
+        let footprint = service.publishers.footprint(&service.key);
+        self.ledger.add(quota_account(&service.key), footprint - old_footprint);
         if let Some(distro) = &mut self.distro {
             match cause {
                 // Do not replicate the removal when a client moves to another node: it might
@@ -618,12 +628,24 @@ impl ServiceTable {
 
     pub fn tick(&mut self, now: Now) {
         self.ledger.flush();
+        self.drop_unread_bodies(now);
         self.sweep_linked_services(now);
         self.push_completed_lists(now);
         self.expire_queries(now);
         if let Some(distro) = &mut self.distro {
             distro.tick(now.tick_ms);
         }
+    }
+
+    /// Continues or starts a pass over all views, which drops the JSON that is no longer read.
+    fn drop_unread_bodies(&mut self, now: Now) {
+        let (due_ms, slots) = &mut self.body_pass;
+        if Range::is_empty(slots) && now.tick_ms >= *due_ms {
+            (*due_ms, *slots) = (now.tick_ms + BODY_PASS_MS, 0..self.services.slot_count());
+        }
+
+        let visited = slots.take(BODY_VISITS_PER_TICK).filter_map(|it| self.services.at_slot(it));
+        visited.for_each(Service::drop_unread_bodies);
     }
 
     /// Runs the cleaner of empty services. `on_unlisted` is called for each one that it removes.

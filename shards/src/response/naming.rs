@@ -13,8 +13,7 @@ use crate::message::result::ErrorKind;
 use crate::message::waiter::Purpose;
 use crate::naming::digits::Decimal;
 use crate::naming::fuzzy::NameChange;
-use crate::naming::view::tail_with_legacy_all_ips;
-use bytes::Bytes;
+use crate::naming::view::{ListJson, tail_with_legacy_all_ips};
 use nacre_proto::code::{Code, RESULT_FAIL};
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
@@ -68,17 +67,17 @@ pub fn batch_register_response() -> Body {
 
 const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
-pub fn query_service_response(info: Bytes) -> Body {
+pub fn query_service_response(info: impl Into<ListJson>) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
-    let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
+    let json = Json::around_list(before, info.into(), br#","success":true}"#);
     Body::new(QUERY_RESPONSE, json)
 }
 
 /// Wraps a `ServiceInfo` (`View::body`) in a `SubscribeServiceResponse`. Unsubscribe uses it too.
-pub fn subscribe_response(info: Bytes) -> Body {
+pub fn subscribe_response(info: impl Into<ListJson>) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
-    let after = br#","message":"success","success":true}"#.into();
-    Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
+    let after = br#","message":"success","success":true}"#;
+    Body::new(SUBSCRIBE_RESPONSE, Json::around_list(before, info.into(), after))
 }
 
 /// Builds a `ServiceListResponse` with the total count and one page of service names.
@@ -122,23 +121,29 @@ fn fuzzy_limit_error(code: Code) -> Body {
 }
 
 /// Wraps a `ServiceInfo` in a `NotifySubscriberRequest`, without copying or allocating.
-pub fn subscriber_push(request_id: u64, info: Bytes) -> Body {
+pub fn subscriber_push(request_id: u64, info: impl Into<ListJson>) -> Body {
     // The inline prefix fits only the keys and a 20-digit id; other fields follow the list.
     let before = InlineBytes::concat(&[
         r#"{"requestId":""#,
         Decimal::new(request_id).as_str(),
         r#"","serviceInfo":"#,
     ]);
-    let after = br#","headers":{},"module":"naming"}"#.into();
-    let json = Json::Shared { before, shared: info, after };
+    let after = br#","headers":{},"module":"naming"}"#;
+    let json = Json::around_list(before, info.into(), after);
     Body::new(NOTIFY_REQUEST, json)
 }
 
 /// Adapts a message for a client with the given compatibility quirks. The instances of a
 /// `ServiceInfo` stay shared with other clients; only the JSON fields after them are copied.
 pub fn apply_quirks(mut body: Body, quirks: Quirks) -> Body {
-    if quirks.requires_legacy_all_ips
-        && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
+    if !quirks.requires_legacy_all_ips {
+        return body;
+    }
+
+    if let Json::List { before, list, after } = &body.json {
+        body.json = Json::around_list(*before, list.json().into(), after);
+    }
+    if matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
         && let Json::Shared { shared, after, .. } = &mut body.json
         && let Some((at, mut tail)) = tail_with_legacy_all_ips(shared)
     {

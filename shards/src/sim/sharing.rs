@@ -281,15 +281,16 @@ impl World {
         let json: Value = serde_json::from_str(&text).expect("JSON");
         let (name, [namespace, group, item]) = (client.name, name_parts(client.name));
         let allows = |kind: &str, from| self.allowed.contains(&(kind, name, from));
-        if let (Some(list), Json::Shared { shared, .. }) = (json.get("serviceInfo"), &body.json) {
+        if let (Some(list), Json::List { list: shared, .. }) = (json.get("serviceInfo"), &body.json)
+        {
+            let shared = shared.json();
             assert_eq!([&list["groupName"], &list["name"]], [group, item], "S4");
             for host in list["hosts"].as_array().expect("hosts") {
                 assert_eq!(host["serviceName"], format!("{group}@@{item}"), "S4");
             }
             let revision = list["lastRefTime"].as_u64().expect("a revision");
-            assert!(revision > client.revision || *shared == client.list, "S5: {client:?} {list}");
-            (client.revision, client.ports, client.list) =
-                (revision, instance_ports(list), shared.clone());
+            assert!(revision > client.revision || shared == client.list, "S5: {client:?} {list}");
+            (client.revision, client.ports, client.list) = (revision, instance_ports(list), shared);
             assert!(client.ports.iter().all(|it| allows("service", it / 10)), "S1, S3: {client:?}");
         }
         for (exists, kind) in client.exists.iter_mut().zip(["SERVICE", "CONFIG"]) {

@@ -145,7 +145,7 @@ pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
     match input.version {
         Version::V1 => host.write_detail_json("service", &grouped, &mut out),
         Version::V2 => host.write_detail_json("serviceName", &grouped, &mut out),
-        Version::V3 => _ = host.write_json(&grouped, &mut out),
+        Version::V3 => host.write_json(&grouped, &mut out),
     }
     Ok(response::json_for_version(input.version, out.into()))
 }

@@ -142,7 +142,7 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
     json::write_string(out, CLUSTER_LABEL);
     out.push(b':');
     json::write_string(out, host.cluster());
-    for (name, value) in metadata_to_labels(host.metadata()) {
+    for (name, value) in metadata_to_labels(&host.metadata()) {
         out.push(b',');
         json::write_string(out, &name);
         out.push(b':');

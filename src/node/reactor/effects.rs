@@ -4,7 +4,7 @@ use super::core_state::CoreState;
 use super::delayed::DelayedReply;
 use super::incoming::PendingUnaryCall;
 use super::limits::{CONGESTED_BYTES, PUSH_RESUME_BYTES, RESPONSE_BYTES_MAX};
-use super::output::Destination;
+use super::output::{Destination, Output};
 use super::payload_calls::is_internal_stream;
 use super::replica::{Proposal, StateReadRequest};
 use super::responses::push_not_serving;
@@ -209,7 +209,7 @@ impl CoreState {
         head.clear();
         encode_head(body.kind, sender_ip, body.json.len(), &mut head);
 
-        with_grpc_message(&mut head, &body.json, |message| self.send_message(sends, to, message));
+        self.send_message(sends, to, to_output(&mut head, &body.json));
         self.head_buffer = head;
     }
 
@@ -269,21 +269,20 @@ impl CoreState {
     }
 }
 
-fn with_grpc_message<T>(
-    head: &mut Vec<u8>,
-    json: &Json,
-    send: impl FnOnce(grpc::Message<'_>) -> T,
-) -> T {
-    match json {
-        Json::Static(text) => {
-            send(grpc::Message { head, tail: text.as_bytes(), ..Default::default() })
-        }
-        Json::Owned(bytes) => send(grpc::Message { head, tail: bytes, ..Default::default() }),
+fn to_output<'a>(head: &'a mut Vec<u8>, json: &'a Json) -> Output<'a> {
+    let (shared, list, tail): (_, _, &[u8]) = match json {
+        Json::Static(text) => (None, None, text.as_bytes()),
+        Json::Owned(bytes) => (None, None, bytes),
         Json::Shared { before, shared, after } => {
             head.extend_from_slice(before.as_bytes());
-            send(grpc::Message { head, shared: Some(shared), tail: after, ..Default::default() })
+            (Some(shared), None, after)
         }
-    }
+        Json::List { before, list, after } => {
+            head.extend_from_slice(before.as_bytes());
+            (None, Some(list), after)
+        }
+    };
+    Output { message: grpc::Message { head, shared, tail, ..Default::default() }, list }
 }
 
 /// Returns the metric for a request rejected outside the shard, which counts its own rejections.

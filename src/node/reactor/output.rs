@@ -13,6 +13,7 @@ use bytes::Bytes;
 use nacre_runtime::engine::SendQueues;
 use nacre_runtime::heap;
 use nacre_shards::key::ConnKey;
+use nacre_shards::naming::view::SharedList;
 use nacre_transport::grpc::{Message, Outcome};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,37 +27,60 @@ pub(super) struct Destination {
     pub ends_call: bool,
 }
 
+/// A message whose shared part may be an instance list that has not been built.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Output<'a> {
+    pub message: Message<'a>,
+    /// Takes the place of the message's shared part.
+    pub list: Option<&'a SharedList>,
+}
+
+impl Output<'_> {
+    fn len(&self) -> usize {
+        self.message.len() + self.list.map_or(0, SharedList::json_len)
+    }
+}
+
+impl<'a> From<Message<'a>> for Output<'a> {
+    fn from(message: Message<'a>) -> Self {
+        Self { message, list: None }
+    }
+}
+
 struct WaitingMessage {
     to: Destination,
     head: Vec<u8>,
     shared: Option<Bytes>,
+    list: Option<SharedList>,
     tail: Vec<u8>,
     is_admitted: bool,
     gzip: Option<Arc<GzipBody>>,
 }
 
 impl WaitingMessage {
-    fn new(to: Destination, message: Message<'_>, gzip: Option<Arc<GzipBody>>) -> Self {
-        let Message { head, shared, tail, is_admitted, .. } = message;
+    fn new(to: Destination, output: Output<'_>, gzip: Option<Arc<GzipBody>>) -> Self {
+        let Message { head, shared, tail, is_admitted, .. } = output.message;
         Self {
             to,
             head: head.into(),
             shared: shared.cloned(),
+            list: output.list.cloned(),
             tail: tail.into(),
             is_admitted,
             gzip,
         }
     }
 
-    fn parts(&self) -> Message<'_> {
+    fn parts(&self) -> Output<'_> {
         let Self { head, shared, tail, is_admitted, .. } = self;
-        Message {
+        let message = Message {
             head,
             shared: shared.as_ref(),
             tail,
             is_admitted: *is_admitted,
             is_compressed: false,
-        }
+        };
+        Output { message, list: self.list.as_ref() }
     }
 
     fn is_ready(&self) -> bool {
@@ -84,7 +108,7 @@ impl CoreState {
         &mut self,
         sends: &mut SendQueues,
         to: Destination,
-        message: Message<'_>,
+        message: Output<'_>,
     ) {
         let gzip = self.gzip_body(to, message);
         let earlier = self.waiting_output.messages(to.conn).len();
@@ -109,10 +133,20 @@ impl CoreState {
     }
 
     /// A body that was built for this message alone is not compressed.
-    fn gzip_body(&mut self, to: Destination, message: Message<'_>) -> Option<Arc<GzipBody>> {
-        let shared = message.shared.filter(|it| it.len() >= GZIP_BYTES_MIN && !it.is_unique())?;
-        let link = self.conns.get(to.conn.slot, to.conn.generation)?;
-        link.grpc.accepts_gzip(to.stream).then(|| self.compressor.get(shared, &self.node.gzip))?
+    fn gzip_body(&mut self, to: Destination, output: Output<'_>) -> Option<Arc<GzipBody>> {
+        let list = output.list.filter(|it| it.json_len() >= GZIP_BYTES_MIN);
+        let buffer =
+            output.message.shared.filter(|it| it.len() >= GZIP_BYTES_MIN && !it.is_unique());
+        if list.is_none() && buffer.is_none()
+            || !self.conns.get(to.conn.slot, to.conn.generation)?.grpc.accepts_gzip(to.stream)
+        {
+            return None;
+        }
+
+        match list {
+            Some(list) => self.compressor.get_list(list),
+            None => self.compressor.get(buffer?, &self.node.gzip),
+        }
     }
 
     /// Sends the messages whose bodies have been compressed. Call it once per iteration.
@@ -146,14 +180,23 @@ impl CoreState {
         &mut self,
         sends: &mut SendQueues,
         Destination { conn, stream, ends_call }: Destination,
-        plain: Message<'_>,
+        plain: Output<'_>,
         gzip: Option<&GzipBody>,
     ) {
         let link = self.conns.get(conn.slot, conn.generation).filter(|link| !link.closing);
         let Some(link) = link else { return };
 
-        let compressed = gzip.and_then(|body| body.deflated()?.wrap(plain, &mut self.gzip_buffer));
-        let message = compressed.unwrap_or(plain);
+        let buffer = &mut self.gzip_buffer;
+        let compressed = gzip.and_then(|body| body.deflated()?.wrap(plain.message, buffer));
+        let list = plain.list.filter(|_| compressed.is_none()).map(|list| {
+            let is_exception = list.json_len() >= GZIP_BYTES_MIN
+                && link.grpc.accepts_gzip(stream)
+                && gzip.is_none_or(GzipBody::is_pending);
+            self.compressor.uncompressed_list(list, is_exception)
+        });
+        let shared = list.as_ref().or(plain.message.shared);
+        let message = compressed.unwrap_or(Message { shared, ..plain.message });
+
         let saved_bytes = plain.len().saturating_sub(message.len());
         if message.is_compressed {
             self.metrics.inc(Counter::CompressedMessages);

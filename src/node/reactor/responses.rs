@@ -127,7 +127,7 @@ impl CoreState {
             CallOutput::Reply(message) | CallOutput::Push(message) => {
                 let ends_call = matches!(output, CallOutput::Reply(_));
                 let to = Destination { conn, stream, ends_call };
-                return self.send_message(sends, to, message.parts());
+                return self.send_message(sends, to, message.parts().into());
             }
             CallOutput::Finish => None,
             CallOutput::Fail { status, text, details } => Some((*status, &**text, &**details)),

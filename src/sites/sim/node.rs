@@ -98,9 +98,10 @@ impl Node {
             panic!("{reply:?}")
         };
 
-        let port =
-            |json| serde_json::from_slice::<serde_json::Value>(json).unwrap()["port"].as_u64();
-        view.enabled_hosts().map(|json| port(json).unwrap() as u16).collect()
+        let port = |json: &[u8]| {
+            serde_json::from_slice::<serde_json::Value>(json).unwrap()["port"].as_u64()
+        };
+        view.enabled_hosts().map(|json| port(&json).unwrap() as u16).collect()
     }
 
     pub fn content(&self, namespace: &str, data_id: &str) -> Option<String> {

@@ -22,6 +22,7 @@ const FAST_BYTES_MAX: usize = 128 << 10;
 pub struct Deflated {
     blocks: Bytes,
     crc: Crc,
+    plain_bytes: usize,
 }
 
 impl Deflated {
@@ -35,11 +36,15 @@ impl Deflated {
         let is_complete = encoder.total_in() == plain.len() as u64
             && blocks.len() < blocks.capacity()
             && blocks.ends_with(&SYNC_MARKER);
-        is_complete.then(|| Self { blocks: Bytes::copy_from_slice(&blocks), crc: checksum(plain) })
+        is_complete.then(|| Self {
+            blocks: Bytes::copy_from_slice(&blocks),
+            crc: checksum(plain),
+            plain_bytes: plain.len(),
+        })
     }
 
-    /// Returns the compressed form of `message`, whose shared part must be the text that was
-    /// deflated. Overwrites `buffer`. Returns `None` if the head or the tail has 64 KiB or more.
+    /// Returns the compressed form of `message`, with the deflated text in place of its shared
+    /// part. Overwrites `buffer`. Returns `None` if the head or the tail has 64 KiB or more.
     pub fn wrap<'a>(
         &'a self,
         message: Message<'_>,
@@ -55,7 +60,8 @@ impl Deflated {
         crc.combine(&self.crc);
         crc.update(message.tail);
         buffer.extend_from_slice(&crc.sum().to_le_bytes());
-        buffer.extend_from_slice(&(message.len() as u32).to_le_bytes());
+        let plain_bytes = message.head.len() + self.plain_bytes + message.tail.len();
+        buffer.extend_from_slice(&(plain_bytes as u32).to_le_bytes());
 
         let (head, tail) = buffer.split_at(head_bytes);
         let is_admitted = message.is_admitted;

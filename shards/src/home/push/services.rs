@@ -22,7 +22,7 @@ use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
 use crate::limits::{FIRST_PUSH_DELAY_MS, STORM_HOLD_MS, STORM_SERVICE_PERIOD_MS};
 use crate::message::body::Body;
-use crate::naming::view::{BodyCache, Filter, View};
+use crate::naming::view::{Filter, ListJson, View};
 use crate::response;
 use crate::settings::Settings;
 use crate::time::expand_deadline;
@@ -36,7 +36,6 @@ pub type FilterId = u32;
 pub struct ServiceState {
     /// The service's latest state; `None` until the first reply from the core that owns it.
     pub view: Option<Arc<View>>,
-    pub bodies: BodyCache,
     gate: MergeGate,
     /// Tick of the timer entry that ends the service's push delay.
     timer: Tick,
@@ -46,13 +45,7 @@ pub struct ServiceState {
 
 impl Default for ServiceState {
     fn default() -> Self {
-        Self {
-            view: None,
-            bodies: BodyCache::default(),
-            gate: MergeGate::default(),
-            timer: NO_TICK,
-            since_ms: 0,
-        }
+        Self { view: None, gate: MergeGate::default(), timer: NO_TICK, since_ms: 0 }
     }
 }
 
@@ -117,16 +110,16 @@ impl PushModule for Services {
 
     fn encode(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body {
         let subscription = &all.records[index];
-        let state = &mut all.topics[subscription.topic].state;
+        let state = &all.topics[subscription.topic].state;
         let view = state.view.as_ref().expect("a service without a state has no revision");
         cx.env.counters.pushes_empty += u64::from(view.is_empty());
         let filter = all.filters.get(subscription.client);
         let info = match Self::is_visible(cx, subscription.conn, view.service()) {
-            true => state.bodies.get(view, filter),
-            false => view.without_instances().body(filter),
+            true => view.message_body(filter),
+            false => view.without_instances().build_body(filter, true).into(),
         };
-        if info.is_unique() {
-            all.copied_bytes += info.len();
+        if let ListJson::Built(json) = &info {
+            all.copied_bytes += json.len();
         }
         response::naming::subscriber_push(id::for_subscription(number, index), info)
     }

@@ -15,7 +15,6 @@ use crate::limits::{
     SUBSCRIPTIONS_PER_CORE_MAX,
 };
 use crate::message::CoreRequest;
-use crate::message::body::Body;
 use crate::message::waiter::Waiter;
 use crate::naming::view::{Filter, View};
 use crate::response;
@@ -131,7 +130,7 @@ impl Subscriptions<Services> {
         turn: &mut Turn<'_>,
     ) {
         let service = self.find_topic(key);
-        let body = self.subscribe_response(service, &view, &filter);
+        let body = response::naming::subscribe_response(view.message_body(&filter));
         let is_sent = cx.respond_if_fits(waiter, body, || for_service(key), turn);
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };
         self.update_view(cx, service, &view, turn);
@@ -252,13 +251,6 @@ impl Subscriptions<Services> {
             subscription.revision = subscription.revision.max(revision - 1);
             subscription.must_push = false;
         }
-    }
-
-    fn subscribe_response(&mut self, service: Option<u32>, view: &View, filter: &Filter) -> Body {
-        response::naming::subscribe_response(match service {
-            Some(service) => self.topics[service].state.bodies.get(view, filter),
-            None => view.body(filter),
-        })
     }
 }
 

@@ -51,7 +51,7 @@ fn cached_response(home: &HomeState, service: &ServiceKey, filter: &Filter) -> O
     if topic.is_some_and(|topic| home.subscriptions.topics()[topic].revision < view.revision) {
         return None;
     }
-    view.prebuilt_body(filter).map(query_service_response)
+    view.is_unfiltered_by(filter).then(|| query_service_response(view.message_body(filter)))
 }
 
 /// Validates the query. A blank service name is allowed, and yields an empty service.

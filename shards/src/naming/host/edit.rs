@@ -1,5 +1,6 @@
 //! Edits of a published instance: health changes, and changes by administrators.
 
+use super::text::Text;
 use super::{
     DEFAULT_CLUSTER, EscapedName, HeartbeatTimes, Host, Publication, write_custom_json_fields,
     write_metadata_json,
@@ -8,6 +9,7 @@ use crate::naming::digits::Decimal;
 use nacre_proto::json;
 use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
+use std::borrow::Cow;
 
 /// An administrator's changes of an instance; `None` leaves a value as it is.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -54,7 +56,10 @@ impl Host {
 
     /// Parses the metadata. This module wrote the stored JSON, so it always parses.
     pub fn metadata_pairs(&self) -> Pairs<'_> {
-        parse_json_object(self.metadata()).unwrap_or_default()
+        match self.metadata() {
+            Cow::Borrowed(json) => parse_json_object(json).unwrap_or_default(),
+            Cow::Owned(json) => parse_json_object(&json).unwrap_or_default().into_owned(),
+        }
     }
 
     pub fn heartbeat_times(&self) -> HeartbeatTimes {
@@ -73,12 +78,12 @@ impl Host {
         }
         host.enabled = edit.enabled.unwrap_or(host.enabled);
         if let Some(metadata) = &edit.metadata {
-            let mut text = self.text.as_bytes()[..self.id_end_offset()].to_vec();
+            let mut text = self.address_and_id().as_bytes().to_vec();
             write_metadata_json(&mut text, metadata);
             host.metadata_bytes = (text.len() - self.id_end_offset()) as u32;
             write_custom_json_fields(&mut text, metadata);
             let text = String::from_utf8(text).expect("joined from text");
-            host.text = text.into_boxed_str();
+            host.text = Text::Whole(text.into());
         }
         host.is_common = host.has_default_values();
         host
@@ -106,7 +111,7 @@ impl Host {
         out.extend_from_slice(b",\"instanceId\":\"");
         self.write_id(grouped, out);
         out.extend_from_slice(b"\",\"metadata\":");
-        match self.metadata() {
+        match &*self.metadata() {
             "" => out.extend_from_slice(b"{}"),
             metadata => out.extend_from_slice(metadata.as_bytes()),
         }

@@ -1,6 +1,7 @@
 //! The binary encoding of an instance in commands and records. Decoding never panics, and gives
 //! the same host as registering the instance.
 
+use super::text::Text;
 use super::{
     CheckOptIn, FIELD_BYTES_MAX, Host, IdForm, write_custom_json_fields, write_metadata_json,
 };
@@ -43,11 +44,11 @@ impl Host {
         writer.text(self.ip());
         writer.u64(u64::from(self.port as u32));
         let start = usize::from(self.ip_bytes);
-        writer.text(&self.text[start..start + usize::from(self.cluster_bytes)]);
+        writer.text(&self.text.own()[start..start + usize::from(self.cluster_bytes)]);
         writer.u8(self.id.to_u8());
         writer.text(self.stored_id());
         writer.raw(&self.weight_bits.to_le_bytes());
-        writer.text(self.metadata());
+        writer.text(&self.metadata());
     }
 
     pub fn into_ephemeral(mut self) -> Self {
@@ -94,7 +95,7 @@ impl Host {
             id_bytes: to_u32(id_text.len())?,
             metadata_bytes: to_u32(metadata_bytes)?,
             weight_bits,
-            text: text.into_boxed_str(),
+            text: Text::Whole(text.into()),
             healthy: flags & HEALTHY != 0,
             enabled: flags & ENABLED != 0,
             has_ip: flags & HAS_IP != 0,

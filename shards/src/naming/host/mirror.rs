@@ -36,7 +36,7 @@ pub fn original_key(key: &str) -> Option<&str> {
 impl Host {
     /// Whether the metadata has [`MIRROR_KEY`]. A substring check avoids most JSON parsing.
     pub fn is_mirror(&self) -> bool {
-        self.text.contains(MIRROR_KEY) && self.has_metadata_key(MIRROR_KEY)
+        self.metadata().contains(MIRROR_KEY) && self.has_metadata_key(MIRROR_KEY)
     }
 
     /// Whether this mirror is from the bridge of release 0.1, which renews it with heartbeats.

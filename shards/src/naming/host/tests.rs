@@ -13,9 +13,9 @@ fn host(instance: &Instance<'_>) -> Host {
 
 fn json_text(host: &Host) -> String {
     let mut out = Vec::new();
-    let at = host.write_json(&EscapedName::new(&service()), &mut out);
-    let flag = if host.healthy() { "true," } else { "false," };
-    assert!(out[at..].starts_with(flag.as_bytes()), "the position of `healthy`");
+    let name = EscapedName::new(&service());
+    host.write_json(&name, &mut out);
+    assert_eq!(host.json_len(&name), out.len(), "{host:?}");
     String::from_utf8(out).unwrap()
 }
 
@@ -142,10 +142,10 @@ fn unusual_instance_field_values_produce_valid_json() {
 }
 
 #[test]
-fn json_len_hint_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
+fn json_len_is_exact() {
     let metadata: Pairs = [("zone", "a"), ("version", "1")].into_iter().collect();
     let reserved = [("preserved.heart.beat.interval", "100")].into_iter().collect();
-    let usual = [
+    let instances = [
         base_instance(),
         Instance { metadata, ..base_instance() },
         Instance { metadata: reserved, ..base_instance() },
@@ -153,27 +153,19 @@ fn json_len_hint_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
         Instance { cluster_name: Some("DEFAULT".into()), ..base_instance() },
         Instance { instance_id: Some("own".into()), ..base_instance() },
         Instance { port: 0, ..base_instance() },
-    ];
-    for instance in usual {
-        let host = host(&instance);
-        assert_eq!(
-            host.json_len_hint(&EscapedName::new(&service())),
-            json_text(&host).len(),
-            "{instance:?}"
-        );
-    }
-    let unusual = [
         Instance { weight: -1.0 / 3.0, ..base_instance() },
         Instance { healthy: false, enabled: false, ..base_instance() },
         Instance { cluster_name: Some("c".into()), ..base_instance() },
         Instance { ip: None, port: -1, ..base_instance() },
+        Instance { port: -1, ..base_instance() },
+        Instance { weight: f64::NAN, ..base_instance() },
+        Instance { instance_id: Some("\"\n\u{7f}\u{2028}".into()), ..base_instance() },
+        Instance { instance_id: Some("/\u{7f}\u{2028}".into()), ..base_instance() },
     ];
-    for instance in unusual {
-        let host = host(&instance);
-        assert!(
-            host.json_len_hint(&EscapedName::new(&service())) >= json_text(&host).len(),
-            "{instance:?}"
-        );
+    for instance in instances {
+        for host in [host(&instance), host(&instance).into_persistent()] {
+            assert_eq!(host.json_len(&EscapedName::new(&service())), json_text(&host).len());
+        }
     }
 }
 

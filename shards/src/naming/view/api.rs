@@ -1,7 +1,9 @@
 //! Renders instance lists for the HTTP API: named `group@@service` (`naming.md` 4.4), or as arrays.
 
-use super::{Filter, HostSpan, Protection, View};
+use super::{Filter, HEAD_END, ListedHost, Protection, TAIL_START, View, hosts_json_len};
+use crate::naming::host::EscapedName;
 use bytes::Bytes;
+use memchr::memmem;
 use nacre_proto::json;
 
 /// The prefix of every JSON instance list, up to the service name.
@@ -36,8 +38,16 @@ impl View {
 
     /// Returns only the `hosts` array of [`View::body`], optionally with disabled instances.
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
-        let selected = self.select_hosts(filter, enabled_only);
-        self.hosts_json_array(&selected, self.protection_of(&selected))
+        if !enabled_only && self.hosts.last().is_some_and(|it| !it.host.enabled()) {
+            let selected = self.select_hosts(filter, false);
+            return self.hosts_json_array(&selected, self.protection_of(&selected));
+        }
+
+        // Quotes inside JSON strings are escaped, so only the keys of the envelope can match.
+        let body = self.body(filter);
+        let start = memmem::find(&body, HEAD_END.as_bytes()).expect("every list has a head");
+        let end = memmem::rfind(&body, TAIL_START.as_bytes()).expect("every list has a tail");
+        body.slice(start + HEAD_END.len() - 1..=end)
     }
 
     /// Returns the number of instances, including disabled ones, and one page as a JSON array.
@@ -54,9 +64,9 @@ impl View {
         items: usize,
     ) -> (usize, Bytes) {
         let mut selected = self.select_hosts(filter, false);
-        selected.retain(|span| {
-            state.healthy.is_none_or(|healthy| span.is_healthy() == healthy)
-                && state.enabled.is_none_or(|enabled| span.is_enabled() == enabled)
+        selected.retain(|ListedHost { host, .. }| {
+            state.healthy.is_none_or(|healthy| host.healthy() == healthy)
+                && state.enabled.is_none_or(|enabled| host.enabled() == enabled)
         });
         let end = start.saturating_add(items).min(selected.len());
         (
@@ -66,27 +76,24 @@ impl View {
     }
 
     /// The JSON object of each enabled instance, with its actual health.
-    pub fn enabled_hosts(&self) -> impl Iterator<Item = &[u8]> {
-        let enabled = self.hosts.iter().filter(|span| span.is_enabled());
-        enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
+    pub fn enabled_hosts(&self) -> impl Iterator<Item = Vec<u8>> {
+        let grouped = EscapedName::new(&self.service);
+        self.hosts.iter().filter(|it| it.host.enabled()).map(move |listed| {
+            let mut json = Vec::with_capacity(listed.json_bytes as usize);
+            listed.host.write_json(&grouped, &mut json);
+            json
+        })
     }
 
     pub fn has_any_selected_cluster(&self, filter: &Filter) -> bool {
-        let mut selected = filter.selected_clusters().into_iter().flatten().peekable();
-        let exists = |name: &str| self.clusters.iter().any(|cluster| **cluster == *name);
-        selected.peek().is_none() || selected.any(exists)
+        let Some(clusters) = filter.sorted_clusters() else { return true };
+        self.hosts.iter().any(|it| clusters.binary_search(&it.host.cluster()).is_ok())
     }
 
-    pub(super) fn hosts_json_array(&self, spans: &[HostSpan], protection: Protection) -> Bytes {
-        let bytes = spans.iter().map(|spans| spans.bytes as usize + 1).sum::<usize>();
-        let mut out = Vec::with_capacity(bytes + 2);
+    pub(super) fn hosts_json_array(&self, hosts: &[&ListedHost], protection: Protection) -> Bytes {
+        let mut out = Vec::with_capacity(hosts_json_len(hosts, protection) + 2);
         out.push(b'[');
-        for (at, spans) in spans.iter().enumerate() {
-            if at > 0 {
-                out.push(b',');
-            }
-            self.write_host(&mut out, *spans, protection);
-        }
+        self.write_hosts(&mut out, hosts, protection);
         out.push(b']');
         Bytes::from(out)
     }

@@ -3,7 +3,7 @@
 //! A linked service has instances of several origins: its own, and those of each source. Each
 //! origin's threshold is compared with the healthy share of its instances, and affects only those.
 
-use super::{Filter, HostSpan, ServiceMetadata, View, origin_of};
+use super::{Filter, ListedHost, ServiceMetadata, View, origin_of};
 use crate::naming::linked::SOURCES_MAX;
 
 const ORIGINS: usize = SOURCES_MAX + 1;
@@ -24,8 +24,9 @@ impl Protection {
         self.0[origin_of(source)]
     }
 
-    pub(super) fn covers_host(self, host: HostSpan) -> bool {
-        self.0[host.origin()]
+    /// Whether the instance is unhealthy, but reported as healthy.
+    pub(super) fn hides_failure_of(self, listed: &ListedHost) -> bool {
+        !listed.host.healthy() && self.0[usize::from(listed.origin)]
     }
 }
 
@@ -41,7 +42,7 @@ impl View {
         self.metadata_of(origin).map_or(0.0, |metadata| metadata.protect_threshold.max(0.0))
     }
 
-    pub(super) fn has_metadata(&self) -> bool {
+    fn has_metadata(&self) -> bool {
         self.metadata.is_some() || self.source_metadata.is_some()
     }
 
@@ -53,15 +54,15 @@ impl View {
     }
 
     /// Only an origin with metadata and at least one selected instance can be protected.
-    pub(super) fn protection_of(&self, selected: &[HostSpan]) -> Protection {
+    pub(super) fn protection_of(&self, selected: &[&ListedHost]) -> Protection {
         if !self.has_metadata() {
             return Protection::default();
         }
 
         let (mut healthy, mut total) = ([0_u32; ORIGINS], [0_u32; ORIGINS]);
-        for host in selected {
-            healthy[host.origin()] += u32::from(host.is_healthy());
-            total[host.origin()] += 1;
+        for listed in selected {
+            healthy[usize::from(listed.origin)] += u32::from(listed.host.healthy());
+            total[usize::from(listed.origin)] += 1;
         }
 
         Protection(std::array::from_fn(|origin| match self.metadata_of(origin) {

@@ -1,5 +1,6 @@
 use super::*;
 use crate::key::Core;
+use crate::limits::FILTERED_BODIES_MAX;
 use crate::naming::host::IdGenerator;
 use crate::naming::linked::LinkedSource;
 use crate::naming::sources::SourceCopy;
@@ -7,7 +8,6 @@ use crate::time::Now;
 use nacre_proto::naming::Instance;
 use proptest::prelude::*;
 use serde_json::Value;
-use std::sync::Arc;
 
 fn hasher() -> RandomState {
     RandomState::with_seeds(1, 2, 3, 4)
@@ -78,7 +78,7 @@ fn empty_service_json_matches_recorded_nacos_response() {
 }
 
 #[test]
-fn default_filter_reuses_the_prebuilt_body() {
+fn filters_with_the_same_result_share_a_body() {
     let view = build_view(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
     let one = view.body(&Filter::all());
     assert_eq!(one.as_ptr(), view.body(&filter(Some(""), true)).as_ptr());
@@ -96,16 +96,20 @@ fn clusters_are_echoed_as_they_were_sent() {
 }
 
 #[test]
-fn view_reserves_exactly_the_capacity_that_it_uses() {
-    let specs =
-        [("1", "DEFAULT", true, true), ("22", "", true, true), ("3", "DEFAULT", true, true)];
-    for count in 0..=3 {
-        let view = build_view(&specs[..count], None);
-        let grouped = EscapedName::new(&service());
-        let hosts = specs[..count].iter().copied().map(host);
-        let hosts: usize = hosts.map(|host| host.json_len_hint(&grouped) + 1).sum();
-        let frame = envelope_json_len(&service(), Some(""), 10_000, 1_795_264_929_711);
-        assert_eq!(hosts.saturating_sub(1) + frame, view.text.len());
+fn lengths_are_known_without_building_the_body() {
+    for count in 0..MIXED_HOSTS.len() {
+        let view = build_view(&MIXED_HOSTS[..count], None);
+        assert_eq!(view.json_len(), view.body(&Filter::all()).len());
+    }
+
+    for threshold in [None, Some(0.0), Some(1.0)] {
+        let metadata = threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
+        let view = build_view(&MIXED_HOSTS, metadata);
+        for clusters in [None, Some(""), Some("b"), Some("a,\"\n"), Some("x")] {
+            for filter in [filter(clusters, false), filter(clusters, true)] {
+                assert_eq!(view.body_len(&filter), view.body(&filter).len(), "{filter:?}");
+            }
+        }
     }
 }
 
@@ -193,11 +197,11 @@ fn protection_counts_the_selected_clusters_only() {
 }
 
 #[test]
-fn cluster_filter_works_beyond_the_linear_search_limit() {
+fn cluster_filter_works_with_many_clusters() {
     let names: Vec<&'static str> = (0..30).map(|n| &*String::leak(format!("c{n}"))).collect();
     let specs: Vec<HostSpec> = (0..90).map(|n| (names[n / 3], names[n % 30], true, true)).collect();
     let view = build_view(&specs, None);
-    assert_eq!(view.clusters.len(), 30);
+    assert_eq!(view.available_clusters, 30);
     for name in &names {
         let expected = specs.iter().filter(|spec| spec.1 == *name).map(|spec| spec.0);
         let body = view.body(&filter(Some(name), false));
@@ -213,22 +217,61 @@ fn equal_instances_are_shown_once() {
     assert_eq!(parse_list(&build_view(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
 }
 
+fn shared_list(view: &Arc<View>, clusters: &str) -> Option<SharedList> {
+    match view.message_body(&filter(Some(clusters), false)) {
+        ListJson::Shared(list) => Some(list),
+        ListJson::Built(_) => None,
+    }
+}
+
 #[test]
-fn filtered_bodies_are_cached_up_to_the_limit() {
-    let view = build_view(&MIXED_HOSTS, None);
-    let mut bodies = BodyCache::default();
-    let first = bodies.get(&view, &filter(Some("a"), false));
-    assert_eq!(first.as_ptr(), bodies.get(&view, &filter(Some("a"), false)).as_ptr());
-    assert_eq!(bodies.get(&view, &Filter::all()).as_ptr(), view.body(&Filter::all()).as_ptr());
+fn filters_are_shared_up_to_the_limit() {
+    let view = Arc::new(build_view(&MIXED_HOSTS, None));
     for at in 0..100 {
         let clusters = format!("a,{at}");
-        let body = bodies.get(&view, &filter(Some(&clusters), false));
-        assert_eq!(parse_json(&body)["clusters"], clusters);
+        assert_eq!(parse_json(&view.body(&filter(Some(&clusters), false)))["clusters"], clusters);
+        assert_eq!(shared_list(&view, &clusters).is_some(), at < FILTERED_BODIES_MAX);
     }
-    assert_eq!(bodies.len(), FILTERED_BODIES_MAX);
-    let newer = View { revision: view.revision + 1, ..build_view(&[], None) };
-    assert_eq!(parse_list(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
-    assert_eq!(bodies.len(), 1);
+    assert!(shared_list(&view, "").is_some());
+}
+
+fn view_with_cache(cache: &Arc<ListCache>) -> Arc<View> {
+    Arc::new(View { list_cache: Some(Arc::clone(cache)), ..build_view(&MIXED_HOSTS, None) })
+}
+
+#[test]
+fn json_is_kept_only_while_it_is_read() {
+    let cache = Arc::new(ListCache::new(u64::MAX));
+    let view = view_with_cache(&cache);
+    let list = shared_list(&view, "a").unwrap();
+    assert!(list.set_compressed(Arc::new(list.json_once().len())));
+    assert_eq!(cache.bytes(), 0);
+
+    drop(list.json());
+    view.drop_unread_bodies();
+    assert_eq!(cache.bytes(), list.json_len() as u64);
+
+    let in_flight = list.json_once();
+    view.drop_unread_bodies();
+    assert_eq!(list.json_once().as_ptr(), in_flight.as_ptr());
+
+    drop(in_flight);
+    view.drop_unread_bodies();
+    assert_eq!(cache.bytes(), 0);
+    assert_eq!(shared_list(&view, "a").unwrap().compressed(), Some(Arc::new(list.json_len())));
+}
+
+#[test]
+fn full_cache_keeps_no_further_json_until_a_view_is_dropped() {
+    let cache = Arc::new(ListCache::new(1_000));
+    let (first, second) = (view_with_cache(&cache), view_with_cache(&cache));
+    let body = first.body(&Filter::all());
+    assert_eq!(second.body(&Filter::all()), body);
+    assert_eq!((cache.bytes(), cache.rejection_count()), (body.len() as u64, 1));
+
+    drop(first);
+    assert_eq!(cache.bytes(), 0);
+    assert!(!second.body(&Filter::all()).is_unique());
 }
 
 proptest! {

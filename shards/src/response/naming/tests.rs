@@ -1,4 +1,5 @@
 use super::*;
+use bytes::Bytes;
 use serde_json::{Value, json};
 
 fn text(body: &Body) -> String {

@@ -82,7 +82,7 @@ impl Instance {
     }
 
     pub fn from_host(host: &Host) -> Result<Option<Self>, CallError> {
-        let metadata = match host.metadata() {
+        let metadata = match &*host.metadata() {
             "" => Metadata::new(),
             json => serde_json::from_str(json).map_err(|_| unexpected_reply())?,
         };

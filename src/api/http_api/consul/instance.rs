@@ -47,7 +47,7 @@ pub fn has_consul_metadata(host: &Host, key: &str, value: &str) -> bool {
     // The substring test avoids parsing most metadata. Valid IDs and owners need no JSON escaping.
     is_consul_instance(host)
         && host.metadata().contains(value)
-        && serde_json::from_str::<serde_json::Value>(host.metadata())
+        && serde_json::from_str::<serde_json::Value>(&host.metadata())
             .is_ok_and(|metadata| metadata[key] == value)
 }
 

@@ -193,7 +193,7 @@ async fn render_instances(view: &View, selection: &QueryFilter) -> Result<Docume
             wait_for_budget(slice_left * RENDER_WORK).await;
         }
         slice_left = slice_left.saturating_sub(host.len());
-        let Some(instance) = Instance::from_json(host)? else { continue };
+        let Some(instance) = Instance::from_json(&host)? else { continue };
         if sidecars == SidecarFilter::Preferred && instance.has_sidecar() {
             (rows, sidecars) = (Rows::default(), SidecarFilter::Required);
         }
