@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn port_is_shared_by_cores_but_not_with_other_programs() {
-        for ip in ["127.0.0.1:0", "[::1]:0"] {
+        let ipv6 = nacre_prerequisites::has_ipv6().then_some("[::1]:0");
+        for ip in std::iter::once("127.0.0.1:0").chain(ipv6) {
             let address = TcpListener::bind(ip).unwrap().local_addr().unwrap();
             let cores = [(); 2].map(|()| Sockets::open(&[address]).unwrap());
             assert_eq!(cores[0].udp[0].local_addr().unwrap(), address);
