@@ -72,12 +72,32 @@ def merges_reset_instances(d: Difference) -> bool:
     """Instances that differed only in the reset fields have become one in Nacos."""
 
     def without_reset_fields(hosts: list[Any]) -> set[str]:
-        return {json.dumps(host | {"weight": 1, "enabled": True}, sort_keys=True) for host in hosts}
+        # An instance that is registered through v2 has no ID in Nacos.
+        reset = {"weight": 1, "enabled": True, "instanceId": None}
+        return {json.dumps(host | reset, sort_keys=True) for host in hosts}
 
     nacos, nacre = (data.get("instances", []) for data in d.parents[-1])
     is_edited = bool(earlier(d, f"PATCH .*|{BATCH_EDIT}"))
     is_same = without_reset_fields(nacos) == without_reset_fields(nacre)
     return is_edited and len(nacos) < len(nacre) and is_same
+
+
+def repeats_an_address(d: Difference) -> bool:
+    """Both have edited the same addresses, and several clients have registered one of them."""
+    return set(d.nacos) == set(d.nacre) and len(set(d.nacre)) < len(d.nacre)
+
+
+def listens_in_own_group(d: Difference) -> bool:
+    """The user whose permission covers only one group has listened to a config in that group."""
+    contexts = d.step.fields["configListenContexts"]
+    is_own = d.step.user == "payer" and all(it["group"] == "$RUN-PAY" for it in contexts)
+    return is_own and nacos_parent(d).get("errorCode") == 403 and d.nacre == 200
+
+
+def keeps_deleted_service(d: Difference) -> bool:
+    """The deleted service never had settings, so each node has its own record of it."""
+    is_deleted = follows(d, "DELETE /v./ns/service") and values(400, 200)(d)
+    return is_deleted and nacre_parent(d)["body"]["data"]["clusterMap"] == {}
 
 
 def is_added(d: Difference) -> bool:
@@ -368,6 +388,18 @@ KNOWN = [
         r"\.body(\.data)?",
         lambda d: is_added(d) and (d.nacre["grayName"] or d.nacre["opType"].strip() == "D"),
     ),
+    Known(
+        "a namespace's configs are counted only for a user who may read all of them",
+        r"GET /v1/console/namespaces\?show=all",
+        r"\.body\.configCount",
+        lambda d: d.step.user == "payer" and d.nacre == 0,
+    ),
+    Known(
+        "a batch edit names an address once for each client, even if their instances are equal",
+        BATCH_EDIT,
+        r"\.body(\.data)?\.updated",
+        repeats_an_address,
+    ),
     # Mistakes in the responses of Nacos.
     Known(
         "a batch edit in Nacos repeats the requested kind of instance, even a wrong one",
@@ -402,6 +434,20 @@ KNOWN = [
         finds_too_much,
     ),
     # Differences in state.
+    Known(
+        "a permission for one group allows listening to its configs",
+        "ConfigBatchListenRequest",
+        r"\.resultCode",
+        listens_in_own_group,
+        changes_state=True,
+    ),
+    Known(
+        "an empty service without settings is deleted on one node, and expires on the others",
+        "GET /v2/ns/service",
+        r"\.status",
+        keeps_deleted_service,
+        changes_state=True,
+    ),
     Known(
         "Nacos does not push a new protection threshold",
         "received",

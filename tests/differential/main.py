@@ -101,12 +101,12 @@ class Test:
         async def read(reads: Iterable[Step]) -> list[Difference]:
             """Both servers are eventually consistent, so a difference must last to count."""
             started, pause = time.monotonic(), SETTLE_SECONDS
-            while True:
-                seen = await read_once(reads)
-                is_unlisted = not all(map(explain, seen))
-                if not is_unlisted or time.monotonic() - started > self.options.patience:
-                    return seen
-                await asyncio.sleep(pause := pause * 1.5)
+            with nacre.on_one_node():
+                while True:
+                    seen = await read_once(reads)
+                    if all(map(explain, seen)) or time.monotonic() - started > self.options.patience:
+                        return seen
+                    await asyncio.sleep(pause := pause * 1.5)
 
         async with self.slots, nacos, nacre:
             for step in steps:
