@@ -137,9 +137,9 @@ fn mcp_registry_serves_placeholders_but_no_secret_values() {
             secret("postgres://app:hidden@{host}/db", json!({"host": {}})),
         ],
     }]);
-    put_server_with_address(&shared_node().admin(0), &local, 81);
-    let reply =
-        shared_node().mcp_registry_client(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
+    let node = shared_node();
+    put_server_with_address(&node.admin(0), &local, 81);
+    let reply = node.mcp_registry_client(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
     assert!(!reply.text().contains("hidden"), "{}", reply.text());
     let served = reply.json()["server"].take();
     let values = field_values(&served["packages"][0]["environmentVariables"], "value");
