@@ -7,6 +7,7 @@ use super::service_detail::ServiceFormat;
 use super::{Api, Reply};
 use super::{pages, response};
 use bytes::Bytes;
+use nacre_node::audit;
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::open_api::{HealthChecker, Selector};
@@ -17,6 +18,7 @@ use nacre_shards::message::call::{Call, RawCluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
 use nacre_shards::naming::replicated::{Checker, pairs_to_json};
+use std::pin::pin;
 
 type Outcome = Result<Reply, CallError>;
 
@@ -43,7 +45,10 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Precedes an edit of a service or a cluster; see [`Call::KeepPersistent`].
 pub(super) async fn keep_persistent(api: &Api, name: &RawName) -> Result<(), CallError> {
-    match api.call_write(Call::KeepPersistent { name: name.clone() }).await {
+    // This stores what already holds, so only the edit itself is audited.
+    let write = pin!(api.call_write(Call::KeepPersistent { name: name.clone() }));
+
+    match audit::scope(None, write).await {
         // A concurrent request has stored an instance or settings, which has the same effect.
         Err(error) if error.code == Code::ServiceAlreadyExist => Ok(()),
         result => result,
