@@ -100,6 +100,13 @@ def keeps_deleted_service(d: Difference) -> bool:
     return is_deleted and nacre_parent(d)["body"]["data"]["clusterMap"] == {}
 
 
+def keeps_service_of_empty_batch(d: Difference) -> bool:
+    """A client that is still connected has registered an empty batch for the service."""
+    has_empty_batch = any(not it.fields["instances"] for it in earlier(d, "BatchInstanceRequest"))
+    is_in_use = "is not empty" in json.dumps(nacre_parent(d))
+    return values(200, 400)(d) and has_empty_batch and is_in_use
+
+
 def is_added(d: Difference) -> bool:
     return d.nacos in BLANK
 
@@ -434,6 +441,13 @@ KNOWN = [
         finds_too_much,
     ),
     # Differences in state.
+    Known(
+        "an empty batch keeps its service from being deleted",
+        "DELETE /v./ns/service",
+        r"\.status",
+        keeps_service_of_empty_batch,
+        changes_state=True,
+    ),
     Known(
         "a permission for one group allows listening to its configs",
         "ConfigBatchListenRequest",
