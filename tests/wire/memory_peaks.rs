@@ -126,7 +126,19 @@ fn node_at_its_memory_limit_survives_concurrent_catalog_requests() {
     let provider = client(&server);
     fill_with_instances(&provider);
     let path = "/nacos/v1/ns/catalog/services?namespaceId=large&withInstances=true&pageSize=500";
-    send_concurrently(8, |_| send_with(&server, "GET", path, "", b"").status);
+
+    let request_page = || {
+        let response = send_with(&server, "GET", path, "", b"");
+        // A page that can never fit is rejected with 400, because a retry would not help.
+        let is_too_large = response.status == 400 && response.text().contains("smaller pageSize");
+        assert!(is_too_large || matches!(response.status, 200 | 503), "{response:?}");
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(request_page);
+        }
+    });
+
     provider.health_check().unwrap();
 }
 
