@@ -97,7 +97,7 @@ async function unexportedLink({ page, open, see, click, fill, submit }) {
   await submit("Save");
   await click("dev-ann", "link");
   await click("Link all-services");
-  await click("Include Dubbo metadata", "checkbox");
+  await page.getByRole("checkbox", { name: "Include Dubbo metadata" }).check();
 
   const question = page.getByRole("dialog", { name: "Save anyway?" });
   await click("Save");
