@@ -27,7 +27,7 @@ use crate::team::{self, ThreadGroup};
 use mix::MixedCalls;
 use nacre_proto::client::request::HealthCheckRequest;
 use oracle::{ListCache, ListOracle, ListSource};
-use redo::Reconnector;
+use redo::{Reconnector, RedoClients};
 use std::io;
 use std::time::Duration;
 use topology::Topology;
@@ -372,17 +372,6 @@ impl ClientGroup {
         self.buffer_full += u64::from(!cx.call(message, tag, now_ns));
     }
 
-    /// Resets a client whose connection was lost. Returns whether it had finished its setup.
-    fn reset_client(&mut self, client: u32) -> bool {
-        let step = std::mem::take(&mut self.setup_steps[client as usize]);
-        let was_complete = usize::from(step) == self.topology.setup_step_count();
-        self.complete -= usize::from(was_complete);
-        self.oracle.clear_push_history(client as usize);
-        // Other clients now receive lists without this client's instances, which is not an error.
-        self.oracle.set_steady(false);
-        was_complete
-    }
-
     /// Waits until all clients have the correct lists. Returns the number of stale subscriptions.
     pub(super) fn wait_for_convergence(&mut self, drive: &mut EventLoop) -> io::Result<usize> {
         self.stop_changes();
@@ -485,6 +474,25 @@ pub(super) fn coprime_stride(count: u64) -> u64 {
         a
     };
     (7_919..).find(|step| gcd(*step, count.max(1)) == 1).unwrap_or(1)
+}
+
+impl RedoClients for ClientGroup {
+    fn reset_client(&mut self, client: u32) -> bool {
+        let step = std::mem::take(&mut self.setup_steps[client as usize]);
+        let was_complete = usize::from(step) == self.topology.setup_step_count();
+        self.complete -= usize::from(was_complete);
+        self.oracle.clear_push_history(client as usize);
+        // Other clients now receive lists without this client's instances, which is not an error.
+        self.oracle.set_steady(false);
+        was_complete
+    }
+
+    fn redo_client(&mut self, client: u32, drive: &mut EventLoop) {
+        if let Some((message, tag)) = self.next_setup_request(client) {
+            // If the client has disconnected again, its next reconnect reschedules this step.
+            let _ = drive.call(client, &message, tag, drive.now_ns());
+        }
+    }
 }
 
 impl Scenario for ClientGroup {

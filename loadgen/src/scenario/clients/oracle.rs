@@ -60,17 +60,33 @@ const _: () = assert!(matches!(SEQUENCE_KEY.as_bytes(), b"seq"));
 
 /// Recently decoded lists. All subscribers of a service get the same bytes except for the request
 /// ID, so decoding each list only once keeps the generator faster than the server.
-#[derive(Default)]
-pub(in crate::scenario) struct ListCache {
+pub(in crate::scenario) struct ListCache<List = InstanceList> {
     /// A sampled hash of each cached list, so that a lookup reads only a few cache lines.
     samples: Vec<u64>,
-    recent: Vec<(Vec<u8>, usize, Rc<InstanceList>)>,
+    recent: Vec<(Vec<u8>, usize, Rc<List>)>,
     next: usize,
+}
+
+impl<List> Default for ListCache<List> {
+    fn default() -> Self {
+        Self { samples: Vec::new(), recent: Vec::new(), next: 0 }
+    }
 }
 
 impl ListCache {
     /// Decodes the instance list in `body`, or returns the cached list of an identical body.
     pub(in crate::scenario) fn get_or_decode(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
+        self.get_or_parse(body, InstanceList::parse)
+    }
+}
+
+impl<List> ListCache<List> {
+    /// Returns the cached list of an identical body, or else calls `parse`.
+    pub(in crate::scenario) fn get_or_parse(
+        &mut self,
+        body: &[u8],
+        parse: impl FnOnce(&[u8]) -> Option<List>,
+    ) -> Option<Rc<List>> {
         let (before, after) = push::split_around_request_id(body);
         let sample = sampled_hash(before, after);
         for (at, _) in self.samples.iter().enumerate().filter(|(_, it)| **it == sample) {
@@ -79,7 +95,7 @@ impl ListCache {
                 return Some(list.clone());
             }
         }
-        let list = Rc::new(InstanceList::parse(body)?);
+        let list = Rc::new(parse(body)?);
         if self.recent.len() < RECENT_LISTS_MAX {
             self.samples.push(sample);
             self.recent.push(([before, after].concat(), before.len(), list.clone()));

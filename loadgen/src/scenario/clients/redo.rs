@@ -6,7 +6,7 @@
 //! when the server sends it a `ConnectResetRequest`. In a cluster each attempt goes to the next
 //! node, or to the one that the request names.
 
-use super::{ClientGroup, EventLoop};
+use crate::drive::EventLoop;
 use crate::series::Series;
 use nacre_proto::client::push::ConnectResetRequest;
 use std::cmp::Reverse;
@@ -24,10 +24,19 @@ const CONNECTING_MAX: usize = 1_024;
 
 const NO_OUTAGE: u64 = u64::MAX;
 
-pub(super) const REDO_PERIOD: Duration = Duration::from_secs(3);
+pub(in crate::scenario) const REDO_PERIOD: Duration = Duration::from_secs(3);
 
 /// The gRPC port minus the HTTP port. Needed because a redirect names the HTTP port.
 const GRPC_OFFSET: u16 = 1_000;
+
+/// The clients that a [`Reconnector`] restores.
+pub(in crate::scenario) trait RedoClients {
+    /// Resets a client whose connection was lost. Returns whether it had finished its setup.
+    fn reset_client(&mut self, client: u32) -> bool;
+
+    /// Starts to register and subscribe again.
+    fn redo_client(&mut self, client: u32, drive: &mut EventLoop);
+}
 
 /// Counts the clients whose connection has failed, excluding those that were only redirected.
 #[derive(Debug, Clone, Copy, Default)]
@@ -93,7 +102,12 @@ impl Reconnector {
         self.failing_over.fill(false);
     }
 
-    pub(super) fn on_disconnected(&mut self, client: u32, was_complete: bool, now_ns: u64) {
+    pub(in crate::scenario) fn on_disconnected(
+        &mut self,
+        client: u32,
+        was_complete: bool,
+        now_ns: u64,
+    ) {
         if !std::mem::replace(&mut self.failing_over[client as usize], true) {
             self.failover.lost += 1;
             self.failover.first_ns.get_or_insert(now_ns);
@@ -120,7 +134,7 @@ impl Reconnector {
 
     /// Handles a completed connection setup. If the client had finished registering and subscribing
     /// before it lost its connection, schedules its redo task and returns true.
-    pub(super) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
+    pub(in crate::scenario) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
         self.attempts[client as usize] = 0;
         let redoes = self.lost_ns[client as usize] != NO_OUTAGE;
         if redoes {
@@ -131,7 +145,7 @@ impl Reconnector {
         redoes
     }
 
-    pub(super) fn on_client_restored(&mut self, client: u32, now_ns: u64) {
+    pub(in crate::scenario) fn on_client_restored(&mut self, client: u32, now_ns: u64) {
         if std::mem::take(&mut self.failing_over[client as usize]) {
             self.failover.recovered += 1;
             self.failover.last_ns = now_ns;
@@ -147,7 +161,7 @@ impl Reconnector {
         self.first_lost_ns.is_some()
     }
 
-    pub(super) fn on_connect_reset(&mut self, client: u32, body: &[u8]) {
+    pub(in crate::scenario) fn on_connect_reset(&mut self, client: u32, body: &[u8]) {
         let request: ConnectResetRequest = serde_json::from_slice(body).unwrap_or_default();
         if let Some(ip) = request.server_ip.and_then(|ip| ip.parse().ok()) {
             let port = request.server_port.and_then(|port| port.parse::<u16>().ok());
@@ -157,7 +171,11 @@ impl Reconnector {
         self.pending_disconnects.push(client);
     }
 
-    pub(super) fn redo_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
+    pub(in crate::scenario) fn redo_due(
+        &mut self,
+        group: &mut impl RedoClients,
+        drive: &mut EventLoop,
+    ) -> u64 {
         let now_ns = drive.now_ns();
         // A redirected client disconnects only after sending its ack of the `ConnectResetRequest`.
         let (sending, sent): (Vec<_>, Vec<_>) =
@@ -174,11 +192,8 @@ impl Reconnector {
             drive.reopen(client, self.redirects.remove(&client));
         }
         while let Some(client) = pop_due(&mut self.redos, now_ns) {
-            if std::mem::take(&mut self.awaits_redo[client as usize])
-                && let Some((message, tag)) = group.next_setup_request(client)
-            {
-                // If the client has disconnected again, its next reconnect reschedules this step.
-                let _ = drive.call(client, &message, tag, now_ns);
+            if std::mem::take(&mut self.awaits_redo[client as usize]) {
+                group.redo_client(client, drive);
             }
         }
         let next = |heap: &BinaryHeap<Reverse<(u64, u32)>>| {
