@@ -54,6 +54,12 @@ impl EventContext<'_> {
 pub trait Scenario {
     fn on_event(&mut self, cx: EventContext<'_>, event: Event<'_>);
 
+    /// The client's `ConnectionSetupRequest`. A scenario has one for every client, or for none.
+    fn setup_message(&self, client: u32) -> Option<Vec<u8>> {
+        let _ = client;
+        None
+    }
+
     /// Called when a connection closes or fails. Call [`EventLoop::reopen`] only afterwards.
     fn on_connection_lost(&mut self, client: u32, now_ns: u64) {
         let _ = (client, now_ns);
@@ -134,6 +140,11 @@ impl EventLoop {
     /// with many clients. The limit also gives the server less work at a time.
     pub fn set_sends_per_iteration(&mut self, sends: usize) {
         self.sends_per_iteration = sends.max(1);
+    }
+
+    /// Sets the number of inflated messages that are kept for other clients that receive them.
+    pub fn set_inflate_cache_size(&mut self, messages: usize) {
+        self.script.set_inflate_cache_size(messages);
     }
 
     /// The nanoseconds from the start of the run to the last event-loop iteration.
@@ -354,6 +365,7 @@ impl EventLoop {
                 engine::SocketEvent::Received(_) if link.closed => return,
                 engine::SocketEvent::Received(bytes) => {
                     traffic.received_bytes += bytes.len() as u64;
+                    select_setup_message(client, session, scenario, script);
                     let mut on_event =
                         |session: &mut Session, script: &mut Shared, event: Event<'_>| {
                             if matches!(event, Event::Ready) {
@@ -431,6 +443,20 @@ impl EventLoop {
             self.run_once(Duration::from_nanos(end_ns - self.now_ns), scenario)?;
         }
         Ok(())
+    }
+}
+
+/// A session that is not ready may send its setup message in response to any received bytes.
+fn select_setup_message(
+    client: u32,
+    session: &Session,
+    scenario: &impl Scenario,
+    script: &mut Shared,
+) {
+    if !session.is_ready()
+        && let Some(message) = scenario.setup_message(client)
+    {
+        script.set_setup_message(&message);
     }
 }
 

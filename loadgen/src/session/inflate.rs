@@ -11,17 +11,24 @@ use nacre_client::gzip;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// Maximum number of cached messages: enough for the lists that are pushed at the same time.
+/// Default number of cached messages: enough for the lists that are pushed at the same time.
 const CACHED_MAX: usize = 16;
 
 /// The start of a gzip header without optional fields, and its full length (RFC 1952).
 const HEADER_START: [u8; 4] = [0x1f, 0x8b, 8, 0];
 const HEADER_BYTES: usize = 10;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Inflater {
+    pub(super) capacity: usize,
     /// The newest message first.
     recent: VecDeque<CachedMessage>,
+}
+
+impl Default for Inflater {
+    fn default() -> Self {
+        Self { capacity: CACHED_MAX, recent: VecDeque::new() }
+    }
 }
 
 #[derive(Debug)]
@@ -79,7 +86,7 @@ impl Inflater {
         }
 
         let message = Rc::new(gzip::inflate(bytes)?);
-        self.recent.truncate(CACHED_MAX - 1);
+        self.recent.truncate(self.capacity.saturating_sub(1));
         self.recent.push_front(CachedMessage {
             blocks: member.blocks.to_vec(),
             checksum: checksum(&message[member.prefix.len()..]),

@@ -84,8 +84,23 @@ impl Shared {
         Self { token, ..self }
     }
 
+    /// Replaces the message that the next session sends to set up its connection.
+    pub(crate) fn set_setup_message(&mut self, message: &[u8]) {
+        message.clone_into(&mut self.setup);
+    }
+
+    pub(crate) fn set_inflate_cache_size(&mut self, messages: usize) {
+        if let Some(inflater) = &mut self.inflater {
+            inflater.capacity = messages;
+        }
+    }
+
     pub fn setup_message(module: &str) -> Vec<u8> {
-        let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
+        Self::application_setup_message(module, "nacre-loadgen")
+    }
+
+    pub(crate) fn application_setup_message(module: &str, application: &str) -> Vec<u8> {
+        let labels = [("source", "sdk"), ("module", module), ("AppName", application)];
         Self::encode(&ConnectionSetupRequest {
             // Identify as the Go SDK: the server repeats the first push for Java clients
             // (`docs/clients.md`), which the scenarios would report as a failure.
