@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use std::{fmt, io};
 
-const LOGIN_PATH: &str = "/nacos/v1/auth/users/login";
+pub(crate) const LOGIN_PATH: &str = "/nacos/v1/auth/users/login";
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An access token. `Debug` hides it.
@@ -19,6 +19,10 @@ pub struct AccessToken {
 impl AccessToken {
     pub fn new(access_token: String) -> Self {
         Self { access_token }
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        &self.access_token
     }
 
     /// Logs in over plain HTTP. `server` is the address of the HTTP port.

@@ -1,5 +1,6 @@
 //! Parses the command line and runs the scenario against each target.
 
+mod company;
 mod fleets;
 mod loads;
 mod results;
@@ -9,15 +10,12 @@ use nacre_loadgen::auth::AccessToken;
 use nacre_loadgen::engine::interrupt;
 use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
-use nacre_loadgen::scenario::{NODES_MAX, Target};
+use nacre_loadgen::scenario::{GRPC_OFFSET, NODES_MAX, Target};
 use nacre_loadgen::tls::TlsConfig;
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// A node's gRPC port is its HTTP port plus this offset.
-const GRPC_OFFSET: u16 = 1_000;
 
 /// Secrets come from environment variables, because result files record the command line.
 const PASSWORD_VARIABLE: &str = "NACRE_LOADGEN_PASSWORD";
@@ -40,6 +38,8 @@ pub struct Arguments {
 enum LoadCommand {
     /// Mostly idle applications with services and configs, under deployments and config changes
     Production(fleets::ProductionArgs),
+    /// A large company: users, namespaces, Dubbo and Spring applications, configs and deployments
+    Company(company::CompanyArgs),
     /// Sends one kind of unary request, in a closed or open loop
     Unary(loads::UnaryArgs),
     /// Connects idle clients and measures the server's cost per client
@@ -155,6 +155,7 @@ impl Arguments {
         interrupt::install_handler()?;
         match self.task {
             LoadCommand::Production(arguments) => arguments.run(),
+            LoadCommand::Company(arguments) => arguments.run(),
             LoadCommand::Unary(arguments) => arguments.run(),
             LoadCommand::Idle(arguments) => arguments.run(),
             LoadCommand::Fanout(arguments) => arguments.run(),

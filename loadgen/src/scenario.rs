@@ -3,6 +3,7 @@
 pub mod churn;
 mod clients;
 pub mod closes;
+pub mod company;
 pub mod config;
 mod costs;
 mod deployments;
@@ -34,6 +35,9 @@ use std::net::{IpAddr, SocketAddr};
 
 /// Maximum number of nodes of a target: a client stores the index of its node in a byte.
 pub const NODES_MAX: usize = 256;
+
+/// A node's gRPC port is its HTTP port plus this offset.
+pub const GRPC_OFFSET: u16 = 1_000;
 
 /// The HTTP/2 and socket implementation of the clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -99,6 +103,12 @@ impl Target {
 
     pub(crate) fn node_address(&self, node: u8) -> SocketAddr {
         usize::from(node).checked_sub(1).map_or(self.address, |other| self.other_nodes[other])
+    }
+
+    /// The addresses of the nodes' HTTP ports.
+    fn http_addresses(&self) -> Vec<SocketAddr> {
+        let nodes = std::iter::once(&self.address).chain(&self.other_nodes);
+        nodes.map(|grpc| SocketAddr::new(grpc.ip(), grpc.port() - GRPC_OFFSET)).collect()
     }
 
     /// Returns the index of the node that a client of this thread connects to first.

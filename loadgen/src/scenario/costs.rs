@@ -155,6 +155,26 @@ impl CostSnapshot {
         );
     }
 
+    /// Reports the growth of the server's memory since `before`, when it had no instances.
+    pub(super) fn report_instance_memory(
+        &self,
+        before: &Self,
+        instances: usize,
+        report: &mut Report,
+    ) {
+        if !self.has_server || !before.has_server {
+            return;
+        }
+
+        let baseline = before.server_resident as f64;
+        let label = "resident without instances";
+        report.add_figure("server_baseline_bytes", baseline, label, format_bytes(baseline));
+
+        let bytes = (self.server_resident as f64 - baseline) / instances as f64;
+        let label = "server memory/instance";
+        report.add_figure("server_bytes_per_instance", bytes, label, format_bytes(bytes));
+    }
+
     pub(super) fn report_cpu_per_item(
         &self,
         before: &Self,

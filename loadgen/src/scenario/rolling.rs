@@ -11,7 +11,7 @@
 
 mod group;
 mod latency;
-mod metadata;
+pub(super) mod metadata;
 mod providers;
 mod subscribers;
 

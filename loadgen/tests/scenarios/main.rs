@@ -6,10 +6,12 @@
     reason = "the registry is a plain threaded test server, not part of a node"
 )]
 
+mod accounts;
 mod client;
 mod closes;
 mod clusters;
 mod command;
+mod company;
 mod crowds;
 mod echo;
 mod load;

@@ -9,7 +9,7 @@ use http::{HeaderMap, Request, Response};
 use md5::{Digest, Md5};
 use nacre_client::envelope;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -38,6 +38,10 @@ pub enum RegistryFault {
     DuplicatePush,
     /// Every tenth push of a full instance list omits the first host, but has a new revision.
     MissingHost,
+    /// Instances are listed with an additional metadata entry.
+    WrongMetadata,
+    /// Every registration is rejected.
+    RejectedRegistration,
     /// Every tenth change of a config is not notified.
     LostNotification,
     /// Every tenth response to a config query has the previous content.
@@ -66,6 +70,9 @@ struct State {
     subscribers: BTreeMap<String, BTreeMap<u64, PushSender>>,
     streams: BTreeMap<u64, PushSender>,
     configs: BTreeMap<String, StoredConfig>,
+    /// The `AppName` label by connection id.
+    applications: BTreeMap<u64, String>,
+    tokens: BTreeSet<String>,
     health_checks: u64,
     queries: u64,
     notifications: u64,
@@ -142,6 +149,15 @@ impl MockRegistry {
     /// Returns `"<type> <request id>"` for every push acknowledgement received so far.
     pub fn acks(&self) -> Vec<String> {
         self.state.lock().unwrap().acks.clone()
+    }
+
+    /// Returns `"<application> <token>"` for the requests that had a token, without duplicates.
+    pub fn tokens(&self) -> Vec<String> {
+        self.state.lock().unwrap().tokens.iter().cloned().collect()
+    }
+
+    pub fn publish_count(&self) -> u64 {
+        self.state.lock().unwrap().notifications
     }
 
     pub fn inject_fault(&self, fault: RegistryFault) {
@@ -250,6 +266,7 @@ impl ClientConnection {
         let (message, _) = envelope::split_message(&bytes).unwrap().unwrap();
         let request = envelope::decode(message).unwrap();
         let body: Value = serde_json::from_slice(request.body).unwrap();
+        self.record_token(&request.headers);
         let is_subscription = request.kind == "SubscribeServiceRequest";
         let guard = if is_subscription { Some(self.subscribing.lock().await) } else { None };
         let (kind, response) = self.handle_request(request.kind, &body);
@@ -260,6 +277,15 @@ impl ClientConnection {
         if guard.is_some() {
             // Yield so that the connection task writes the response before the guard is dropped.
             tokio::task::yield_now().await;
+        }
+    }
+
+    fn record_token(&self, headers: &[(&str, &str)]) {
+        let state = &mut *self.state.lock().unwrap();
+        if let Some((_, token)) = headers.iter().find(|(name, _)| *name == "accessToken")
+            && let Some(application) = state.applications.get(&self.id)
+        {
+            state.tokens.insert(format!("{application} {token}"));
         }
     }
 
@@ -285,6 +311,9 @@ impl ClientConnection {
                 return ("InstanceResponse".into(), response);
             }
             "HealthCheckRequest" => state.health_checks += 1,
+            "InstanceRequest" if state.fault == RegistryFault::RejectedRegistration => {
+                response["resultCode"] = 500.into();
+            }
             "InstanceRequest" => {
                 let retains = state.retains_instances;
                 let publishers = state.services.entry(service.clone()).or_default();
@@ -365,6 +394,8 @@ impl ClientConnection {
             state.acks.push(format!("{kind} {}", body["requestId"].as_str().unwrap_or("-")));
             return;
         }
+        let application = body["labels"]["AppName"].as_str().unwrap_or_default();
+        state.applications.insert(self.id, application.to_owned());
         state.streams.insert(self.id, outbox.clone());
         if state.negotiates && body.get("abilityTable").is_some() {
             let ack = br#"{"headers":{},"abilityTable":{"fuzzyWatch":true},"module":"internal"}"#;
@@ -454,8 +485,11 @@ impl State {
     }
 
     fn service_info_json(&self, service: &str) -> Value {
-        let hosts: Vec<_> =
-            self.services.get(service).into_iter().flat_map(|s| s.values().flatten()).collect();
+        let stored = self.services.get(service).into_iter().flat_map(|s| s.values().flatten());
+        let mut hosts: Vec<_> = stored.cloned().collect();
+        if self.fault == RegistryFault::WrongMetadata {
+            hosts.iter_mut().for_each(|host| host["metadata"]["extra"] = "1".into());
+        }
         json!({"name": service, "groupName": "DEFAULT_GROUP", "clusters": "", "cacheMillis": 10000,
             "hosts": hosts, "lastRefTime": self.revision, "checksum": "", "allIps": false,
             "reachProtectionThreshold": false, "valid": true})

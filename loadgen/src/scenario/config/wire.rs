@@ -21,8 +21,8 @@ pub(super) fn config_number(data_id: &str) -> Option<usize> {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Key {
-    pub(super) data_id: String,
+pub(in crate::scenario) struct Key {
+    pub(in crate::scenario) data_id: String,
     pub(super) group: String,
     pub(super) tenant: Option<String>,
 }
@@ -129,15 +129,15 @@ pub(super) fn encode_listen(
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct ListenResponse {
-    pub(super) changed_configs: Vec<Key>,
+pub(in crate::scenario) struct ListenResponse {
+    pub(in crate::scenario) changed_configs: Vec<Key>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct QueryResponse {
-    pub(super) content: String,
-    pub(super) md5: String,
+pub(in crate::scenario) struct QueryResponse {
+    pub(in crate::scenario) content: String,
+    pub(in crate::scenario) md5: String,
 }
 
 #[cfg(test)]

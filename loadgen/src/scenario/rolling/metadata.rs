@@ -58,7 +58,7 @@ impl Metadata {
 }
 
 /// A pseudorandom number that is the same in every run.
-pub(super) fn scatter(seed: impl Hash) -> u64 {
+pub(in crate::scenario) fn scatter(seed: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     seed.hash(&mut hasher);
     hasher.finish()
