@@ -22,3 +22,7 @@ pub mod outbound;
 pub mod proxy_protocol;
 pub mod tls;
 pub mod upload;
+
+/// The compression level for data that is sent at once. On instance lists, level 1 gives up to two
+/// thirds more bytes, and level 4 takes twice the time to save 5 %.
+pub const DEFLATE_LEVEL: flate2::Compression = flate2::Compression::new(2);

@@ -5,9 +5,9 @@
 
 use super::limits::MESSAGE_BYTES_MAX;
 use bytes::Bytes;
-use flate2::Compression;
 use flate2::bufread::{DeflateDecoder, DeflateEncoder};
 use nacre_shards::distro::message;
+use nacre_transport::DEFLATE_LEVEL;
 use std::io::Read;
 
 /// Starts a compressed page, in place of the number of items.
@@ -26,7 +26,7 @@ pub fn is_compressed(page: &[u8]) -> bool {
 
 pub fn compress(page: &[u8]) -> Vec<u8> {
     let mut compressed = MARKER.to_vec();
-    let mut encoder = DeflateEncoder::new(page, Compression::fast());
+    let mut encoder = DeflateEncoder::new(page, DEFLATE_LEVEL);
     encoder.read_to_end(&mut compressed).expect("compression in memory does not fail");
     compressed
 }

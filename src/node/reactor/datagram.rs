@@ -7,11 +7,11 @@
 use super::limits::DATAGRAM_BYTES_MAX;
 use super::shard_client::ShardClient;
 use bytes::Bytes;
-use flate2::Compression;
 use flate2::write::GzEncoder;
 use nacre_proto::json;
 use nacre_proto::open_api::DatagramAck;
 use nacre_runtime::executor::Pollable;
+use nacre_transport::DEFLATE_LEVEL;
 use std::cell::Cell;
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -100,7 +100,7 @@ fn encode_datagram(number: u64, list: &Bytes) -> Bytes {
     if out.len() < COMPRESS_BYTES_MIN {
         return Bytes::from(out);
     }
-    let mut gzip = GzEncoder::new(Vec::with_capacity(out.len() / 4), Compression::fast());
+    let mut gzip = GzEncoder::new(Vec::with_capacity(out.len() / 4), DEFLATE_LEVEL);
     match gzip.write_all(&out).and_then(|()| gzip.finish()) {
         Ok(compressed) => Bytes::from(compressed),
         // Compressing in memory cannot fail, but clients accept an uncompressed datagram anyway.

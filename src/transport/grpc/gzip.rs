@@ -5,17 +5,15 @@
 //! text and end on a byte boundary, and the checksums of the three parts are combined.
 
 use super::message::Message;
+use crate::DEFLATE_LEVEL;
 use bytes::Bytes;
-use flate2::{Compress, Compression, Crc, FlushCompress};
+use flate2::{Compress, Crc, FlushCompress};
 
 /// The gzip header: deflate, without flags or a time, from an unknown operating system.
 const HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
 /// The end of the empty stored block that a sync flush writes.
 const SYNC_MARKER: [u8; 4] = [0, 0, 0xff, 0xff];
-
-/// Larger texts get level 3 instead of 1, which takes three times as long and saves a quarter.
-const FAST_BYTES_MAX: usize = 128 << 10;
 
 /// The deflated shared part of a message.
 #[derive(Debug)]
@@ -29,8 +27,7 @@ impl Deflated {
     /// Compresses `plain`. Returns `None` if that saves less than an eighth.
     pub fn new(plain: &[u8]) -> Option<Self> {
         let mut blocks = Vec::with_capacity(plain.len() - plain.len() / 8);
-        let level = if plain.len() > FAST_BYTES_MAX { 3 } else { 1 };
-        let mut encoder = Compress::new(Compression::new(level), false);
+        let mut encoder = Compress::new(DEFLATE_LEVEL, false);
         encoder.compress_vec(plain, &mut blocks, FlushCompress::Sync).ok()?;
 
         let is_complete = encoder.total_in() == plain.len() as u64

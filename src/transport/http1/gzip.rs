@@ -1,7 +1,7 @@
+use crate::DEFLATE_LEVEL;
 use crate::http1::limits::GZIP_BYTES_MIN;
 use crate::http1::reply::{Reply, ResponseBody};
 use bytes::Bytes;
-use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_lite::{Stream, StreamExt, stream};
 use hyper::header::{self, HeaderValue};
@@ -64,7 +64,7 @@ pub fn allows_gzip(accept_encoding: &str) -> bool {
 }
 
 fn new_encoder() -> GzEncoder<Vec<u8>> {
-    GzEncoder::new(Vec::new(), Compression::fast())
+    GzEncoder::new(Vec::new(), DEFLATE_LEVEL)
 }
 
 fn compress_chunks(
