@@ -49,6 +49,10 @@ pub const CLOSE_QUEUE_CAPACITY: usize = 512;
 /// If none is left, the receive fails with ENOBUFS and is queued to be re-armed.
 pub const RECEIVE_BUFFERS: u16 = 256;
 
+/// Receive buffers that a ring starts with. The kernel uses all that it has in turn, which makes
+/// them resident. So it gets more only when it has run out.
+pub const INITIAL_RECEIVE_BUFFERS: u16 = 16;
+
 /// Capacity kept after a burst by a ring's queue of sockets that await a buffer (8 bytes each).
 pub const UNBUFFERED_QUEUE_CAPACITY: usize = 512;
 

@@ -1,6 +1,7 @@
 //! Provided buffers for receives: one memory region per io_uring, shared by a descriptor ring. The
 //! engine owns a buffer from the completion that names it until [`ReceiveBuffers::recycle`].
 
+use crate::engine::limits::INITIAL_RECEIVE_BUFFERS;
 use io_uring::types::BufRingEntry;
 use std::io;
 use std::mem::size_of;
@@ -19,6 +20,8 @@ pub(super) struct ReceiveBuffers {
     region_bytes: usize,
     buffers_at: usize,
     count: u16,
+    /// How many of the buffers the kernel has been given so far.
+    provided: u16,
     buffer_bytes: u32,
     /// The tail of the descriptor ring; the kernel sees it after [`Self::publish`].
     tail: u16,
@@ -43,12 +46,25 @@ impl ReceiveBuffers {
         // SAFETY: advice on a mapping made above; failure is harmless.
         unsafe { libc::madvise(region, region_bytes, libc::MADV_NOHUGEPAGE) };
         let region = NonNull::new(region.cast()).expect("mmap does not return null");
-        let mut buffers = Self { region, region_bytes, buffers_at, count, buffer_bytes, tail: 0 };
-        for buffer in 0..count {
-            buffers.recycle(buffer);
-        }
-        buffers.publish();
+        let mut buffers =
+            Self { region, region_bytes, buffers_at, count, provided: 0, buffer_bytes, tail: 0 };
+        buffers.grow();
         Ok(buffers)
+    }
+
+    /// Doubles the number of buffers that the kernel may use, until it has all.
+    pub fn grow(&mut self) {
+        let wanted = self.provided.saturating_mul(2).max(INITIAL_RECEIVE_BUFFERS).min(self.count);
+        for buffer in self.provided..wanted {
+            self.recycle(buffer);
+        }
+
+        self.provided = wanted;
+        self.publish();
+    }
+
+    pub fn provided_count(&self) -> u16 {
+        self.provided
     }
 
     pub fn descriptors_address(&self) -> u64 {
@@ -106,5 +122,20 @@ impl Drop for ReceiveBuffers {
         // SAFETY: the mapping made in `new`. The ring drops this only after the kernel has
         // confirmed that no request uses it (`Ring::drop`).
         unsafe { libc::munmap(self.region.as_ptr().cast(), self.region_bytes) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn buffers_double_until_each_was_provided_once() {
+        let mut buffers = ReceiveBuffers::new(64, 128).unwrap();
+        for expected in [16, 32, 64, 64] {
+            assert_eq!(buffers.provided_count(), expected);
+            assert_eq!(buffers.tail, expected);
+            buffers.grow();
+        }
     }
 }

@@ -95,7 +95,9 @@ impl Engine {
             if self.rings[ring].unbuffered.is_empty() || self.rings[ring].has_completions() {
                 continue;
             }
-            for _ in 0..self.rings[ring].buffers.count().div_ceil(2) {
+
+            self.rings[ring].buffers.grow();
+            for _ in 0..self.rings[ring].buffers.provided_count().div_ceil(2) {
                 let Some(socket) = self.rings[ring].unbuffered.pop_front() else { break };
                 if let Some(entry) = self.sends.table.get(socket)
                     && std::mem::take(&mut entry.unbuffered)
