@@ -53,25 +53,27 @@ impl Peers {
             return Some(if has_all { SyncStatus::Complete } else { SyncStatus::Partial });
         }
         let can_relay = |(sender, feed): &(&Sender, &PeerFeed)| {
-            sender.retained_end.is_some() && !has_relayed(sender) && !feed.is_down()
+            // A stall of this node marks its feeds as down, while the relay continues.
+            let is_reachable = !feed.is_down() || feed.serving_run == Some(sender.run);
+            sender.retained_end.is_some() && !has_relayed(sender) && is_reachable
         };
-        let expects_more = synced.iter().any(can_relay) || self.has_interrupted_transfer();
+        let expects_more = synced.iter().any(can_relay)
+            || self.feeds.values().any(|feed| self.may_be_connecting(feed, waited_ms));
         let timeout_ms = if expects_more { longest_ms } else { INITIAL_SYNC_WAIT_MS };
         (waited_ms >= timeout_ms).then_some(SyncStatus::Partial)
     }
 
-    /// Whether a serving peer has disconnected before it sent all its instances, so recently that
-    /// it may be reconnecting. Overload on either side causes that.
-    fn has_interrupted_transfer(&self) -> bool {
-        let is_interrupted = |sender: &Sender| {
-            let feed = self.feeds.get(&sender.address);
-            feed.is_some_and(|feed| feed.serving_run == Some(sender.run))
-                && sender.is_departed
-                && !sender.is_stopping
-                && !sender.is_synced()
-                && sender.ms_since_last_message(self.last_tick_ms) < DISTRO_EXPIRY_MS
+    /// Whether a serving peer has been without a connection to this node for so short a time that
+    /// it may be about to open one. Overload on either side delays and breaks connections.
+    fn may_be_connecting(&self, feed: &PeerFeed, waited_ms: u64) -> bool {
+        let Some(run) = feed.serving_run else { return false };
+        let Some(sender) = self.senders.values().find(|sender| sender.run == run) else {
+            return waited_ms < DISTRO_EXPIRY_MS;
         };
-        self.senders.values().any(is_interrupted)
+
+        sender.is_departed
+            && !sender.is_stopping
+            && sender.ms_since_last_message(self.last_tick_ms) < DISTRO_EXPIRY_MS
     }
 
     pub fn finish_startup(&mut self, instances: SyncStatus) {

@@ -184,3 +184,29 @@ fn starting_node_waits_a_limited_time_for_an_interrupted_transfer() {
         assert_eq!(peers.initial_sync_status(now_ms), expected, "at {now_ms} ms");
     }
 }
+
+#[test]
+fn starting_node_waits_a_limited_time_for_a_serving_peer_to_connect() {
+    let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
+    peers.set_addresses(0, &["other".to_owned()]);
+    let feed = peers.feeds["other"].number;
+    peers.on_hello(0, feed, Some(PeerIdentity { run: PEER_RUN, is_settled: true, serves: true }));
+
+    assert_eq!(peers.initial_sync_status(INITIAL_SYNC_WAIT_MS), None);
+    assert_eq!(peers.initial_sync_status(DISTRO_EXPIRY_MS), Some(SyncStatus::Partial));
+}
+
+#[test]
+fn starting_node_keeps_waiting_for_a_relay_after_a_stall() {
+    let end = crate::distro::control::RetainedEnd { is_complete: true, is_relay: false };
+    let (mut peers, now_ms) = node_in_initial_transfer(&Control::RetainedEnd(Some(end)));
+    peers.set_addresses(now_ms, &["other".to_owned(), "stopped".to_owned()]);
+    for sender in peers.senders.values_mut() {
+        sender.on_link_compared(2, &[]);
+        assert!(sender.is_synced());
+    }
+
+    let later_ms = now_ms + 2 * STALL_MS;
+    peers.tick(later_ms);
+    assert_eq!(peers.initial_sync_status(later_ms), None);
+}
