@@ -30,6 +30,7 @@ mod secured;
 pub mod shard_client;
 pub mod task_calls;
 mod transitions;
+mod trim;
 pub mod turn;
 mod turn_timer;
 

@@ -1,5 +1,7 @@
-//! What a shard costs while it has no clients.
+//! What a shard costs while it has few clients or none.
 
+use crate::wire::support::*;
+use nacre_client::{Client, instance};
 use nacre_testkit::server::Server;
 use std::fs;
 use std::time::{Duration, Instant};
@@ -36,4 +38,32 @@ fn spare_shard_costs_few_wake_ups_and_little_memory() {
     let bytes = many.1.saturating_sub(one.1) / (SHARDS - 1);
     assert!(wake_ups > 0.0 && wake_ups <= 5.0, "{wake_ups} wake-ups per second");
     assert!(bytes <= 3 << 19, "{bytes} bytes");
+}
+
+/// Starts a node whose clients have each registered an instance and subscribed to 20 services.
+fn node_with_clients(shards: u64) -> (Server, Vec<Client>) {
+    let server = Server::start_with(&["-D", &format!("nacre.shards={shards}")]);
+    let clients: Vec<_> = (0..200).map(|_| client(&server)).collect();
+    let services: Vec<_> = (0..20).map(|number| service(&format!("orders-{number}"))).collect();
+
+    for (number, client) in clients.iter().enumerate() {
+        let provider = instance(&format!("127.0.1.{number}"), 80, &[]);
+        client.register(&services[number % services.len()], &provider).unwrap();
+    }
+    for client in &clients {
+        for service in &services {
+            client.subscribe(service, "").unwrap();
+        }
+    }
+    (server, clients)
+}
+
+#[test]
+fn shard_with_few_clients_returns_its_memory() {
+    let one = node_with_clients(1).0.anonymous_rss_bytes();
+    let (many, _clients) = node_with_clients(SHARDS);
+
+    until("each further shard takes at most 1.5 MiB", || {
+        many.anonymous_rss_bytes().saturating_sub(one) / (SHARDS - 1) <= 3 << 19
+    });
 }

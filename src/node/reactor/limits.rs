@@ -92,6 +92,12 @@ pub const TRIM_CHURN_MIN: u64 = 4_096;
 /// Delay before a second memory trim, needed because the allocator holds freed memory for a second.
 pub const TRIM_AGAIN_MS: u64 = 3_000;
 
+/// A core with at most this many connections allocates too rarely to return memory by itself.
+pub const SPARE_CONNECTIONS_MAX: usize = 256;
+
+/// The pause between two trims of a spare core is at least this multiple of the first one's cost.
+pub const TRIM_PAUSE_FACTOR: u64 = 1_000;
+
 /// Maximum services watched by xDS proxies on one core. Each watch holds one pending shard call.
 pub const PROXIED_SERVICES_MAX: usize = 32_768;
 

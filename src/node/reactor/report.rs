@@ -1,12 +1,12 @@
 //! Copies one core's counters to the metrics, about ten times a second.
 
 use super::core_state::CoreState;
-use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
+use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS};
 use super::replica::ReplicaHandle;
+use super::trim::{CoreLoad, MemoryTrimmer};
 use crate::telemetry::counter::{Counter, Gauge, MetricSources};
 use crate::telemetry::metrics;
 use nacre_runtime::engine::SendQueues;
-use nacre_runtime::process::memory;
 use nacre_shards::durable::version;
 use nacre_storage::raft::GroupStatus;
 use nacre_transport::http2::Reason;
@@ -30,8 +30,11 @@ impl MetricsReporter {
 
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
     pub fn wake_at_ms(&self, sends: &SendQueues) -> u64 {
-        let is_stale = self.is_stale || self.activity != socket_activity(sends);
-        if is_stale { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
+        if self.was_active(sends) { self.next_ms } else { self.next_ms + IDLE_METRICS_DELAY_MS }
+    }
+
+    fn was_active(&self, sends: &SendQueues) -> bool {
+        self.is_stale || self.activity != socket_activity(sends)
     }
 
     pub fn update_metrics(
@@ -39,11 +42,17 @@ impl MetricsReporter {
         now_ms: u64,
         core_state: &CoreState,
         replica: Option<&ReplicaHandle>,
-        sends: &SendQueues,
+        sends: &mut SendQueues,
     ) {
+        let load = CoreLoad {
+            churn: sends.counters().accepted + sends.counters().closed,
+            connections: core_state.conns.len(),
+            was_active: self.was_active(sends),
+        };
+        self.trimmer.trim_if_due(now_ms, load, sends);
+
         self.next_ms = now_ms + METRICS_INTERVAL_MS;
         (self.is_stale, self.activity) = (false, socket_activity(sends));
-        self.trimmer.trim_if_due(now_ms, sends);
         let metrics = &core_state.metrics;
         metrics.add_busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
         metrics.rotate_max_latency_window(now_ms);
@@ -95,33 +104,6 @@ impl MetricsReporter {
         }
         if let Some(status) = &status {
             update_raft_gauges(metrics, status);
-        }
-    }
-}
-
-/// Returns memory to the OS after many connections were opened or closed. The allocator would do so
-/// only with a delay, and not at all while the process is idle.
-#[derive(Debug, Default)]
-struct MemoryTrimmer {
-    /// Connection churn (accepted plus closed) at the last check.
-    last_churn: u64,
-    trimmed_churn: u64,
-    /// When to trim memory a second time; 0 if no second trim is scheduled.
-    retrim_at_ms: u64,
-}
-
-impl MemoryTrimmer {
-    fn trim_if_due(&mut self, now_ms: u64, sends: &SendQueues) {
-        let counters = sends.counters();
-        let churn = counters.accepted + counters.closed;
-        let is_unchanged = churn == std::mem::replace(&mut self.last_churn, churn);
-        if is_unchanged && churn - self.trimmed_churn >= TRIM_CHURN_MIN {
-            self.trimmed_churn = churn;
-            self.retrim_at_ms = now_ms + TRIM_AGAIN_MS;
-            memory::release_free_pages();
-        } else if self.retrim_at_ms > 0 && now_ms >= self.retrim_at_ms {
-            self.retrim_at_ms = 0;
-            memory::release_free_pages();
         }
     }
 }

@@ -120,6 +120,11 @@ impl OutboxPool {
         }
     }
 
+    pub fn free_pooled_buffers(&mut self) {
+        self.pool = Vec::new();
+        self.pool_bytes = 0;
+    }
+
     fn recycle(&mut self, mut buffer: Vec<u8>) {
         let capacity = buffer.capacity();
         if capacity > 0

@@ -123,6 +123,11 @@ impl SendQueues {
         self.outboxes.total_backlog()
     }
 
+    /// Frees the empty send buffers that are kept for reuse. Unsent bytes are not affected.
+    pub fn free_pooled_buffers(&mut self) {
+        self.outboxes.free_pooled_buffers();
+    }
+
     pub fn counters(&self) -> &Counters {
         &self.counters
     }
