@@ -75,7 +75,9 @@ pub struct CoreInputs {
 }
 
 /// Creates a core's engine, shard and event loop, without listeners. Call it on that core's thread.
-pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor, EngineError> {
+///
+/// The reactor is boxed, because each move of it would leave more of the thread's stack resident.
+pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Box<Reactor>, EngineError> {
     let CoreInputs { core, tables, port, node, epoch, metrics, readiness, stop, .. } = parts;
     let CoreInputs { policy, passwords, .. } = parts;
     let core_waker = Arc::clone(port.core_waker());
@@ -119,7 +121,7 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor,
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
     let locks = replica.clone().map(|replica| LockService::new(replica, epoch, metrics));
     let report = MetricsReporter::default();
-    Ok(Reactor {
+    Ok(Box::new(Reactor {
         engine,
         core_state,
         port,
@@ -135,7 +137,7 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor,
         replica,
         locks,
         started: None,
-    })
+    }))
 }
 
 fn engine_config(settings: &Settings) -> EngineConfig {

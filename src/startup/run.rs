@@ -360,7 +360,7 @@ fn spawn_core(
     placement.spawn(resources.core, move || async move {
         // The `running` guard is dropped when the core ends, even if its executor fails to start.
         let _running = running;
-        run_core(resources, shared, started).await
+        Box::pin(run_core(resources, shared, started)).await
     })
 }
 

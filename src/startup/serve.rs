@@ -441,7 +441,7 @@ fn open_core_io(
     core: usize,
     port: ChannelPort,
     shared: &NodeContext,
-) -> Result<(Reactor, Vec<TcpListener>, DnsSockets), String> {
+) -> Result<(Box<Reactor>, Vec<TcpListener>, DnsSockets), String> {
     let parts = core::CoreInputs {
         core,
         tables: Arc::clone(&shared.tables),

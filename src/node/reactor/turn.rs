@@ -59,11 +59,11 @@ impl Reactor {
 
     /// Spawns the event loop, which runs until the node stops. Spawning here compiles the future in
     /// this optimized crate instead of in the caller's.
-    pub fn spawn(self) -> Task<()> {
+    pub fn spawn(self: Box<Self>) -> Task<()> {
         executor::spawn(self.run())
     }
 
-    async fn run(mut self) {
+    async fn run(mut self: Box<Self>) {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
         while !self.advance_shutdown() {
             let started_ns = self.core_state.clock.precise_ns();
