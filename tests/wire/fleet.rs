@@ -138,7 +138,7 @@ fn service_stops_growing_while_its_list_still_fits_in_memory() {
 #[test]
 fn clean_stop_saves_every_instance_of_a_growing_fleet_compactly() {
     const INTERFACES: usize = 400;
-    let mut server = Server::start();
+    let mut server = Server::start_with(&["-D", "nacre.stop.drain-ms=0"]);
     let provider = client(&server);
     register_fleet(&provider, INTERFACES);
     provider.deregister(&interface(0), &providers(0)[0]).unwrap();

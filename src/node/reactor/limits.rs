@@ -80,6 +80,9 @@ pub const PUSHES_PER_SUBMIT: usize = 64;
 /// Maximum messages from other cores per event-loop iteration, so that sockets are not starved.
 pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 
+/// The last write of the `instances` file may take this long, even with a shorter drain period.
+pub const STOP_SAVE_MS_MIN: u64 = 10_000;
+
 pub const METRICS_INTERVAL_MS: u64 = 100;
 
 /// Added to [`METRICS_INTERVAL_MS`] while the core is idle.

@@ -4,7 +4,7 @@ use super::core_state::CoreState;
 use super::limits::{
     BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, CORE_MESSAGES_PER_TURN_MAX,
     OUTSTANDING_BYTES_MAX, PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT,
-    PUSHES_WITH_PENDING_INPUT, STOP_POLL_MS,
+    PUSHES_WITH_PENDING_INPUT, STOP_POLL_MS, STOP_SAVE_MS_MIN,
 };
 use super::locks::LockService;
 use super::parker::Parker;
@@ -107,6 +107,14 @@ impl Reactor {
                 self.core_state.metrics.inc(parker.nap.map_or(Counter::Sleeps, |_| Counter::Naps));
                 self.core_state.clock.record_sleep(Some(wake_at_ms));
             }
+        }
+
+        if self.replica.is_some() && self.stop.is_shutdown_delayed() {
+            tracing::warn!(
+                target: "nacre::boot::remembered",
+                "stopping before all ephemeral instances are saved; unless the stop was forced, \
+                 raise nacre.stop.drain-ms"
+            );
         }
     }
 
@@ -315,7 +323,9 @@ impl Reactor {
         if over {
             self.core_state.close_all_connections(self.engine.sends());
         }
-        if !over && self.stop.is_shutdown_delayed() {
+
+        let may_wait = waited_ms < self.drain_ms.max(STOP_SAVE_MS_MIN);
+        if may_wait && self.stop.phase() != StopPhase::Now && self.stop.is_shutdown_delayed() {
             return false;
         }
         // Allow an extra second to flush the last bytes to closed connections.
