@@ -62,6 +62,9 @@ pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 /// this time divided by [`USER_FAILURE_MS`] addresses.
 pub const CLIENT_FAILURE_MS: u64 = 60_000;
 
+/// Recent failures that a client may have and still be exempt from the limits.
+pub const KNOWN_CLIENT_FAILURES: u64 = 1;
+
 /// Size of each table of login failures. Colliding keys share a slot.
 pub const FAILURE_SLOTS: usize = 16_384;
 

@@ -2,9 +2,11 @@
 //!
 //! A throttled login is rejected even if its password is correct; otherwise the throttle would not
 //! slow a guesser down. So that guesses do not keep others out, the throttle tells *clients* apart:
-//! a client is one user name at one address. A client without a recent failure of its own
-//! * has a higher limit for the failures of its user, which one guessing address cannot reach;
-//! * is exempt from both limits if it has logged in with the user's current password before.
+//! a client is one user name at one address.
+//! * A client without a recent failure of its own has a higher limit for the failures of its user,
+//!   which one guessing address cannot reach.
+//! * A client that has logged in with the user's current password is exempt from both limits. It
+//!   may have one recent failure, because an outdated replica can share its address.
 //!
 //! Repeating a wrong password is no further guess, and is what a client with an outdated password
 //! does. Repetitions are throttled by themselves, so that they lock out neither their user nor the
@@ -13,8 +15,8 @@
 mod tables;
 
 use super::limits::{
-    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, CLIENT_FAILURE_MS, FAILURE_SLOTS, KNOWN_CLIENTS_MAX,
-    USER_FAILURE_MS, USER_FAILURES, USER_FAILURES_OF_OTHERS,
+    ADDRESS_FAILURE_MS, ADDRESS_FAILURES, CLIENT_FAILURE_MS, FAILURE_SLOTS, KNOWN_CLIENT_FAILURES,
+    KNOWN_CLIENTS_MAX, USER_FAILURE_MS, USER_FAILURES, USER_FAILURES_OF_OTHERS,
 };
 use ahash::RandomState;
 use nacre_shards::auth::Fingerprint;
@@ -41,8 +43,7 @@ pub(crate) struct LoginThrottle {
     addresses: Failures<ADDRESS_FAILURE_MS>,
     /// Failures by [`Guess`].
     repetitions: Failures<USER_FAILURE_MS>,
-    /// Until when each client's last failure is recent.
-    failed_clients: Deadlines,
+    clients: Failures<CLIENT_FAILURE_MS>,
     known_clients: KeySet<KNOWN_CLIENTS_MAX>,
     /// Guesses that were counted against their user and address. LDAP may still accept one.
     counted_guesses: KeySet<FAILURE_SLOTS>,
@@ -63,12 +64,12 @@ impl LoginThrottle {
     }
 
     pub fn allows(&self, keys: ClientKeys, now_ms: u64) -> bool {
-        let has_failed = self.failed_clients.remaining_ms(keys.client, now_ms) > 0;
-        if !has_failed && self.known_clients.contains(keys.client) {
+        let failures = self.clients.count(keys.client, now_ms);
+        if failures <= KNOWN_CLIENT_FAILURES && self.known_clients.contains(keys.client) {
             return true;
         }
 
-        let user_limit = if has_failed { USER_FAILURES } else { USER_FAILURES_OF_OTHERS };
+        let user_limit = if failures > 0 { USER_FAILURES } else { USER_FAILURES_OF_OTHERS };
         self.users.count(keys.user, now_ms) < user_limit
             && self.addresses.count(keys.address, now_ms) < ADDRESS_FAILURES
     }
@@ -78,7 +79,7 @@ impl LoginThrottle {
     }
 
     pub fn record_failure(&self, keys: ClientKeys, now_ms: u64) {
-        self.failed_clients.extend_to(keys.client, now_ms + CLIENT_FAILURE_MS);
+        self.clients.add(keys.client, KNOWN_CLIENT_FAILURES, now_ms);
         self.users.add(keys.user, USER_FAILURES_OF_OTHERS, now_ms);
         self.addresses.add(keys.address, ADDRESS_FAILURES, now_ms);
     }
@@ -186,7 +187,9 @@ mod tests {
         assert!(throttle.allows(known, 59_900));
 
         throttle.record_failure(known, 59_900);
-        assert!(!throttle.allows(known, 59_900), "one failure ends the exemption");
+        assert!(throttle.allows(known, 59_900), "after one outdated password");
+        throttle.record_failure(known, 59_900);
+        assert!(!throttle.allows(known, 59_900), "a second failure ends the exemption");
     }
 
     #[test]
