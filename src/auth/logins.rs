@@ -108,8 +108,13 @@ impl Logins {
         self.throttle.record_wrong_guess(attempt.guess(), attempt.client, now_ms);
     }
 
-    /// Records a login that was rejected although its password may be correct.
+    /// Records a login that was rejected without a comparison, unless its password is known to be
+    /// wrong. Waiting would not help that client.
     pub fn record_rejection(&self, attempt: &Attempt, now_ms: u64) {
+        if !self.throttle.allows_guess(attempt.guess(), now_ms) {
+            return;
+        }
+
         self.rejected_addresses.extend_to(attempt.client.address, now_ms + LOGIN_NOTICE_MS);
     }
 

@@ -106,8 +106,17 @@ fn sdk_without_a_token_is_told_that_its_login_was_throttled() {
         || call_json(&client, "ConfigQueryRequest", &json!({"dataId": "d", "group": "G"}), &[]);
     assert_eq!(query()["message"], UNKNOWN_USER);
 
-    until("a login is throttled", || {
-        auth.send("POST", LOGIN, "username=app0&password=outdated", "").text().contains(THROTTLED)
+    let is_throttled = |password: &str| {
+        let form = format!("username=app0&password={password}");
+        auth.send("POST", LOGIN, &form, "").text().contains(THROTTLED)
+    };
+    until("an outdated password is throttled", || is_throttled("outdated"));
+    assert_eq!(query()["message"], UNKNOWN_USER, "waiting would not help");
+
+    let mut number = 0;
+    until("a new password is throttled", || {
+        number += 1;
+        is_throttled(&format!("guess{number}"))
     });
 
     let denied = query();
