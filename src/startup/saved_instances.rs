@@ -89,7 +89,7 @@ impl SavedInstances {
                 return false;
             }
         };
-        let mut batches = saved.batches().peekable();
+        let mut batches = saved.into_batches().peekable();
         if batches.peek().is_none() {
             return false;
         }

@@ -122,11 +122,12 @@ pub fn compact_items(items: &Items) -> Items {
 
 /// The publications that items put or remove.
 #[derive(Debug)]
-pub struct PublicationKeys<'a>(HashSet<&'a [u8]>);
+pub struct PublicationKeys(HashSet<Box<[u8]>>);
 
-impl<'a> PublicationKeys<'a> {
-    pub fn new(items: &'a Items) -> Self {
-        Self(items.iter().filter_map(|(_, item)| Some(parse_publication_key(item)?.0)).collect())
+impl PublicationKeys {
+    pub fn new(items: &Items) -> Self {
+        let keys = items.iter().filter_map(|(_, item)| parse_publication_key(item));
+        Self(keys.map(|(key, _)| key.into()).collect())
     }
 
     /// Whether `item` is about one of these publications.

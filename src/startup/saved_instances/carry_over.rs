@@ -23,7 +23,7 @@ pub fn carry_over<E>(
 
     let saved = store_cipher(data, kms).and_then(|cipher| file::read(&path, &cipher));
     let mut report = replace_store()?;
-    if let Err(error) = saved.and_then(|saved| write(data, kms, &saved)) {
+    if let Err(error) = saved.and_then(|saved| write(data, kms, saved)) {
         report += &format!(
             "warning: failed to keep the ephemeral instances ({error}); this node lists them when \
              their clients have registered again\n"
@@ -44,8 +44,8 @@ fn store_cipher(data: &Path, configured: Option<&Kms>) -> io::Result<SmallFileCi
     Ok(SmallFileCipher::new(Some(kms.unwrap_key(envelope)?.key)))
 }
 
-fn write(data: &Path, kms: Option<&Kms>, saved: &SavedFile) -> io::Result<()> {
-    let mut batches = saved.batches().peekable();
+fn write(data: &Path, kms: Option<&Kms>, saved: SavedFile) -> io::Result<()> {
+    let mut batches = saved.into_batches().peekable();
     if batches.peek().is_none() {
         return Ok(());
     }

@@ -1,14 +1,14 @@
 //! The format of the `instances` file (`formats.md`): a header, then checksummed chunks of
 //! replication items. All functions block.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use nacre_node::cluster::compression;
 use nacre_runtime::file::{FILE_MODE, write_atomic};
 use nacre_shards::distro::item::{self, Items};
 use nacre_shards::owner::unsaved::{self, PublicationKeys};
 use nacre_storage::at_rest::SmallFileCipher;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
@@ -27,7 +27,7 @@ const COMPRESSED_FROM_BYTES: u64 = 1 << 20;
 /// Maximum size of a compressed chunk's items. A larger chunk is stored as it is.
 const UNCOMPRESSED_BYTES_MAX: usize = 1 << 30;
 
-/// The number of uncompressed publications that [`SavedFile::batches`] returns at once.
+/// The number of uncompressed publications that [`SavedFile::into_batches`] returns at once.
 const BATCH_ITEMS: usize = 2_048;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,10 +86,13 @@ pub struct SavedFile {
 
 impl SavedFile {
     /// The latest item of each publication that was not removed, in batches that are not empty.
-    pub fn batches(&self) -> impl Iterator<Item = Items> {
+    ///
+    /// Each part of the file is freed once it has been returned. The uncompressed part comes first,
+    /// so that it is not in memory together with all instances.
+    pub fn into_batches(self) -> impl Iterator<Item = Items> {
         let changed = PublicationKeys::new(&self.rest);
-        let unchanged = self.snapshot.iter().filter_map(move |payload| {
-            let mut packed = compression::decompress(payload.clone(), UNCOMPRESSED_BYTES_MAX)?;
+        let unchanged = self.snapshot.into_iter().filter_map(move |payload| {
+            let mut packed = compression::decompress(payload, UNCOMPRESSED_BYTES_MAX)?;
             let mut items = item::unpack(&mut packed)?;
             items.retain(|(_, item)| !changed.covers(item));
             Some(items)
@@ -97,16 +100,16 @@ impl SavedFile {
 
         let mut latest = unsaved::compact_items(&self.rest).into_iter();
         let rest = std::iter::repeat_with(move || latest.by_ref().take(BATCH_ITEMS).collect());
-        unchanged.filter(|it| !it.is_empty()).chain(rest.take_while(|it: &Items| !it.is_empty()))
+        rest.take_while(|it: &Items| !it.is_empty()).chain(unchanged.filter(|it| !it.is_empty()))
     }
 }
 
 /// Reads the file, up to the first damaged chunk.
 pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<SavedFile> {
-    let file = fs::read(path)?;
-    let (length, payloads) = (file.len(), parse_chunks(file)?);
+    let payloads = read_chunks(path)?;
+    let length = fs::metadata(path)?.len() as usize;
     let valid: usize = payloads.iter().map(|payload| FRAME_BYTES + payload.len()).sum();
-    if let ignored_bytes @ 1.. = length - HEADER.len() - valid {
+    if let ignored_bytes @ 1.. = length.saturating_sub(HEADER.len() + valid) {
         tracing::warn!(
             target: "nacre::boot::remembered",
             path = %path.display(),
@@ -115,7 +118,7 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<SavedFile> {
         );
     }
 
-    let open = |payload: Bytes| cipher.open(NAME, payload.into()).map(Bytes::from);
+    let open = |payload| cipher.open(NAME, payload).map(Bytes::from);
     let mut snapshot = payloads.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
     let last_compressed = snapshot.iter().rposition(|it| compression::is_compressed(it));
     let rest = snapshot.split_off(last_compressed.map_or(0, |at| at + 1));
@@ -127,14 +130,13 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<SavedFile> {
 pub fn encrypt_plaintext_file(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
-    let Ok(plain) = fs::read(&path).and_then(parse_chunks) else { return Ok(()) };
+    let Ok(plain) = read_chunks(&path) else { return Ok(()) };
     if !plain.iter().any(|payload| cipher.needs_encryption(payload)) {
         return Ok(());
     }
     let mut file = HEADER.to_vec();
     for payload in plain {
         let is_plain = cipher.needs_encryption(&payload);
-        let payload = Vec::from(payload);
         file.extend(encode_chunk(&if is_plain { cipher.seal(NAME, payload)? } else { payload }));
     }
     write_atomic(&path, &file)
@@ -146,23 +148,38 @@ fn encode_chunk(payload: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the chunks' payloads, up to the first chunk that is incomplete or corrupt.
-fn parse_chunks(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
-    let mut bytes = Bytes::from(bytes);
-    if !bytes.starts_with(HEADER) {
+fn read_chunks(path: &Path) -> io::Result<Vec<Vec<u8>>> {
+    let file = File::open(path)?;
+    let file_bytes = file.metadata()?.len();
+    let mut reader = BufReader::new(file).take(file_bytes);
+
+    let mut header = Vec::new();
+    reader.by_ref().take(HEADER.len() as u64).read_to_end(&mut header)?;
+    if header != HEADER {
         return Err(io::Error::other("unsupported version, or not an instances file"));
     }
-    bytes.advance(HEADER.len());
+
     let mut payloads = Vec::new();
-    while let (Ok(length), Ok(checksum)) = (bytes.try_get_u32_le(), bytes.try_get_u32_le()) {
+    while reader.limit() >= FRAME_BYTES as u64 {
+        let length = read_u32(&mut reader)?;
+        let checksum = read_u32(&mut reader)?;
         // A power loss can leave zeros, which would pass as empty chunks.
-        if length == 0 || length as usize > bytes.len() {
+        if length == 0 || u64::from(length) > reader.limit() {
             break;
         }
-        let payload = bytes.split_to(length as usize);
+
+        let mut payload = vec![0; length as usize];
+        reader.read_exact(&mut payload)?;
         if crc32c::crc32c(&payload) != checksum {
             break;
         }
         payloads.push(payload);
     }
     Ok(payloads)
+}
+
+fn read_u32(reader: &mut impl Read) -> io::Result<u32> {
+    let mut bytes = [0; 4];
+    reader.read_exact(&mut bytes)?;
+    Ok(u32::from_le_bytes(bytes))
 }
