@@ -400,6 +400,7 @@ fn is_intended_as_setting(name: &str) -> bool {
         && !name.starts_with("NACRE_PORT")
         && !name.starts_with("NACRE_SERVICE_")
         && !name.starts_with("NACRE_TEST_")
+        && !name.starts_with("NACRE_LOADGEN_")
         && name != image::HOME
         && !nacre_remote::variable::ALL.contains(&name)
         && !TEST_VARIABLES.contains(&name);
@@ -503,6 +504,7 @@ mod tests {
                 ("NACRE_CORS", "0"),
                 ("NACRE_SERVICE_HOST", "x"),
                 ("NACRE_BIN", "target/debug/nacre"),
+                ("NACRE_LOADGEN_PASSWORD", "secret"),
                 ("NACRE_CONSOLE", "required"),
                 ("NACOS_AUTH_ENABLED", "true"),
                 ("NACOS_CONFIG_RETENTION_DAY", "3"),
