@@ -26,6 +26,7 @@ pub(super) struct Rollout<'a> {
     /// `None` if a new process does not log in.
     password: Option<&'a str>,
     nodes: Vec<SocketAddr>,
+    allows_disconnects: bool,
     logins: Vec<(usize, Login)>,
     replaced: u64,
     skipped: u64,
@@ -48,6 +49,7 @@ impl<'a> Rollout<'a> {
             schedule: Schedule::new(Duration::ZERO, 0, 0),
             password: plan.password_for(target).filter(|_| plan.logins != LoginMode::PerUser),
             nodes: target.http_addresses(),
+            allows_disconnects: plan.allows_disconnects,
             logins: Vec::new(),
             replaced: 0,
             skipped: 0,
@@ -80,6 +82,11 @@ impl<'a> Rollout<'a> {
             let (process, login) = self.logins.remove(at);
             match login.join().expect("a login does not panic") {
                 Ok(token) => connections.tokens[process] = token,
+                // A load balancer may have chosen the node that is restarting.
+                Err(_) if self.allows_disconnects => {
+                    self.count(false);
+                    continue;
+                }
                 Err(error) => connections.record_rejection(error.to_string()),
             }
             self.count(connections.replace_process(process, drive));
@@ -116,7 +123,7 @@ impl<'a> Rollout<'a> {
         report.add_count("restarts", self.replaced, "processes replaced");
         if self.skipped > 0 {
             let skipped = self.skipped;
-            report.add_note(format!("{skipped} deployments skipped: disconnects or slow logins"));
+            report.add_note(format!("{skipped} deployments skipped: no connection or no login"));
         }
     }
 }
