@@ -84,7 +84,11 @@ fn start_fleet(
     if is_complete {
         report.add_figure("startup_s", seconds, "fleet started in", format!("{seconds:.1} s"));
         end.report_cpu_per_item(&start, "process", plan.shape.process_count() as u64, report);
-        plan.ready_file.iter().try_for_each(|path| fs::write(path, ""))?;
+        if let Some(path) = &plan.ready_file {
+            fs::write(path, "").map_err(|error| {
+                io::Error::other(format!("failed to create {}: {error}", path.display()))
+            })?;
+        }
     } else if !interrupt::is_interrupted() {
         report.fail("some processes had wrong lists or configs after the start".to_owned());
     }
