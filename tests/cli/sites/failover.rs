@@ -116,6 +116,19 @@ fn the_check_names_mistakes_at_the_importer() {
 }
 
 #[test]
+fn a_deleted_mirror_can_be_created_again_immediately() {
+    let drill = Drill::start();
+
+    for _ in 0..5 {
+        until("the instance is mirrored", || {
+            !drill.beijing.ports("shanghai-prod", "orders").is_empty()
+        });
+        drill.beijing.cli.ok("site unmirror shanghai-prod --force");
+        drill.beijing.cli.ok("site mirror shanghai/prod --to prod");
+    }
+}
+
+#[test]
 fn the_check_covers_queries_and_local_instances_that_stay_listed() {
     let (_shanghai, beijing) = start_pair();
     let service = "namespaceId=prod&serviceName=orders";

@@ -23,6 +23,12 @@ use nacre_shards::validate::read::check_ready;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a new mirror waits for the instances of a deleted one to be removed.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 type JsonResult = Result<Value, CallError>;
 
@@ -155,15 +161,30 @@ pub async fn delete_site(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_sharing_command(api, edit_command(&SiteEdit::DeleteSite { name })).await
 }
 
+/// Returns false if a namespace keeps its instances or configs. Clients can use a namespace that
+/// was never created, and the instances of a deleted mirror are removed in the background.
+async fn wait_until_unused(api: &Api, namespace: &str) -> bool {
+    let deadline = executor::now() + REMOVAL_TIMEOUT;
+    loop {
+        let usage = api.tables.budget().usage().get(namespace);
+        if usage.instances <= 0 && usage.configs <= 0 {
+            return true;
+        }
+        if executor::now() >= deadline {
+            return false;
+        }
+
+        executor::sleep(REMOVAL_POLL_INTERVAL).await;
+    }
+}
+
 /// Returns a new mirror with the default options, if its origin exports something to it.
 async fn new_mirror(api: &Api, namespace: &str, body: &MirrorRequest) -> Result<Mirror, CallError> {
     let all = Arc::clone(&api.tables.sharing().rules().sites);
     let unknown = || names::describe_unknown("site", &body.site, all.sites.keys().map(|it| &**it));
     let site = all.sites.get(&body.site).ok_or_else(|| not_found(unknown()))?;
 
-    // Clients can use a namespace that was never created.
-    let usage = api.tables.budget().usage().get(namespace);
-    if usage.instances > 0 || usage.configs > 0 {
+    if !wait_until_unused(api, namespace).await {
         let text = format!("namespace {namespace} is in use: a mirror needs a new namespace");
         return Err(conflict(text));
     }
