@@ -3,6 +3,7 @@
 //! Cargo sets `CARGO_BIN_EXE_nacre` and `CARGO_TARGET_TMPDIR` only for test targets, so this
 //! library derives both from the path of the test executable.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 pub fn repository() -> &'static Path {
@@ -15,8 +16,17 @@ pub fn profile_dir() -> PathBuf {
     executable.ancestors().nth(2).expect("an executable in <profile>/deps").to_owned()
 }
 
+/// `target/tmp`, or a directory of the system if that path is too long for a Unix socket below it.
 pub fn temp_dir() -> PathBuf {
-    let directory = profile_dir().with_file_name("tmp");
+    const PATH_BYTES_MAX: usize = 72;
+
+    let mut directory = profile_dir().with_file_name("tmp");
+    if directory.as_os_str().len() > PATH_BYTES_MAX {
+        let mut hasher = DefaultHasher::new();
+        directory.hash(&mut hasher);
+        directory = std::env::temp_dir().join(format!("nacre-{:x}", hasher.finish()));
+    }
+
     std::fs::create_dir_all(&directory).expect("create the temporary directory");
     directory
 }
