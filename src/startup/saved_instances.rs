@@ -14,6 +14,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, with_timeout};
+use nacre_runtime::process::memory;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::retention::{ClusterState, PurgeTimer};
@@ -111,6 +112,9 @@ impl SavedInstances {
                     .await;
                 }
             }
+
+            // The file's chunks belong to the heap of the thread that has read them.
+            run_blocking(memory::release_free_pages).await;
         }
         true
     }
