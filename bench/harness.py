@@ -86,6 +86,8 @@ class Setup:
     nodes: int = 1
     # Unless 0, the bandwidth from a single node to the generator. Needs a network namespace.
     link_mbit_per_s: int = 0
+    # Further options of the generator, for a table whose columns differ in their load.
+    options: str = ""
 
     def ports(self) -> list[int]:
         """The HTTP port of each node."""
@@ -346,10 +348,11 @@ def read_result(out: Path) -> Figures:
     return dict(result["figures"])
 
 
-def metric(name: str) -> float:
-    """The sum of the series of one of nacre's metrics, on the first node."""
-    text = http(PORT, "/nacos/actuator/prometheus").decode()
-    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", text, re.MULTILINE)))
+def metric(name: str, port: int = PORT, label: str = "") -> float:
+    """The sum of the series of one of nacre's metrics that have `label`, on one node."""
+    text = http(port, "/nacos/actuator/prometheus").decode()
+    series = re.findall(rf"^{name}({{.*}})? (\S+)$", text, re.MULTILINE)
+    return sum(float(value) for labels, value in series if label in labels)
 
 
 def wait_for_instances(count: int, generator: subprocess.Popen[str]) -> None:
@@ -366,9 +369,13 @@ class Server:
     """A running server or cluster. CPU time and memory are sums over its nodes."""
 
     setup: Setup
-    pids: list[int]
+    processes: list[subprocess.Popen[bytes]]
     data: Path
     binaries: Path
+
+    @property
+    def pids(self) -> list[int]:
+        return [process.pid for process in self.processes]
 
     def memory_bytes(self, field: str) -> int:
         return sum(self.node_memory_bytes(field))
@@ -438,10 +445,14 @@ class Server:
                 nodes += f",{nodes}"
             options += [f"--target={self.setup.product}={nodes}"]
             options += [f"--threads={len(cpus)}"]
-        options += [f"--username={USER}"] if self.setup.permissions else []
+        options += self.setup.options.split()
+        # The scenario `company` creates its own users, as the administrator.
+        user = "nacos" if arguments[0] == "company" else USER
+        options += [f"--username={user}"] if self.setup.permissions else []
         options += [f"--tls={self.data}/tls/authority.pem"] if self.setup.has_tls() else []
         command = [*taskset(cpus), str(self.binaries / "nacre-loadgen"), *arguments, *options]
         environment = os.environ | {"NACRE_LOADGEN_PASSWORD": PASSWORD}
+        environment["NACRE_LOADGEN_USER_PASSWORD"] = PASSWORD
         rate = self.setup.link_mbit_per_s
         with (
             limited_link(rate) if rate else nullcontext(list[str]()) as behind_link,
@@ -612,6 +623,18 @@ class Server:
         return figures
 
 
+def stop_node(process: subprocess.Popen[bytes], port: int) -> None:
+    process.kill()
+    process.wait()
+    if process.stdin:
+        process.stdin.close()
+
+    # The kernel releases the sockets of an io_uring after its process has ended.
+    end = time.monotonic() + 5
+    while (is_listening(port) or is_listening(port + GRPC_OFFSET)) and time.monotonic() < end:
+        time.sleep(0.02)
+
+
 @contextmanager
 def running_node(
     setup: Setup, binaries: Path, data: Path, port: int, output: TextIO
@@ -638,12 +661,7 @@ def running_node(
             move_jit(process, setup.generator_cpus())
         yield process
     finally:
-        process.kill()
-        process.communicate()
-        # The kernel releases the sockets of an io_uring after its process has ended.
-        end = time.monotonic() + 5
-        while (is_listening(port) or is_listening(port + GRPC_OFFSET)) and time.monotonic() < end:
-            time.sleep(0.02)
+        stop_node(process, port)
 
 
 @contextmanager
@@ -691,4 +709,4 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
             # Within a second, nacre starts to check the new administrator for well-known
             # passwords. `Server.run` waits until that check has ended.
             time.sleep(1.2)
-        yield Server(setup, [node.pid for node in nodes.values()], data / str(PORT), binaries)
+        yield Server(setup, list(nodes.values()), data / str(PORT), binaries)

@@ -1,9 +1,11 @@
 """The tables of bench/figures: a column for each server setup, and rows for each workload."""
 
 import os
+from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
-from harness import CPUS, Setup
+from harness import CPUS, Figures, Server, Setup
 
 # Under the production load, Nacos' CPU use falls for about three minutes as its JVM compiles.
 JVM_WARMUP_SECONDS = 210
@@ -33,6 +35,13 @@ class Workload:
     # The time before the measurement, if the scenario has one; and that for a cold JVM.
     warmup: str = ""
     jvm_warmup: str = ""
+    # A measurement that does more than run the generator with the arguments.
+    measure: Callable[[Server, list[str], Path], Figures] | None = None
+
+    def run(self, server: Server, arguments: str, out: Path) -> Figures:
+        if self.measure:
+            return self.measure(server, arguments.split(), out)
+        return server.run(arguments, out)
 
     def arguments_for(self, setup: Setup, is_warm: bool) -> str:
         """`is_warm`: whether the server has just run this workload."""

@@ -1,0 +1,145 @@
+"""Measurements of bench/figures around the load generator's scenario `company`."""
+
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from harness import (
+    GRPC_OFFSET,
+    PRODUCTS,
+    RUN_SECONDS_MAX,
+    SETTLE_SECONDS,
+    Figures,
+    RunError,
+    Server,
+    metric,
+    read_result,
+    stop_node,
+    wait_for,
+)
+
+UNCHANGING = ["--deploy-rate=0", "--publish-rate=0", "--warmup=0s", "--settle=0s"]
+IDLE_SECONDS = 5
+
+
+@contextmanager
+def holding(server: Server, arguments: list[str], out: Path) -> Iterator[None]:
+    """Holds a fleet whose processes have all registered and subscribed."""
+    ready = out / "ready"
+    ready.unlink(missing_ok=True)
+    options = [*UNCHANGING, f"--hold={RUN_SECONDS_MAX}s", f"--ready-file={ready}"]
+
+    with server.generator([*arguments, *options], out) as generator:
+        while not ready.exists():
+            if generator.poll() is not None:
+                raise RunError("the fleet did not start; see generator.log")
+            time.sleep(0.2)
+        yield
+
+
+@contextmanager
+def restarted(server: Server, out: Path) -> Iterator[Server]:
+    """Restarts the last node, and waits until it is ready.
+
+    The node stops cleanly, so it also has to load a complete `instances` file.
+    """
+    *others, previous = server.processes
+    port = server.setup.ports()[-1]
+    previous.terminate()
+    previous.wait(RUN_SECONDS_MAX)
+    stop_node(previous, port)
+
+    with open(out / "restarted.log", "w") as log:
+        process = subprocess.Popen(previous.args, cwd=server.data, stdout=log, stderr=log)
+
+    try:
+        _, _, ready_path = PRODUCTS[server.setup.product]
+        wait_for(process, port, ready_path, port + GRPC_OFFSET)
+        yield replace(server, processes=[*others, process])
+    finally:
+        stop_node(process, port)
+
+
+def logins(server: Server, arguments: list[str], out: Path) -> Figures:
+    """A login storm on a node that knows the passwords, and on one that has just started."""
+    known = server.generate(arguments, out)
+
+    with restarted(server, out) as started:
+        cold = started.generate([*arguments, "--logins=storm"], out / "cold")
+
+    return known | {f"cold_{name}": value for name, value in cold.items()}
+
+
+def member_restart(server: Server, arguments: list[str], out: Path) -> Figures:
+    """Restarts a member that has no clients, so that it must fetch every instance."""
+    port = server.setup.ports()[-1]
+    peer_setup = replace(server.setup, nodes=server.setup.nodes - 1)
+    peers = replace(server, setup=peer_setup, processes=server.processes[:-1])
+
+    with holding(peers, arguments, out):
+        time.sleep(SETTLE_SECONDS)
+        instances = metric("nacre_instances")
+        steady_bytes = server.node_memory_bytes("VmRSS")[-1]
+        cpu_before = peers.cpu_seconds()
+
+        with restarted(server, out) as cluster:
+            cpu_seconds = cluster.cpu_seconds() - cpu_before
+            # The metrics follow within a second.
+            time.sleep(1)
+            if (found := metric("nacre_instances", port)) < instances:
+                raise RunError(f"the member is ready with {found:.0f} of {instances:.0f} instances")
+            received = metric("nacre_distro_bytes_total", port, 'direction="received"')
+            peak_bytes = cluster.node_memory_bytes("VmHWM")[-1]
+
+    return {
+        "received_bytes": received,
+        "cpu_us_per_instance": cpu_seconds * 1e6 / instances,
+        "steady_bytes": steady_bytes,
+        "peak_ratio": peak_bytes / steady_bytes,
+    }
+
+
+def compressions(server: Server, arguments: list[str], out: Path) -> Figures:
+    """Nothing changes after the registrations, so each list is sent in one version."""
+    figures = server.generate([*arguments, *UNCHANGING, "--hold=2s"], out)
+    count = metric("nacre_gzip_compressions_total")
+    return {"compressions_per_list": count / figures["subscribed_services"]}
+
+
+def sleep_count(pid: int) -> int:
+    statuses = "".join(it.read_text() for it in Path(f"/proc/{pid}/task").glob("*/status"))
+    return sum(map(int, re.findall(r"\nvoluntary_ctxt_switches:\s*(\d+)", statuses)))
+
+
+def shard_costs(server: Server, arguments: list[str], out: Path) -> Figures:
+    """The wake-ups of a node without clients, and its memory with a small fleet."""
+    time.sleep(IDLE_SECONDS)
+    before = sleep_count(server.pids[0])
+    time.sleep(IDLE_SECONDS)
+    wakeups = sleep_count(server.pids[0]) - before
+
+    with holding(server, arguments, out):
+        time.sleep(SETTLE_SECONDS)
+        anonymous_bytes = server.memory_bytes("RssAnon")
+
+    return {"wakeups_per_s": wakeups / IDLE_SECONDS, "anonymous_bytes": anonymous_bytes}
+
+
+def budget_use(server: Server, arguments: list[str], out: Path) -> Figures:
+    """The highest use of the memory budget during a run. Any rejection fails the run."""
+    share = 0.0
+    with server.generator(arguments, out) as generator:
+        while generator.poll() is None:
+            used = metric("nacre_memory_used_bytes") / metric("nacre_memory_state_limit_bytes")
+            share = max(share, used)
+            time.sleep(0.5)
+
+    if rejections := metric("nacre_memory_rejected_total"):
+        raise RunError(f"the memory budget rejected {rejections:.0f} requests")
+
+    limit_bytes = metric("nacre_memory_limit_bytes")
+    return read_result(out) | {"budget_share": share, "limit_bytes": limit_bytes}
