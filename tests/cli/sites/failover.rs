@@ -120,11 +120,11 @@ fn a_deleted_mirror_can_be_created_again_immediately() {
     let drill = Drill::start();
 
     for _ in 0..5 {
-        until("the instance is mirrored", || {
-            !drill.beijing.ports("shanghai-prod", "orders").is_empty()
-        });
+        assert!(!drill.beijing.ports("shanghai-prod", "orders").is_empty());
+
         drill.beijing.cli.ok("site unmirror shanghai-prod --force");
-        drill.beijing.cli.ok("site mirror shanghai/prod --to prod");
+        drill.beijing.cli.ok("site mirror shanghai/prod --to prod --rename-cluster sh=bj");
+        drill.expect("");
     }
 }
 
