@@ -36,6 +36,8 @@ pub struct Group {
     expected: u32,
     /// The highest value of `expected`.
     pub peak: u32,
+    /// The same, less the losses that maintenance explains or a person has accepted.
+    expected_without_stops: u32,
     /// As in [`Baseline`].
     listed: u32,
     /// Whether a node failure may explain the missing applications.
@@ -71,7 +73,8 @@ impl Group {
     }
 
     pub fn baseline(&self, subject: u64, selection: &Selection) -> Baseline {
-        let selected = self.expected.max(self.count(|at, it| it.is_up() && selection.contains(at)));
+        let running = self.count(|at, it| it.is_up() && selection.contains(at));
+        let selected = running.max(self.expected + self.unexcused_stops());
         Baseline { subject, selected, total: self.initial_size, listed: self.listed }
     }
 
@@ -131,6 +134,7 @@ impl Group {
         self.expected = self.expected.max(self.selected_up());
         self.settle_unreplaced(round);
         self.peak = self.peak.max(self.expected);
+        self.expected_without_stops = self.expected_without_stops.max(self.expected);
         self.departures_ms.retain(|at_ms| round.now_ms < at_ms + round.bake_ms);
         if self.missing() == 0 && !round.may_reconnect {
             self.listed = listed;
@@ -162,6 +166,7 @@ impl Group {
             if member.is_selected {
                 self.departures_ms.push(round.now_ms);
                 self.expected = self.expected.saturating_sub(1);
+                self.expected_without_stops = self.expected_without_stops.saturating_sub(1);
                 if self.expected == 0 {
                     // The group starts over, as one that no stage has reached yet.
                     self.served_ms = None;
@@ -317,10 +322,23 @@ impl Group {
         }
     }
 
+    /// The selected applications that have stopped without a replacement, if they are the majority.
+    /// One that deregisters on SIGTERM looks the same after a failed probe as in a scale-down.
+    fn unexcused_stops(&self) -> u32 {
+        let shortfall = self.full_size().saturating_sub(self.members.len() as u32);
+        let stopped = self.expected_without_stops.saturating_sub(self.expected).min(shortfall);
+
+        let is_majority = stopped > self.expected.max(1);
+        // A modest scale-down may take most of a small stage, but then it also takes others.
+        let may_be_chance = self.excess_stops <= 1 && 2 * shortfall <= self.full_size();
+
+        if is_majority && !may_be_chance && !self.is_config { stopped } else { 0 }
+    }
+
     /// How many selected applications must be up. A service cannot pass with none.
     pub fn required(&self) -> u32 {
         let needs_one = !self.is_config && self.initial_size > 0 && self.served_ms.is_some();
-        self.expected.max(needs_one.into())
+        (self.expected + self.unexcused_stops()).max(needs_one.into())
     }
 
     pub fn missing(&self) -> u32 {
@@ -409,6 +427,7 @@ impl Group {
         self.members.retain(|_, member| member.is_up());
         self.unreplaced.clear();
         self.expected = 0;
+        self.expected_without_stops = 0;
         self.served_ms = None;
     }
 }

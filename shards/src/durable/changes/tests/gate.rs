@@ -394,6 +394,71 @@ fn drained_applications_that_are_not_replaced_have_failed() {
 }
 
 #[test]
+fn stage_waits_while_most_selected_applications_have_stopped() {
+    for has_hook in [false, true] {
+        for (count, stops) in [(3, 2), (6, 4), (8, 7), (200, 101)] {
+            let mut fleet = baking(count);
+            fleet.style.has_hook = has_hook;
+            fleet.stop(stops, true);
+            fleet.run(100);
+            assert_eq!(fleet.state(), paused(Reason::InstancesLost));
+            assert!(fleet.blocker().contains(&format!("({stops}/{count})")), "{}", fleet.blocker());
+
+            fleet.elect_leader();
+            fleet.run(60);
+            assert_eq!(fleet.state(), paused(Reason::InstancesLost));
+
+            fleet.start(stops, "orders", Reaction::Works);
+            assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
+        }
+    }
+}
+
+#[test]
+fn scale_down_by_half_only_delays_the_stage() {
+    for count in [2, 12] {
+        let mut fleet = baking(count);
+        fleet.stop(count / 2, true);
+        assert_eq!(fleet.finish(), COMPLETED);
+    }
+}
+
+#[test]
+fn modest_scale_down_may_take_most_of_a_small_stage() {
+    let mut fleet = Fleet::new(plan(&[(0, 25), (0, 100)], 30));
+    fleet.start(12, "orders", Reaction::Works);
+    fleet.run(10);
+    fleet.apps.sort_by_key(|app| app.reached_at.is_none());
+    fleet.apps.rotate_left(1);
+
+    fleet.stop(4, true);
+    assert_eq!((fleet.reached(), fleet.finish()), (1, COMPLETED));
+}
+
+#[test]
+fn advance_accepts_a_scale_down_of_most_selected_applications() {
+    let mut fleet = Fleet::new(plan(&[(8, 0), (0, 100)], 30));
+    fleet.start(9, "orders", Reaction::Works);
+    fleet.run(10);
+    fleet.apps.sort_by_key(|app| app.reached_at.is_none());
+    fleet.stop(7, true);
+    assert_eq!((fleet.finish(), fleet.reached()), (paused(Reason::InstancesLost), 1));
+
+    fleet.act(ChangeAction::Advance);
+    assert_eq!(fleet.finish(), COMPLETED);
+}
+
+#[test]
+fn graceful_crash_loop_with_a_slow_start_is_rolled_back() {
+    let mut fleet = Fleet::new(plan(&[(0, 100)], 20));
+    fleet.style.has_hook = true;
+    fleet.style.loops_gracefully = true;
+    fleet.start(2, "orders", Reaction::Works);
+    fleet.start(4, "orders", Reaction::Loops { up: 8, down: 40 });
+    assert_eq!(fleet.finish(), ROLLED_BACK);
+}
+
+#[test]
 fn hook_does_not_let_a_deadly_change_reach_another_application() {
     let mut fleet = orders(10, Reaction::Exits);
     fleet.style.has_hook = true;
