@@ -7,6 +7,7 @@ import java.net.InetSocketAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.util.Properties;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
@@ -57,25 +58,33 @@ public class Clients {
     static void provider() throws Exception {
         ServerSocket calls = new ServerSocket(PORT);
         ServerSocket probes = new ServerSocket();
+        AtomicBoolean deregisters = new AtomicBoolean();
         AbstractListener listener = new AbstractListener() {
             @Override
             public void receiveConfigInfo(String content) {
                 if (content != null && content.contains("<" + IP + ">")) {
+                    deregisters.set(content.contains("deregister"));
                     attempt("hang", probes::close);
                 }
             }
         };
 
-        // Like a hung application, it exits without the SDK's shutdown, and does not deregister.
-        Runtime.getRuntime().addShutdownHook(new Thread(() -> Runtime.getRuntime().halt(0)));
-
         ConfigService configs = NacosFactory.createConfigService(settings());
         listener.receiveConfigInfo(configs.getConfigAndSignListener("orders", GROUP, 10_000, listener));
         if (probes.isClosed()) {
-            System.exit(1);
+            Runtime.getRuntime().halt(1);
         }
 
-        naming().registerInstance("orders", IP, PORT);
+        // On SIGTERM it deregisters as Spring does, or else it vanishes as a hung application does.
+        NamingService naming = naming();
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            if (deregisters.get()) {
+                attempt("deregister", () -> naming.deregisterInstance("orders", IP, PORT));
+            }
+            Runtime.getRuntime().halt(0);
+        }));
+
+        naming.registerInstance("orders", IP, PORT);
         probes.bind(new InetSocketAddress(PROBE_PORT));
         every(200, "probe", () -> probes.accept().close());
 

@@ -232,13 +232,14 @@ def check_hooks_succeeded(namespace):
     assert not events, [(event["lastTimestamp"], event["message"]) for event in events]
 
 
-def liveness(namespace):
+def fail_probes(namespace, on_sigterm, verdicts):
+    """Rolls out a change that fails the liveness probes of two in three providers, and returns it."""
     namespace.install(VALUES | {"replicas": 1})
     namespace.api("cs/config", "POST", content="old", **CONFIG)
     start_providers(namespace, 3)
 
     victims = namespace.pods("app=provider")[:2]
-    content = " ".join(f"<{pod['status']['podIP']}>" for pod in victims)
+    content = on_sigterm + "".join(f"<{pod['status']['podIP']}>" for pod in victims)
     item = CONFIG | {"action": "publish", "baseMd5": hashlib.md5(b"old").hexdigest(), "content": content}
     plan = {"stages": [{"percent": 100, "bakeSeconds": 30}]}
     number = namespace.api("cs/change", "POST", {"items": [item], "plan": plan})["id"]
@@ -247,10 +248,20 @@ def liveness(namespace):
     def read():
         return namespace.api("cs/change", id=number)
 
-    until("the verdict", lambda: read()["state"] in ["completed", "rolled-back"])
-    assert read()["state"] == "rolled-back", read()["events"]
+    until("the verdict", lambda: read()["state"] in verdicts)
     assert "failed liveness probe" in namespace.kubectl("get", "events")
     check_hooks_succeeded(namespace)
+    return read()
+
+
+def liveness(namespace):
+    change = fail_probes(namespace, "vanish", ["completed", "rolled-back"])
+    assert change["state"] == "rolled-back", change["events"]
+
+
+def liveness_graceful(namespace):
+    change = fail_probes(namespace, "deregister", ["completed", "rolled-back", "paused"])
+    assert (change["state"], change["events"][-1]["reason"]) == ("paused", "instances-lost"), change["events"]
 
 
 def deployment(namespace):
@@ -280,7 +291,8 @@ def deployment(namespace):
 SCENARIOS = {
     scenario.__name__.replace("_", "-"): scenario
     for scenario in [
-        scaling, argo, no_volumes, previous_cluster, lifecycle, previous_single, deployment, liveness, refusals
+        scaling, argo, no_volumes, previous_cluster, lifecycle, previous_single, deployment,
+        liveness_graceful, liveness, refusals,
     ]
 }
 
