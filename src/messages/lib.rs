@@ -16,6 +16,7 @@ pub mod enforcement;
 pub mod events;
 pub mod explain;
 pub mod health;
+pub mod keys;
 pub mod limits;
 pub mod lists;
 pub mod locks;
