@@ -1,6 +1,7 @@
 //! Connects the handlers to the controllers, which know neither `Api` nor requests.
 
 use futures_util::future::LocalBoxFuture;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::identity::denial_to_error;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, permissions};
@@ -46,6 +47,10 @@ impl Caller for RequestCaller<'_> {
     fn is_administrator(&self) -> bool {
         let claims = self.input.claims.as_ref();
         claims.is_none_or(|claims| self.api.authenticator.is_administrator(&claims.user))
+    }
+
+    fn is_on_call(&self) -> bool {
+        ReadAccess::new(self.api, self.input).is_on_call()
     }
 
     fn may_read(&self, resource: &Resource<'_>) -> bool {

@@ -12,6 +12,9 @@ pub trait Caller {
 
     fn is_administrator(&self) -> bool;
 
+    /// Whether the user may read the cluster's state, and all clients. Administrators may.
+    fn is_on_call(&self) -> bool;
+
     fn may_read(&self, resource: &Resource<'_>) -> bool;
 
     /// Whether the user may read anything in a namespace.

@@ -12,6 +12,8 @@ pub struct UserSession {
     /// For an administrator, the users with a well-known password.
     pub known_passwords: Vec<String>,
     pub administrator: bool,
+    /// Whether the user may read the cluster's state, clients and traces. Administrators may.
+    pub on_call: bool,
     pub observe_mode: bool,
     /// For an administrator, the namespaces that the observe mode does not enforce yet.
     pub unenforced: Vec<String>,

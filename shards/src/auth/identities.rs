@@ -6,7 +6,7 @@ use super::denial::Denial;
 use super::enforcement::{Enforcement, Observer};
 use super::index::RoleIndex;
 use super::private::{HiddenItems, PrivateResources};
-use super::resource::{Action, Resource, ResourcePattern};
+use super::resource::{Action, ON_CALL, Resource, ResourcePattern};
 use super::subject::Subject;
 use arc_swap::{ArcSwap, Guard};
 use std::collections::BTreeMap;
@@ -329,6 +329,15 @@ impl UserPermissions {
 
     pub fn is_administrator(&self) -> bool {
         self.is_administrator
+    }
+
+    /// Whether the user may read the cluster's state, clients and traces. Administrators may.
+    pub fn is_on_call(&self) -> bool {
+        let mut rows = self.rows.iter().flat_map(|role| role.permissions().iter());
+        self.is_administrator
+            || rows.any(|row| {
+                row.pattern.stored_text() == ON_CALL && row.action.includes(Action::Read)
+            })
     }
 
     pub fn may_read_namespace(&self, namespace: &str) -> bool {

@@ -1,6 +1,7 @@
 //! The resource that a request accesses, and the stored permissions that cover it (`auth.md` 3).
 
 use crate::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC, ServiceKey};
+use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
@@ -39,6 +40,9 @@ pub enum Resource<'a> {
 /// Resources with this prefix are for administrators only, regardless of permissions.
 const CONSOLE_PREFIX: &str = "console/";
 
+/// The resource of the on-call permission. No wildcard covers it, so it must be granted by name.
+pub const ON_CALL: &str = "console/on-call";
+
 const ALL: &str = "*";
 
 impl Resource<'_> {
@@ -50,6 +54,19 @@ impl Resource<'_> {
 
     pub fn is_admin_only(&self) -> bool {
         matches!(self, Resource::Named(name) if name.starts_with(CONSOLE_PREFIX))
+    }
+}
+
+/// Writes the resource in the syntax of permissions.
+impl fmt::Display for Resource<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Resource::Named(name) => f.write_str(name),
+            Resource::Item { namespace, group, kind, name } => {
+                let [namespace, group, name] = with_defaults(namespace, group, name);
+                write!(f, "{namespace}:{group}:{}/{name}", kind.text())
+            }
+        }
     }
 }
 

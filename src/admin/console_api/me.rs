@@ -67,6 +67,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSess
         username: user.map(str::to_owned),
         known_passwords,
         administrator: is_administrator,
+        on_call: granted.as_ref().is_none_or(UserPermissions::is_on_call),
         observe_mode: api.authenticator.policy().observations.is_some(),
         unenforced,
         logins_on: api.authenticator.is_enabled_for(Scope::Console),

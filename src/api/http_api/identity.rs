@@ -3,7 +3,9 @@
 use super::input::Input;
 use super::{Api, CallError, Outcome};
 use super::{client_problems, response};
-pub use crate::denial::denial_to_error;
+pub use crate::denial::{
+    denial_to_error, missing_administrator, missing_on_call, missing_permission,
+};
 use crate::identity_names;
 use nacre_auth::authenticator::Grant;
 use nacre_auth::password::{self, Password};

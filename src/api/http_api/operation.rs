@@ -135,6 +135,8 @@ pub struct Operation {
     pub target: AuthTarget,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
+    /// Whether the on-call permission replaces the read permission on `target`.
+    pub admits_on_call: bool,
     /// Whether applications call the v1 and v2 routes, whatever their compatibility label.
     pub serves_clients: bool,
     /// Whether a request's parameters select an operation of the console on a client route.
@@ -191,6 +193,7 @@ impl Operation {
             requirement: AuthRequirement::Permission,
             target: AuthTarget::Path,
             allows_anonymous: false,
+            admits_on_call: false,
             serves_clients: false,
             is_console_request: |_| false,
             exceeds_target: |_| false,
@@ -227,6 +230,7 @@ impl Operation {
         config() { module: Some(Module::Config), target: AuthTarget::Config }
         serves_clients() { serves_clients: true }
         console_request_if(test: fn(&Input<'_>) -> bool) { is_console_request: test }
+        or_on_call() { admits_on_call: true }
         public() { requirement: AuthRequirement::Nothing }
         authenticated() { requirement: AuthRequirement::Authentication }
         requires(requirement: AuthRequirement) { requirement: requirement }

@@ -52,7 +52,11 @@ pub(super) async fn authorize(
         false => None,
     };
     if let RequiredAuth::Permission(_, action) = required {
-        check(api, input, claims.as_deref(), (action, &target_resource(route, input))).await?;
+        let permission = (action, &target_resource(route, input));
+        match admits_on_call(route, action) && is_on_call(api, claims.as_deref()) {
+            true => check_policy(api, input, claims.as_deref(), permission).await?,
+            false => check(api, input, claims.as_deref(), permission).await?,
+        }
     }
     Ok(claims)
 }
@@ -67,10 +71,27 @@ pub async fn check(
     if let Some(claims) = claims {
         api.authenticator.check_permission(&claims.user, action, resource)?;
     }
+    check_policy(api, input, claims, (action, resource)).await
+}
+
+async fn check_policy(
+    api: &Api,
+    input: &Input<'_>,
+    claims: Option<&Claims>,
+    permission: (Action, &Resource<'_>),
+) -> Result<(), Denial> {
     if api.authenticator.ext_authz().is_some() {
-        Box::pin(api.authenticator.check_policy(claims, (action, resource), origin(input))).await?;
+        Box::pin(api.authenticator.check_policy(claims, permission, origin(input))).await?;
     }
     Ok(())
+}
+
+fn admits_on_call(route: &Route, action: Action) -> bool {
+    route.operation.admits_on_call && action == Action::Read
+}
+
+fn is_on_call(api: &Api, claims: Option<&Claims>) -> bool {
+    claims.is_none_or(|it| api.tables.identities().load().permissions_of(&it.user).is_on_call())
 }
 
 /// The permission that a request needs, if its route declares one.

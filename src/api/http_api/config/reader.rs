@@ -7,17 +7,29 @@ use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind, UserPermissions};
 use nacre_shards::key::ConfigKey;
 
+#[derive(Debug, Clone)]
 pub struct ReadAccess {
     /// `None` if authentication is disabled: everything is readable.
     granted: Option<UserPermissions>,
     namespaces: NamespaceAccess,
+    is_on_call: bool,
 }
 
 impl ReadAccess {
     pub fn new(api: &Api, input: &Input<'_>) -> Self {
         let all = api.tables.identities().load();
         let granted = input.claims.as_ref().map(|claims| all.permissions_of(&claims.user));
-        Self { granted, namespaces: input.namespace_access.clone() }
+        let is_on_call = granted.as_ref().is_none_or(UserPermissions::is_on_call);
+        Self { granted, namespaces: input.namespace_access.clone(), is_on_call }
+    }
+
+    pub fn is_administrator(&self) -> bool {
+        self.granted.as_ref().is_none_or(UserPermissions::is_administrator)
+    }
+
+    /// Whether the caller may read the cluster's state, and all clients. Administrators may.
+    pub fn is_on_call(&self) -> bool {
+        self.is_on_call
     }
 
     pub fn may_read_namespace(&self, namespace: &str) -> bool {

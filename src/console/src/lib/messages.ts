@@ -2441,6 +2441,10 @@ export interface UserSession {
   namespaces: NamespaceAccess[];
   observeMode: boolean;
   /**
+   * Whether the user may read the cluster's state, clients and traces. Administrators may.
+   */
+  onCall: boolean;
+  /**
    * For an administrator, the namespaces that the observe mode does not enforce yet.
    */
   unenforced: string[];

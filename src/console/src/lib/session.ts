@@ -74,6 +74,14 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
       return !me.administrator && !!access && !access[kind].includes("r") && access.some.length > 0;
     },
     isProtected: (namespace: string) => find(namespace)?.protected ?? false,
+    canRead(key: ResourceKey, kind: Module): boolean {
+      const access = find(key.namespace);
+      if (me.administrator || !access) return me.administrator;
+      return (
+        access[kind].includes("r") ||
+        access.some.some((it) => it.action.includes("r") && covers(it.resource, key, kind))
+      );
+    },
     /** Whether the user may write anything of this kind in the namespace. */
     canWriteIn: (namespace: string, kind: Module) =>
       writes(namespace, kind, (resource) => mayCoverKind(resource, kind)),
