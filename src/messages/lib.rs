@@ -30,6 +30,7 @@ pub mod session;
 pub mod sharing;
 pub mod sites;
 pub mod status;
+pub mod timeline;
 pub mod tokens;
 pub mod traces;
 pub mod verdict;

@@ -1,0 +1,182 @@
+//! The stored history of the cluster: the routes under `/v3/console/nacre/timeline`.
+
+use serde::{Deserialize, Serialize};
+
+/// Selects events. An empty text or list matches everything.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct TimelineRequest {
+    pub since: u64,
+    /// Exclusive; by default, there is no end.
+    pub until: Option<u64>,
+    pub namespaces: Vec<String>,
+    pub group: String,
+    pub service: String,
+    pub config: String,
+    /// A host, with or without a port.
+    pub address: String,
+    pub user: String,
+    /// Kinds and categories.
+    pub kinds: Vec<String>,
+    pub oldest_first: bool,
+    pub limit: Option<usize>,
+    pub cursor: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct TimelinePage {
+    pub rows: Vec<TimelineEvent>,
+    /// The cursor of the next page; null on the last one.
+    pub next: Option<String>,
+    /// Nothing is known about the time before this.
+    pub recorded_since: u64,
+    /// The nodes whose events are missing, because they did not respond or have no timeline.
+    pub silent: Vec<String>,
+}
+
+/// One row of the timeline. Texts and lists that do not apply to its kind are empty.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct TimelineEvent {
+    pub id: String,
+    pub time: u64,
+    /// The time of the last change in this row, or the end of a gap.
+    pub end_time: u64,
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "instance-registered", "instance-removed", "instance-unhealthy", "instance-healthy",
+        "instance-disabled", "instance-enabled", "instance-weight", "deployment",
+        "service-down", "service-recovered", "service-retired",
+        "config-published", "config-removed", "rollout-step", "operator-action",
+        "node-started", "node-stopped", "node-unreachable", "node-reachable", "leader-elected",
+        "quorum-lost", "quorum-restored", "gap",
+    ])))]
+    pub kind: String,
+    /// Why it happened, as a code that depends on the kind.
+    pub cause: String,
+    /// The audit log's name of an operator's action, or the step of a rollout.
+    pub operation: String,
+    pub namespace_id: String,
+    /// At most 100 of `service_count`.
+    pub services: Vec<TimelineName>,
+    pub service_count: usize,
+    /// At most 100 of `config_count`.
+    pub configs: Vec<TimelineName>,
+    pub config_count: usize,
+    /// Instances as `host:port`; at most 100 of `address_count`.
+    pub addresses: Vec<String>,
+    pub address_count: usize,
+    /// The service's instances, including those of this row. For an outage, the available ones
+    /// before it began or when it ended.
+    pub total: Option<u64>,
+    /// A config's listeners, a service's subscribers, or the events that a gap lacks.
+    pub count: Option<u64>,
+    /// Up to 20 subscribers, by application or else by address.
+    pub subscribers: Vec<String>,
+    /// The length of the outage that has ended.
+    pub duration_ms: Option<u64>,
+    pub change_id: Option<u64>,
+    pub stage: Option<u64>,
+    pub user: String,
+    /// The address of the user or client.
+    pub source: String,
+    /// The node that the event is about, or else the one that saw it. Empty without a cluster.
+    pub node: String,
+    /// What an operator has changed, unless it is a service or config.
+    pub object: String,
+    /// A gray release's name, a weight, a node's version, or the parameters of an action.
+    pub detail: String,
+    /// The first 200 steps of a deployment, oldest first.
+    pub steps: Vec<DeploymentStep>,
+    /// The numbers of instances that a deployment has added and removed.
+    pub added: usize,
+    pub removed: usize,
+}
+
+/// A service, or a config with its data ID as the name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct TimelineName {
+    pub group_name: String,
+    pub name: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct DeploymentStep {
+    pub time: u64,
+    #[cfg_attr(test, schemars(extend("enum" = ["instance-registered", "instance-removed"])))]
+    pub kind: String,
+    pub cause: String,
+    pub address: String,
+}
+
+/// The number of changes in each interval by category: arrays of equal length, oldest first.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct TimelineHistogram {
+    pub since: u64,
+    pub interval_ms: u64,
+    pub instance: Vec<u64>,
+    pub outage: Vec<u64>,
+    pub config: Vec<u64>,
+    pub operator: Vec<u64>,
+    pub node: Vec<u64>,
+    pub gap: Vec<u64>,
+    pub recorded_since: u64,
+    pub silent: Vec<String>,
+}
+
+/// A service's available instances in each interval, oldest first; null where it is unknown.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct AvailabilityHistory {
+    pub since: u64,
+    pub interval_ms: u64,
+    pub lowest: Vec<Option<u64>>,
+    /// The number at the end of the interval.
+    pub last: Vec<Option<u64>>,
+    pub silent: Vec<String>,
+}
+
+/// The changes of configs to which a service's providers listened, oldest first.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RelatedChanges {
+    pub rows: Vec<TimelineEvent>,
+    /// Changes with so many listeners that not all were recorded.
+    pub uncertain: Vec<TimelineEvent>,
+    /// Whether earlier changes or some providers were left out.
+    pub truncated: bool,
+    pub silent: Vec<String>,
+}
+
+/// The subscribed services that have lost all available instances, latest first.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct OpenOutages {
+    /// Whether this node has a timeline. Without one, there are no rows.
+    pub enabled: bool,
+    /// The server's time.
+    pub now: u64,
+    pub rows: Vec<OpenOutage>,
+}
+
+/// The services that went down together with the same providers.
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct OpenOutage {
+    pub namespace_id: String,
+    pub services: Vec<TimelineName>,
+    pub since: u64,
+    /// The subscribers when the outage began, and up to 20 of their names.
+    pub subscriber_count: u64,
+    pub subscribers: Vec<String>,
+}
