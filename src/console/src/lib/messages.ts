@@ -121,6 +121,7 @@ export type StreamedEvent1 = InstanceEvent | ConfigEvent;
  * The data of a successful edit of instances.
  */
 export type InstancesEdited = "ok";
+export type KeyAction = "set" | "set-json" | "remove" | "copy";
 export type MergePiece =
   | {
       text: string;
@@ -220,6 +221,19 @@ export interface ImportFailure {
 export interface UnrecognizedItem {
   itemName: string;
   reason: string;
+}
+/**
+ * A service's available instances in each interval, oldest first; null where it is unknown.
+ */
+export interface AvailabilityHistory {
+  intervalMs: number;
+  /**
+   * The number at the end of the interval.
+   */
+  last: (number | null)[];
+  lowest: (number | null)[];
+  silent: string[];
+  since: number;
 }
 export interface Change {
   /**
@@ -1003,6 +1017,12 @@ export interface DependentLink {
   namespaceId: string;
   pattern: string;
 }
+export interface DeploymentStep {
+  address: string;
+  cause: string;
+  kind: "instance-registered" | "instance-removed" | "instance-disabled" | "instance-enabled";
+  time: number;
+}
 export interface Diff {
   added: number;
   /**
@@ -1534,6 +1554,334 @@ export interface ItemVersion {
   use: string;
 }
 /**
+ * A key that was added (no `before`), removed (no `after`) or changed.
+ */
+export interface KeyChange {
+  after: KeyValue | null;
+  before: KeyValue | null;
+  key: string;
+  profile: string;
+}
+export interface KeyValue {
+  kind: "string" | "number" | "boolean" | "null" | "list";
+  line: number;
+  /**
+   * The value with its secrets masked; null if it has none.
+   */
+  masked: string | null;
+  /**
+   * The value without quotes or escapes; a list as JSON. Equals `masked` without `showSecrets`.
+   */
+  text: string;
+}
+/**
+ * One page of the comparison of two namespaces.
+ */
+export interface KeyComparison {
+  next: string | null;
+  /**
+   * The pairs that differ. `after` is in the source namespace, and `before` in the target.
+   */
+  pairs: KeyDiff[];
+  /**
+   * The number of equal pairs.
+   */
+  same: number;
+  /**
+   * The number of readable configs whose counterpart the caller may not read.
+   */
+  unreadable: number;
+}
+export interface KeyDiff {
+  after: KeyFile;
+  before: KeyFile;
+  /**
+   * Added, then removed, then changed keys. Empty if a side has a problem.
+   */
+  changes: KeyChange[];
+  /**
+   * The number of keys with equal values.
+   */
+  same: number;
+  sameText: boolean;
+}
+/**
+ * What is known about a config apart from its keys.
+ */
+export interface KeyFile {
+  dataId: string;
+  /**
+   * False if clients receive nothing. Such a config has no keys.
+   */
+  exists: boolean;
+  format: "yaml" | "properties" | "json" | "text";
+  /**
+   * The number of gray releases, which are neither read nor edited.
+   */
+  grayCount: number;
+  groupName: string;
+  /**
+   * The namespace that supplies the config through a link. An edit would override it.
+   */
+  linkedFrom: string | null;
+  /**
+   * The MD5 of the stored or linked config; otherwise empty.
+   */
+  md5: string;
+  namespaceId: string;
+  /**
+   * Why the config is handled as text.
+   */
+  problem: KeyProblem | null;
+  /**
+   * The profiles of its documents. Documents that are always active have the empty profile.
+   */
+  profiles: string[];
+  /**
+   * The change that is rolling the config out.
+   */
+  rollout: number | null;
+}
+/**
+ * Why a config has no keys, or why an edit is refused. It never contains a value.
+ */
+export interface KeyProblem {
+  code:
+    | "format"
+    | "syntax"
+    | "duplicate-key"
+    | "not-a-map"
+    | "too-large"
+    | "too-deep"
+    | "too-many-aliases"
+    | "client-encrypted"
+    | "no-key"
+    | "no-profile"
+    | "profile-key"
+    | "alias"
+    | "other-key"
+    | "section"
+    | "inside-list"
+    | "is-list"
+    | "invalid-key"
+    | "invalid-value"
+    | "mask"
+    | "ambiguous"
+    | "encrypted-source"
+    | "layout"
+    | "mirrored"
+    | "rolling-out"
+    | "read-only";
+  /**
+   * The key whose edit is refused.
+   */
+  key: string | null;
+  line: number | null;
+  /**
+   * The key that is in the way, or that would change too.
+   */
+  otherKey: string | null;
+  /**
+   * The reason in English.
+   */
+  text: string;
+}
+export interface KeyDiffRequest {
+  after?: KeySource;
+  before?: KeySource1;
+}
+/**
+ * A stored config, or a text that the caller supplies.
+ */
+export interface KeySource {
+  /**
+   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   */
+  content?: string | null;
+  dataId?: string;
+  groupName?: string;
+  /**
+   * The MD5 that the stored config must have; empty if it must not exist.
+   */
+  md5?: string | null;
+  namespaceId?: string;
+  type?: string | null;
+}
+/**
+ * A stored config, or a text that the caller supplies.
+ */
+export interface KeySource1 {
+  /**
+   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   */
+  content?: string | null;
+  dataId?: string;
+  groupName?: string;
+  /**
+   * The MD5 that the stored config must have; empty if it must not exist.
+   */
+  md5?: string | null;
+  namespaceId?: string;
+  type?: string | null;
+}
+export interface KeyEdit {
+  action: KeyAction;
+  key: string;
+  profile?: string;
+  /**
+   * Required by `set` and `set-json`.
+   */
+  value?: string | null;
+}
+export interface KeyEditRequest {
+  edits?: KeyEdit[];
+  /**
+   * Where `copy` takes its values from.
+   */
+  source?: KeySource2 | null;
+  target?: KeySource3;
+}
+/**
+ * A stored config, or a text that the caller supplies.
+ */
+export interface KeySource2 {
+  /**
+   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   */
+  content?: string | null;
+  dataId?: string;
+  groupName?: string;
+  /**
+   * The MD5 that the stored config must have; empty if it must not exist.
+   */
+  md5?: string | null;
+  namespaceId?: string;
+  type?: string | null;
+}
+/**
+ * A stored config, or a text that the caller supplies.
+ */
+export interface KeySource3 {
+  /**
+   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   */
+  content?: string | null;
+  dataId?: string;
+  groupName?: string;
+  /**
+   * The MD5 that the stored config must have; empty if it must not exist.
+   */
+  md5?: string | null;
+  namespaceId?: string;
+  type?: string | null;
+}
+/**
+ * The preview of an edit.
+ */
+export interface KeyEditResult {
+  changes: KeyChange[];
+  file: KeyFile1;
+  /**
+   * The item for a change or a batch, with the new content, which is never masked. Null if
+   * something is refused, or if nothing changes.
+   */
+  item: ItemRequest | null;
+  refused: KeyProblem[];
+}
+/**
+ * What is known about a config apart from its keys.
+ */
+export interface KeyFile1 {
+  dataId: string;
+  /**
+   * False if clients receive nothing. Such a config has no keys.
+   */
+  exists: boolean;
+  format: "yaml" | "properties" | "json" | "text";
+  /**
+   * The number of gray releases, which are neither read nor edited.
+   */
+  grayCount: number;
+  groupName: string;
+  /**
+   * The namespace that supplies the config through a link. An edit would override it.
+   */
+  linkedFrom: string | null;
+  /**
+   * The MD5 of the stored or linked config; otherwise empty.
+   */
+  md5: string;
+  namespaceId: string;
+  /**
+   * Why the config is handled as text.
+   */
+  problem: KeyProblem | null;
+  /**
+   * The profiles of its documents. Documents that are always active have the empty profile.
+   */
+  profiles: string[];
+  /**
+   * The change that is rolling the config out.
+   */
+  rollout: number | null;
+}
+export interface KeyEntry {
+  key: string;
+  profile: string;
+  value: KeyValue;
+}
+/**
+ * The keys of one config, in the order of its text.
+ */
+export interface KeyList {
+  file: KeyFile;
+  keys: KeyEntry[];
+}
+export interface KeyReplaceRequest {
+  find?: string;
+  from?: string | null;
+  groupName?: string;
+  /**
+   * Only this key, and the keys below it.
+   */
+  key?: string;
+  /**
+   * Empty for all readable namespaces.
+   */
+  namespaceIds?: string[];
+  replacement?: string;
+}
+/**
+ * One page of the preview of a replacement.
+ */
+export interface KeyReplacement {
+  configs: KeyEditResult[];
+  next: string | null;
+  searched: number;
+  /**
+   * The configs that may contain the text, but cannot be read as keys.
+   */
+  skipped: KeyFile[];
+}
+/**
+ * One page of a search by key.
+ */
+export interface KeySearchResult {
+  /**
+   * The configs with matches, each with its matching keys.
+   */
+  configs: KeyList[];
+  next: string | null;
+  /**
+   * The number of configs that this page covers.
+   */
+  searched: number;
+  /**
+   * The configs that may have the key, but cannot be read as keys.
+   */
+  skipped: KeyFile[];
+}
+/**
  * The result of changing a rule on all nodes.
  */
 export interface LimitChange {
@@ -2001,6 +2349,40 @@ export interface StoreMember {
   node: string;
   votes: boolean;
 }
+/**
+ * The services that went down together with the same providers.
+ */
+export interface OpenOutage {
+  namespaceId: string;
+  services: TimelineName[];
+  since: number;
+  /**
+   * The subscribers when the outage began, and up to 20 of their names.
+   */
+  subscriberCount: number;
+  subscribers: string[];
+}
+/**
+ * A service, or a config with its data ID as the name.
+ */
+export interface TimelineName {
+  groupName: string;
+  name: string;
+}
+/**
+ * The subscribed services that have lost all available instances, latest first.
+ */
+export interface OpenOutages {
+  /**
+   * Whether this node has a timeline. Without one, there are no rows.
+   */
+  enabled: boolean;
+  /**
+   * The server's time.
+   */
+  now: number;
+  rows: OpenOutage[];
+}
 export interface Policy {
   approvals: number;
   /**
@@ -2042,6 +2424,125 @@ export interface PublishedVersion {
   srcIp: string;
   srcUser: string;
   type: string;
+}
+/**
+ * The changes of configs to which a service's providers listened, oldest first.
+ */
+export interface RelatedChanges {
+  rows: TimelineEvent[];
+  silent: string[];
+  /**
+   * Whether earlier changes or some providers were left out.
+   */
+  truncated: boolean;
+  /**
+   * Changes with so many listeners that not all were recorded.
+   */
+  uncertain: TimelineEvent[];
+}
+/**
+ * One row of the timeline. Texts and lists that do not apply to its kind are empty.
+ */
+export interface TimelineEvent {
+  /**
+   * The numbers of instances that a deployment has added and removed.
+   */
+  added: number;
+  addressCount: number;
+  /**
+   * Instances as `host:port`; at most 100 of `address_count`.
+   */
+  addresses: string[];
+  /**
+   * Why it happened, as a code that depends on the kind.
+   */
+  cause: string;
+  changeId: number | null;
+  configCount: number;
+  /**
+   * At most 100 of `config_count`.
+   */
+  configs: TimelineName[];
+  /**
+   * A config's listeners, a service's subscribers, or the events that a gap lacks.
+   */
+  count: number | null;
+  /**
+   * A gray release's name, a weight, a node's version, or the parameters of an action.
+   */
+  detail: string;
+  /**
+   * The length of the outage that has ended.
+   */
+  durationMs: number | null;
+  /**
+   * The time of the last change in this row, or the end of a gap.
+   */
+  endTime: number;
+  id: string;
+  kind:
+    | "instance-registered"
+    | "instance-removed"
+    | "instance-unhealthy"
+    | "instance-healthy"
+    | "instance-disabled"
+    | "instance-enabled"
+    | "instance-weight"
+    | "deployment"
+    | "service-down"
+    | "service-recovered"
+    | "service-retired"
+    | "config-published"
+    | "config-removed"
+    | "rollout-step"
+    | "operator-action"
+    | "node-started"
+    | "node-stopped"
+    | "node-unreachable"
+    | "node-reachable"
+    | "leader-elected"
+    | "quorum-lost"
+    | "quorum-restored"
+    | "gap";
+  namespaceId: string;
+  /**
+   * The node that the event is about, or else the one that saw it. Empty without a cluster.
+   */
+  node: string;
+  /**
+   * What an operator has changed, unless it is a service or config.
+   */
+  object: string;
+  /**
+   * The audit log's name of an operator's action, or the step of a rollout.
+   */
+  operation: string;
+  removed: number;
+  serviceCount: number;
+  /**
+   * At most 100 of `service_count`.
+   */
+  services: TimelineName[];
+  /**
+   * The address of the user or client.
+   */
+  source: string;
+  stage: number | null;
+  /**
+   * The first 200 steps of a deployment, oldest first.
+   */
+  steps: DeploymentStep[];
+  /**
+   * Up to 20 subscribers, by application or else by address.
+   */
+  subscribers: string[];
+  time: number;
+  /**
+   * The service's instances, including those of this row. For an outage, the available ones
+   * before it began or when it ended.
+   */
+  total: number | null;
+  user: string;
 }
 export interface Review {
   /**
@@ -2317,6 +2818,36 @@ export interface Sites {
    */
   silent: string[];
   sites: Site[];
+}
+/**
+ * The number of changes in each interval by category: arrays of equal length, oldest first.
+ */
+export interface TimelineHistogram {
+  config: number[];
+  gap: number[];
+  instance: number[];
+  intervalMs: number;
+  node: number[];
+  operator: number[];
+  outage: number[];
+  recordedSince: number;
+  silent: string[];
+  since: number;
+}
+export interface TimelinePage {
+  /**
+   * The cursor of the next page; null on the last one.
+   */
+  next: string | null;
+  /**
+   * Nothing is known about the time before this.
+   */
+  recordedSince: number;
+  rows: TimelineEvent[];
+  /**
+   * The nodes whose events are missing, because they did not respond or have no timeline.
+   */
+  silent: string[];
 }
 /**
  * Some of the clients of one core.
