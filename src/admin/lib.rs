@@ -16,6 +16,7 @@ pub mod archive;
 mod auth;
 mod change_routes;
 mod cluster;
+mod coded_error;
 pub mod commands;
 mod config;
 mod console_api;

@@ -5,10 +5,13 @@ mod service;
 pub mod usage;
 
 use crate::context::Context;
+use crate::link_problems::{broken_link, link_problem};
 use crate::lookups::service_sources;
 use crate::mirrors::gather_sites;
 use crate::query::gather;
 use futures_lite::future::BoxedLocal;
+use nacre_messages::reason;
+use nacre_messages::reasons::{self, Reason};
 use nacre_messages::sites::{FailoverCheck, ServiceFailover};
 use nacre_messages::verdict::Verdict;
 use nacre_shards::config::sharing::Sharing;
@@ -44,35 +47,48 @@ async fn check(cx: &Context, namespace: &str) -> Result<FailoverCheck, CallError
 
     let mut gaps = Vec::new();
     for node in BTreeSet::from_iter(silent.iter().chain(&sites.silent)) {
-        gaps.push(format!("node {node} did not report its clients and mirrors"));
+        gaps.push(reason!(NodeSilent, "node {node} did not report its clients and mirrors", node));
     }
     if usage.is_truncated {
-        gaps.push("clients send more distinct queries than a node records".to_owned());
+        gaps.push(reason!(
+            QueriesTruncated,
+            "clients send more distinct queries than a node records"
+        ));
     }
     if usage.provided.is_empty() && sharing.rules.links_of(namespace).is_empty() {
-        gaps.push(format!("namespace {namespace} has no instances and no links: check its ID"));
+        gaps.push(reason!(
+            NamespaceEmpty,
+            "namespace {namespace} has no instances and no links: check its ID",
+            namespace
+        ));
     } else if services.is_empty() {
-        gaps.push(format!("no client is known to use a service in namespace {namespace}"));
+        gaps.push(reason!(
+            NoKnownClients,
+            "no client is known to use a service in namespace {namespace}",
+            namespace
+        ));
     }
 
     let broken = broken_links(&sharing, namespace);
-    let verdict = Verdict::from_search(!broken.is_empty(), &gaps);
+    let verdict = Verdict::from_search(!broken.is_empty(), &reasons::texts(&gaps));
+    let problems = [broken, gaps].concat();
     Ok(FailoverCheck {
         namespace_id: namespace.to_owned(),
         verdict: services.iter().map(|it| it.verdict).fold(verdict, Verdict::max),
         services,
-        problems: [broken, gaps].concat(),
+        problems: reasons::texts(&problems),
+        coded_problems: problems,
         unused_count: usage.provided.iter().filter(|it| !usage.clusters.contains_key(*it)).count(),
     })
 }
 
-fn broken_links(sharing: &Sharing, namespace: &str) -> Vec<String> {
+fn broken_links(sharing: &Sharing, namespace: &str) -> Vec<Reason> {
     let mut found = Vec::new();
     for link in sharing.rules.links_of(namespace) {
         let mirrors =
             link.sources.iter().filter(|it| sharing.rules.mirror(&it.namespace).is_some());
-        let problems = mirrors.filter_map(|source| sharing.link_problem(link, source));
-        found.extend(problems.map(|problem| format!("link {}: {problem}", link.header.name)));
+        let problems = mirrors.filter_map(|source| link_problem(sharing, link, source));
+        found.extend(problems.map(|problem| broken_link(&link.header.name, problem)));
     }
     found
 }

@@ -20,6 +20,7 @@ pub mod drain;
 pub mod enforcement;
 pub mod failover;
 pub mod health;
+pub mod link_problems;
 pub mod lookups;
 pub mod mirrors;
 pub mod node_checks;

@@ -1,5 +1,6 @@
 //! Drains: `/v3/console/ns/drain` and `/v3/client/ns/drain`.
 
+use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -87,6 +88,8 @@ pub struct DrainDelivery {
     pub acknowledged: usize,
     /// The evidence that is missing, in English.
     pub unknown: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coded_unknown: Vec<Reason>,
     /// The consumers that have not acknowledged, or cannot; up to 20 of each kind.
     pub unconfirmed: Vec<UnconfirmedConsumer>,
 }

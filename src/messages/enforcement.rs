@@ -1,5 +1,6 @@
 //! Whether permissions can be enforced without denying a client: `/v3/auth/enforcement`.
 
+use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,8 @@ pub struct EnforcementCheck {
     pub enforced: bool,
     /// The evidence that is missing, in English.
     pub unknown: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coded_unknown: Vec<Reason>,
     pub namespaces: Vec<NamespaceEnforcement>,
     /// The accesses within the window that enforcement denies; up to 1,000 from each node.
     pub denied: Vec<DeniedAccess>,

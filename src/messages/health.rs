@@ -1,5 +1,6 @@
 //! Whether the cluster is healthy: `/v3/console/nacre/verdict`.
 
+use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub struct ClusterHealth {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
 pub struct HealthFinding {
     /// What was checked, such as `quorum`.
     pub check: String,
@@ -35,6 +37,9 @@ pub struct HealthFinding {
     pub node: String,
     /// In English. Only administrators get `node` and `message`.
     pub message: String,
+    /// Absent if `check` is the only code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded_message: Option<Reason>,
 }
 
 impl ClusterHealth {
@@ -64,7 +69,18 @@ impl ClusterHealth {
 
 impl HealthFinding {
     pub fn new(verdict: Verdict, check: &str, message: impl Into<String>) -> Self {
-        Self { check: check.to_owned(), verdict, node: String::new(), message: message.into() }
+        Self {
+            check: check.to_owned(),
+            verdict,
+            node: String::new(),
+            message: message.into(),
+            coded_message: None,
+        }
+    }
+
+    pub fn from_reason(verdict: Verdict, check: &str, reason: Reason) -> Self {
+        let finding = Self::new(verdict, check, &reason.text);
+        Self { coded_message: Some(reason), ..finding }
     }
 
     /// Evidence that could not be read.

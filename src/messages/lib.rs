@@ -23,6 +23,7 @@ pub mod locks;
 pub mod overview;
 pub mod policies;
 pub mod problems;
+pub mod reasons;
 pub mod review;
 mod schemas;
 pub mod services;

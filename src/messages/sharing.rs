@@ -1,5 +1,6 @@
 //! Exports and links between namespaces: `/v3/admin/core/sharing`.
 
+use crate::reasons::Reason;
 use crate::sites::ExportReader;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -159,6 +160,8 @@ pub struct LinkSource {
     /// What the source, or a mirror's origin, does not export.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded_problem: Option<Reason>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

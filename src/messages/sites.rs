@@ -1,5 +1,6 @@
 //! Other sites, and the mirrors of their exports: `/v3/admin/core/sites`.
 
+use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -100,6 +101,8 @@ pub struct MirrorStatus {
     pub state: String,
     /// Why the state is not `current`, and what to do; otherwise empty.
     pub reason: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded_reason: Option<Reason>,
     /// The time since the copy last matched the origin. Null if it never has on this node.
     pub age_ms: Option<u64>,
     /// The origin's server that this node reads; empty while it is not connected.
@@ -113,6 +116,8 @@ pub struct MirrorStatus {
     pub config_bytes: u64,
     /// The most recent error, which may have ended; empty if there was none.
     pub last_error: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded_last_error: Option<Reason>,
     pub last_error_time: u64,
     /// The number of config changes that the mirror does not have yet.
     pub pending_count: usize,
@@ -122,6 +127,20 @@ pub struct MirrorStatus {
     pub origin_cluster_id: String,
     /// Identifies the origin's configs. A confirmation or release can be conditional on it.
     pub listing: String,
+}
+
+impl MirrorStatus {
+    /// Sets both forms of the reason.
+    pub fn set_reason(&mut self, reason: Option<Reason>) {
+        self.reason = reason.as_ref().map(Reason::to_string).unwrap_or_default();
+        self.coded_reason = reason;
+    }
+
+    /// Sets both forms of the last error.
+    pub fn set_last_error(&mut self, error: Option<Reason>) {
+        self.last_error = error.as_ref().map(Reason::to_string).unwrap_or_default();
+        self.coded_last_error = error;
+    }
 }
 
 /// One line with the state, age, size and last error, without the mirror's name.
@@ -195,6 +214,8 @@ pub struct FailoverCheck {
     pub services: Vec<ServiceFailover>,
     /// The links that cannot work, and why the check is incomplete.
     pub problems: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coded_problems: Vec<Reason>,
     /// The number of local services that were not checked, because they have no known client.
     pub unused_count: usize,
 }
@@ -216,6 +237,8 @@ pub struct ServiceFailover {
     pub cause: String,
     /// What is wrong and how to repair it, or which mirrors would take over.
     pub message: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coded_message: Option<Reason>,
     /// The namespace's own available instances.
     pub local_count: usize,
     /// The available instances in the linked mirrors.

@@ -4,6 +4,7 @@ use crate::limits::{CHECK_INTERVAL, PAUSE_FACTOR};
 use crate::state::SiteState;
 use nacre_control::context::Context;
 use nacre_control::failover::check_failover;
+use nacre_control::link_problems::{broken_link, link_problem};
 use nacre_messages::sites::MirrorStatus;
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::shared_counter::GaugeFamily;
@@ -30,11 +31,11 @@ pub fn report_broken_links(sharing: &Sharing, statuses: &mut [MirrorStatus]) {
         for source in &link.sources {
             let status = statuses.iter_mut().find(|it| it.namespace_id == source.namespace);
             if let Some(status) = status.filter(|it| it.state == "current")
-                && let Some(problem) = sharing.link_problem(link, source)
+                && let Some(problem) = link_problem(sharing, link, source)
             {
-                let header = &link.header;
+                let name = format!("{}/{}", link.header.namespace, link.header.name);
                 status.state = "failing".to_owned();
-                status.reason = format!("link {}/{}: {problem}", header.namespace, header.name);
+                status.set_reason(Some(broken_link(&name, problem)));
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Why a mirror cannot read its origin.
 
+use nacre_messages::reasons::{Reason, ReasonCode};
 use nacre_transport::grpc::Status;
 use nacre_transport::outbound::grpc::CallError;
 
@@ -19,6 +20,22 @@ pub enum MirrorError {
     /// The origin sent something invalid, or a digest did not match.
     #[error("invalid response: {0:.400}")]
     Protocol(String),
+}
+
+impl MirrorError {
+    /// Describes the error together with the server that caused it.
+    pub fn to_reason(&self, server: &str) -> Reason {
+        let code = match self {
+            Self::Unavailable(_) => ReasonCode::OriginUnavailable,
+            Self::NotReady(_) => ReasonCode::OriginNotReady,
+            Self::Denied(_) => ReasonCode::OriginDenied,
+            Self::TooLarge(_) => ReasonCode::OriginTooLarge,
+            Self::Protocol(_) => ReasonCode::OriginInvalid,
+        };
+        Reason::new(code, format!("{server}: {self}"))
+            .with_argument("server", &server)
+            .with_argument("error", self)
+    }
 }
 
 impl From<CallError> for MirrorError {

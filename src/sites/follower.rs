@@ -8,6 +8,8 @@ use crate::limits::{SAVE_INTERVAL_MS, STALE_MS};
 use bytes::Bytes;
 use configs::{ConfigPlan, Listing};
 pub use configs::{ConfigWrite, WriteOutcome};
+use nacre_messages::reason;
+use nacre_messages::reasons::Reason;
 use nacre_messages::sites::MirrorStatus;
 use nacre_proto::typed::site::{
     Checkpoint, ExportedConfig, ExportedService, Exports, Name, WatchExportsResponse,
@@ -57,8 +59,8 @@ pub struct Follower {
     saved_ms: u64,
     /// At the last match, the origin had no export for this mirror.
     is_unexported: bool,
-    /// The text and the Unix time of the most recent error.
-    last_error: (String, u64),
+    /// The most recent error, and its Unix time.
+    last_error: (Option<Reason>, u64),
 }
 
 impl Follower {
@@ -76,7 +78,7 @@ impl Follower {
             matched_ms: None,
             saved_ms: now.tick_ms,
             is_unexported: false,
-            last_error: (String::new(), 0),
+            last_error: (None, 0),
         }
     }
 
@@ -169,9 +171,9 @@ impl Follower {
     }
 
     /// Records an error for the status. Returns false if it repeats the previous one.
-    pub fn record_error(&mut self, text: String, now: Now) -> bool {
-        let is_new = self.last_error.0 != text;
-        self.last_error = (text, now.unix_ms);
+    pub fn record_error(&mut self, error: Reason, now: Now) -> bool {
+        let is_new = self.last_error.0.as_ref() != Some(&error);
+        self.last_error = (Some(error), now.unix_ms);
         is_new
     }
 
@@ -264,25 +266,29 @@ impl Follower {
         self.services.take_changed()
     }
 
-    fn state(&self, now: Now) -> (&'static str, String) {
-        let Mirror { site, source_namespace, .. } = &*self.mirror;
-        let problem = match &*self.last_error.0 {
-            "" => format!("waiting for site {site}"),
-            error => error.to_owned(),
-        };
+    fn state(&self, now: Now) -> (&'static str, Option<Reason>) {
+        let Mirror { site, source_namespace: source, .. } = &*self.mirror;
+        let waiting = || Some(reason!(SiteAwaited, "waiting for site {site}", site));
+        let problem = self.last_error.0.clone().or_else(waiting);
 
         if self.is_stale(now) {
             ("stale", problem)
         } else if self.matched_ms.is_none() {
             ("connecting", problem)
         } else if let Some(reason) = self.configs.pause_reason(&self.mirror) {
-            ("paused", reason)
+            ("paused", Some(reason))
         } else if self.is_unexported {
-            ("failing", format!("site {site} exports nothing in namespace {source_namespace}"))
+            let reason = reason!(
+                SiteExportsNothing,
+                "site {site} exports nothing in namespace {source}",
+                site,
+                source
+            );
+            ("failing", Some(reason))
         } else if let Some(reason) = self.configs.failure(&self.mirror) {
-            ("failing", reason)
+            ("failing", Some(reason))
         } else {
-            ("current", String::new())
+            ("current", None)
         }
     }
 
@@ -293,14 +299,14 @@ impl Follower {
             site: self.mirror.site.clone(),
             source_namespace_id: self.mirror.source_namespace.clone(),
             state: state.to_owned(),
-            reason,
             age_ms: self.matched_ms.map(|at_ms| now.tick_ms.saturating_sub(at_ms)),
             server: self.stream.as_ref().map(|it| it.server.clone()).unwrap_or_default(),
-            last_error: self.last_error.0.clone(),
             last_error_time: self.last_error.1,
             ..MirrorStatus::default()
         };
 
+        status.set_reason(reason);
+        status.set_last_error(self.last_error.0.clone());
         self.services.describe(&mut status);
         self.configs.describe(&self.mirror, now.tick_ms, &mut status);
         status

@@ -14,6 +14,8 @@ use bytes::Bytes;
 use futures_lite::future;
 use nacre_control::context::Context;
 use nacre_control::mirrors::fetch_mirror_page;
+use nacre_messages::reason;
+use nacre_messages::reasons::Reason;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::{Member, MemberStatus, Members};
 use nacre_proto::code::Code;
@@ -229,7 +231,7 @@ impl Importer {
             self.state.count_peer_page();
 
             if let Err(error) = self.change(follower, |it, _| it.add_peer_copies(&page.services)) {
-                self.record_error(follower, format!("{}: {error}", member.address), true);
+                self.record_error(follower, error.to_reason(&member.address), true);
                 break;
             }
         }
@@ -264,7 +266,9 @@ impl Importer {
             if let Err(error) = run_blocking(move || saved.write(&mirror, &copies)).await {
                 follower.borrow_mut().retry_save();
                 self.state.count_failed_write();
-                self.record_error(follower, format!("cannot save the instances: {error}"), true);
+                let reason =
+                    reason!(InstancesNotSaved, "cannot save the instances: {error}", error);
+                self.record_error(follower, reason, true);
             }
             sleep((executor::now() - started_at) * PAUSE_FACTOR).await;
         }
@@ -309,7 +313,7 @@ impl Importer {
             };
             follower.borrow_mut().end_stream();
             self.state.count_mirror_error(&error);
-            self.record_error(follower, format!("{name}: {error}"), failures < site.servers.len());
+            self.record_error(follower, error.to_reason(&name), failures < site.servers.len());
 
             let lasted = Duration::from_millis(self.epoch.elapsed_ms() - started_ms);
             failures = if lasted > RELIST_DELAY { 0 } else { failures + 1 };
@@ -326,7 +330,7 @@ impl Importer {
         }
     }
 
-    fn record_error(&self, follower: &RefCell<Follower>, error: String, may_log: bool) {
+    fn record_error(&self, follower: &RefCell<Follower>, error: Reason, may_log: bool) {
         let mut follower = follower.borrow_mut();
         if follower.record_error(error.clone(), self.now()) && may_log {
             let mirror = &follower.mirror().namespace;
@@ -444,7 +448,8 @@ impl Importer {
         };
 
         self.state.count_failed_write();
-        self.record_error(follower, format!("cannot store configs: {text}"), true);
+        let reason = reason!(ConfigsNotStored, "cannot store configs: {text}");
+        self.record_error(follower, reason.with_argument("error", &text), true);
         if is_final { WriteOutcome::Rejected(text) } else { WriteOutcome::Failed }
     }
 }

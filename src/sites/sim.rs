@@ -136,7 +136,7 @@ impl World {
 
         if let Err(error) = self.follower(at, node).receive(message, now) {
             assert!(error.to_string().contains("quota"), "{error}");
-            self.follower(at, node).record_error(error.to_string(), now);
+            self.follower(at, node).record_error(error.to_reason("origin"), now);
             self.disconnect(at, node);
         }
         self.sites[at].nodes[node].run(now);

@@ -80,6 +80,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "admin_channel",
             "lookups",
             "watchers",
+            "link_problems",
             "health",
             "enforcement",
             "drain",
@@ -95,6 +96,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "src/admin",
         &[
             "top_k",
+            "coded_error",
             "archive",
             "commands",
             "controllers",

@@ -115,7 +115,9 @@ impl Subject<'_> {
             let mut status = local_status(control(self.api), namespace)?;
             status.pending.retain(|it| !is_service && it.group_name == group && it.data_id == name);
             if !is_admin {
-                (status.reason, status.last_error, status.server) = Default::default();
+                status.set_reason(None);
+                status.set_last_error(None);
+                status.server.clear();
             }
             Some(status)
         };

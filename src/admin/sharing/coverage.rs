@@ -1,13 +1,18 @@
 //! Finds the edits that would leave a link without its source. The parameter `force` decides about
 //! them: `true` commits the edit, `false` rejects it, and without it the response has a warning.
 
+use crate::coded_error::coded_error_reply;
 use crate::controllers::control;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::IntoOutcome;
 use nacre_api::http_api::{Api, Outcome};
+use nacre_control::link_problems::link_problem;
 use nacre_control::mirrors::local_status;
+use nacre_messages::reason;
+use nacre_messages::reasons::Reason;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{now, sleep};
+use nacre_shards::config::sharing::coverage::Dependents;
 use nacre_shards::config::sharing::record::{Edit, Export, Link, LinkSource, Side};
 use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -22,36 +27,62 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// What an edit would leave without a source.
 pub enum Risk {
     /// These links and sites use what the namespace would no longer export.
-    CutsOff { dependents: String, namespace: String },
+    CutsOff { dependents: Dependents, namespace: String },
     /// The reason why a source cannot supply the link.
-    NotExported(String),
+    NotExported(Reason),
 }
 
 impl Risk {
-    /// The command line and the console recognize these errors by `or use --force`.
-    fn to_error(&self) -> CallError {
+    fn to_reason(&self) -> Reason {
         match self {
             Self::CutsOff { dependents, namespace } => {
+                let names = describe_dependents(dependents);
+                let [links, roles] = [&dependents.links, &dependents.roles]
+                    .map(|it| Vec::from_iter(it.iter().map(String::as_str)).join(", "));
+                reason!(
+                    DependentsCutOff,
+                    "{names:.400} would lose services or configs of {namespace}",
+                    links,
+                    roles,
+                    namespace
+                )
+            }
+            Self::NotExported(problem) => problem.clone(),
+        }
+    }
+
+    fn to_refusal(&self) -> reply::Reply {
+        let risk = self.to_reason();
+        let error = match self {
+            Self::CutsOff { .. } => {
                 let text = format!(
-                    "{dependents:.400} would lose services or configs of {namespace}: keep the \
-                     current consumers, patterns and options, or use --force (force=true)"
+                    "{risk}: keep the current consumers, patterns and options, or use --force \
+                     (force=true)"
                 );
                 CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text)
             }
-            Self::NotExported(problem) => {
-                CallError::invalid(format!("{problem}: export it first, or use --force"))
+            Self::NotExported(_) => {
+                CallError::invalid(format!("{risk}: export it first, or use --force"))
             }
-        }
+        };
+        coded_error_reply(&error, &reason!(ForceRequired, "{risk}").with_cause(risk))
     }
 
     fn into_warning(self) -> String {
         match self {
             Self::CutsOff { dependents, namespace } => {
-                format!("{dependents:.400} lost services or configs of {namespace}")
+                let names = describe_dependents(&dependents);
+                format!("{names:.400} lost services or configs of {namespace}")
             }
-            Self::NotExported(problem) => problem,
+            Self::NotExported(problem) => problem.text,
         }
     }
+}
+
+fn describe_dependents(dependents: &Dependents) -> String {
+    let links = dependents.links.iter().map(|link| format!("link {link}"));
+    let roles = dependents.roles.iter().map(|role| format!("site role {role}"));
+    Vec::from_iter(links.chain(roles)).join(", ")
 }
 
 /// Runs `commit`, unless `find_risk` finds one and the request has `force=false`.
@@ -64,7 +95,7 @@ pub async fn commit_with_risk(
     let risk = if force == Some(true) { None } else { find_risk.await };
     let Some(risk) = risk else { return commit.await.into_outcome(input) };
     if force == Some(false) {
-        return Err(risk.to_error());
+        return Ok(risk.to_refusal());
     }
 
     let data = commit.await?;
@@ -81,8 +112,9 @@ pub async fn commit_with_risk(
 
 /// The links and sites that may lose something when `namespace` has only the exports `new`.
 pub fn find_dependents(rules: &RuleSet, namespace: &str, new: &[&Export]) -> Option<Risk> {
-    let dependents = Vec::from_iter(rules.cut_dependents(namespace, new)).join(", ");
-    (!dependents.is_empty()).then(|| Risk::CutsOff { dependents, namespace: namespace.to_owned() })
+    let dependents = rules.cut_dependents(namespace, new);
+    let is_risky = !dependents.links.is_empty() || !dependents.roles.is_empty();
+    is_risky.then(|| Risk::CutsOff { dependents, namespace: namespace.to_owned() })
 }
 
 pub async fn find_risk(api: &Api, edit: &Edit) -> Option<Risk> {
@@ -116,11 +148,11 @@ async fn find_missing_export(api: &Api, rules: &RuleSet, link: &Link) -> Option<
 }
 
 /// An origin that this node has never read has no problem, so a site can act while it is down.
-async fn find_problem(api: &Api, link: &Link, source: &LinkSource) -> Option<String> {
+async fn find_problem(api: &Api, link: &Link, source: &LinkSource) -> Option<Reason> {
     let deadline = now() + ORIGIN_TIMEOUT;
     loop {
         let sharing = api.tables.sharing().load_full();
-        let problem = sharing.link_problem(link, source);
+        let problem = link_problem(&sharing, link, source);
 
         let is_confirmed = problem.is_none() && sharing.origin_exports(&source.namespace).is_some();
         let may_change = sharing.rules.mirror(&source.namespace).is_some()

@@ -7,6 +7,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_api::http_api::{Api, Outcome, identity};
 use nacre_api::names;
+use nacre_control::link_problems::link_problem;
 use nacre_control::mirrors::gather_sites;
 use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
 use nacre_messages::sites::ExportReader;
@@ -244,14 +245,15 @@ fn export(rules: &RuleSet, export: &Export, readers: &[ExportReader]) -> message
 
 fn link(sharing: &Sharing, link: &Link) -> message::Link {
     let sources = link.sources.iter().map(|source| {
-        let problem = sharing.link_problem(link, source);
+        let problem = link_problem(sharing, link, source);
         message::LinkSource {
             source: message::Source {
                 namespace_id: source.namespace.clone(),
                 group_name: source.group.clone(),
             },
             exported: problem.is_none(),
-            problem,
+            problem: problem.as_ref().map(ToString::to_string),
+            coded_problem: problem,
         }
     });
     message::Link {

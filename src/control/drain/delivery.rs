@@ -7,6 +7,7 @@ use crate::context::Context;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::drains::{DrainDelivery, UnconfirmedConsumer};
 use nacre_messages::verdict::Verdict;
+use nacre_messages::{reason, reasons};
 use nacre_node::memory;
 use nacre_node::reactor::scan;
 use nacre_shards::auth::{Resource, ResourceKind};
@@ -232,26 +233,29 @@ fn may_miss_subscribers(replies: &Replies) -> bool {
 
 fn summarize(replies: &Replies, missing: &[String], elapsed_ms: u64) -> DrainDelivery {
     let nodes = || replies.iter().map(|(_, node)| node);
-    let mut unknown: Vec<_> = missing.iter().map(|it| format!("{it} did not respond")).collect();
+    let silent = |node: &String| reason!(NodeSilent, "{node} did not respond", node);
+    let mut gaps: Vec<_> = missing.iter().map(silent).collect();
     if nodes().any(|it| it.is_reconnecting) {
-        unknown.push("clients are reconnecting".to_owned());
+        gaps.push(reason!(ClientsReconnecting, "clients are reconnecting"));
     }
     // Those that leave later have been sent the new list, so a long rebalancing fails no wait.
     if elapsed_ms < RECONNECT_AND_RESUBSCRIBE_MS && may_miss_subscribers(replies) {
-        unknown.push("subscribers may be reconnecting".to_owned());
+        gaps.push(reason!(SubscribersReconnecting, "subscribers may be reconnecting"));
     }
     if nodes().any(|it| it.has_address) {
-        unknown.push("a node still sends the address to clients".to_owned());
+        gaps.push(reason!(AddressStillServed, "a node still sends the address to clients"));
     }
 
     let lists = || nodes().flat_map(|it| &it.lists);
     let subscriptions: usize = lists().map(|it| it.subscribers).sum();
     let pending: usize = lists().map(|it| it.pending).sum();
+    let unknown = reasons::texts(&gaps);
     DrainDelivery {
         verdict: Verdict::from_search(pending > 0, &unknown),
         subscriptions,
         acknowledged: subscriptions.saturating_sub(pending),
         unknown,
+        coded_unknown: gaps,
         unconfirmed: Vec::new(),
     }
 }

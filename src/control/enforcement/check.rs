@@ -5,6 +5,8 @@ use crate::context::Context;
 use crate::lookups::load_namespaces;
 use crate::query::{NodeQuery, gather};
 use nacre_messages::enforcement::{DeniedAccess, EnforcementCheck, NamespaceEnforcement};
+use nacre_messages::reason;
+use nacre_messages::reasons::{self, Reason};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::Identities;
@@ -90,7 +92,12 @@ impl ClusterEvidence {
 
         let mut unknown = self.gaps(selected);
         if ids.is_empty() {
-            unknown.push(format!("namespace {selected} does not exist, and no client has used it"));
+            let namespace = selected;
+            unknown.push(reason!(
+                NamespaceUnused,
+                "namespace {namespace} does not exist, and no client has used it",
+                namespace
+            ));
         }
 
         let has_denials = |id: &str| all().any(|it| it.namespaces.get(id) == Some(&true));
@@ -99,16 +106,17 @@ impl ClusterEvidence {
             enforced: self.fixed.unwrap_or_else(|| self.has_enforcing_rule(id)),
             verdict: Verdict::from_search(
                 has_denials(id) || has_denials(ALL_NAMESPACES),
-                &self.gaps(id),
+                &reasons::texts(&self.gaps(id)),
             ),
         };
         let denied = merge_accesses(all().flat_map(|it| &it.denied));
         let unlisted: usize = all().map(|it| it.total.saturating_sub(it.denied.len())).sum();
         EnforcementCheck {
             mode: self.mode.to_owned(),
-            verdict: Verdict::from_search(!denied.is_empty(), &unknown),
+            verdict: Verdict::from_search(!denied.is_empty(), &reasons::texts(&unknown)),
             enforced: describe(selected).enforced,
-            unknown,
+            unknown: reasons::texts(&unknown),
+            coded_unknown: unknown,
             namespaces: ids.into_iter().map(describe).collect(),
             total: denied.len() + unlisted,
             denied,
@@ -133,27 +141,40 @@ impl ClusterEvidence {
     }
 
     /// Describes the evidence that is missing about a namespace.
-    fn gaps(&self, id: &str) -> Vec<String> {
-        let unreadable = |node| format!("node {node} is unreachable, or runs an earlier release");
+    fn gaps(&self, id: &str) -> Vec<Reason> {
+        let unreadable = |node: &String| {
+            reason!(NodeUnreadable, "node {node} is unreachable, or runs an earlier release", node)
+        };
         let mut gaps: Vec<_> = self.missing.iter().map(unreadable).collect();
 
-        let window_s = self.query.window_s;
-        for (address, evidence) in &self.nodes {
-            let node =
-                if address.is_empty() { "the node".to_owned() } else { format!("node {address}") };
+        let window = self.query.window_s;
+        for (node, evidence) in &self.nodes {
+            let subject =
+                if node.is_empty() { "the node".to_owned() } else { format!("node {node}") };
             if evidence.is_open {
-                gaps.push(format!("{node} does not check clients; set nacre.auth.observe=true"));
+                gaps.push(reason!(
+                    ClientsUnchecked,
+                    "{subject} does not check clients; set nacre.auth.observe=true",
+                    node
+                ));
             }
 
             let observed_s = evidence.observed_s.map(|it| it.min(self.unenforced_s(id)));
-            if let Some(seconds) = observed_s.filter(|it| *it < window_s)
+            if let Some(seconds) = observed_s.filter(|it| *it < window)
                 && !self.has_enforcing_rule(id)
             {
-                let loss = match evidence.lost {
-                    0 => String::new(),
-                    count => format!("; it had no room for {count} records"),
-                };
-                gaps.push(format!("{node} has observed only {seconds} of {window_s} s{loss}"));
+                let text = format!("{subject} has observed only {seconds} of {window} s");
+                gaps.push(match evidence.lost {
+                    0 => reason!(ObservationShort, "{text}", node, seconds, window),
+                    count => reason!(
+                        ObservationLost,
+                        "{text}; it had no room for {count} records",
+                        node,
+                        seconds,
+                        window,
+                        count
+                    ),
+                });
             }
         }
         gaps

@@ -1,6 +1,7 @@
 //! Checks that Dubbo consumers can read the configs that they need to call a linked application.
 
 use super::service::{CheckResult, Evidence, UsedService, fail};
+use nacre_messages::reason;
 use nacre_messages::sites::ServiceFailover;
 use nacre_messages::verdict::Verdict;
 use nacre_shards::config::entry::Entry;
@@ -53,20 +54,25 @@ pub(super) fn check_mapping(
     };
 
     let entry = mapping(evidence.tables, namespace, interface);
-    let message = match entry.as_ref().and_then(|it| it.formal.as_ref()) {
-        None => format!(
+    let reason = match entry.as_ref().and_then(|it| it.formal.as_ref()) {
+        None => reason!(
+            DubboMappingMissing,
             "Dubbo consumers find no application for this interface: {REMEDY}, check the \
              export's --interfaces, or restart a local provider"
         ),
         Some(formal) if formal.content().split(',').any(is_used) => return None,
-        Some(_) => "Dubbo consumers have not applied this mapping: restart them".to_owned(),
+        Some(_) => reason!(
+            DubboMappingUnapplied,
+            "Dubbo consumers have not applied this mapping: restart them"
+        ),
     };
     Some(ServiceFailover {
         group_name: MAPPING_GROUP.to_owned(),
         name: interface.to_owned(),
         verdict: Verdict::No,
         cause: "dubbo-mapping".to_owned(),
-        message,
+        message: reason.text.clone(),
+        coded_message: Some(reason),
         local_count: 0,
         remote_count: 0,
     })
@@ -102,10 +108,13 @@ pub(super) fn check_metadata(service: &UsedService<'_>, remote: &[&Host]) -> Che
     let mut provided = BTreeSet::new();
     for revision in revisions.iter().flatten() {
         let Some(entry) = metadata(tables, service.key, revision) else {
-            let text = format!(
-                "Dubbo consumers cannot read the metadata of revision {revision:.64}: {REMEDY}"
+            let revision = format!("{revision:.64}");
+            let reason = reason!(
+                DubboMetadataMissing,
+                "Dubbo consumers cannot read the metadata of revision {revision}: {REMEDY}",
+                revision
             );
-            return fail("dubbo-metadata", text);
+            return fail("dubbo-metadata", reason);
         };
         provided.extend(provided_interfaces(&entry));
     }
@@ -119,6 +128,12 @@ pub(super) fn check_metadata(service: &UsedService<'_>, remote: &[&Host]) -> Che
         !provided.contains(it) && service.evidence.usage.interfaces.contains(&mapping_id(it))
     });
     missing.map_or(Ok(()), |it| {
-        fail("dubbo-interface", format!("the other site's revision does not provide {it:.256}"))
+        let name = format!("{it:.256}");
+        let reason = reason!(
+            DubboInterfaceMissing,
+            "the other site's revision does not provide {name}",
+            name
+        );
+        fail("dubbo-interface", reason)
     })
 }

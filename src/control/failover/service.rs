@@ -2,6 +2,9 @@
 
 use super::dubbo;
 use super::usage::Usage;
+use crate::link_problems::{broken_link, link_problem};
+use nacre_messages::reason;
+use nacre_messages::reasons::{Reason, ReasonCode};
 use nacre_messages::sites::{ServiceFailover, Sites};
 use nacre_messages::verdict::Verdict;
 use nacre_shards::config::sharing::Sharing;
@@ -29,17 +32,17 @@ pub struct Evidence<'a> {
 pub struct FailoverError {
     verdict: Verdict,
     cause: &'static str,
-    message: String,
+    reason: Reason,
 }
 
 pub type CheckResult<T = ()> = Result<T, FailoverError>;
 
-pub fn fail<T>(cause: &'static str, message: String) -> CheckResult<T> {
-    Err(FailoverError { verdict: Verdict::No, cause, message })
+pub fn fail<T>(cause: &'static str, reason: Reason) -> CheckResult<T> {
+    Err(FailoverError { verdict: Verdict::No, cause, reason })
 }
 
-fn unknown(cause: &'static str, message: String) -> CheckResult {
-    Err(FailoverError { verdict: Verdict::Unknown, cause, message })
+fn unknown(cause: &'static str, reason: Reason) -> CheckResult {
+    Err(FailoverError { verdict: Verdict::Unknown, cause, reason })
 }
 
 fn available(hosts: &[Host]) -> impl Iterator<Item = &Host> {
@@ -61,22 +64,23 @@ impl UsedService<'_> {
         let mut mirrors = sharing.new_source_selection(self.key).unwrap_or_default().sources;
         mirrors.retain(|it| sharing.rules.mirror(it.key.namespace()).is_some());
 
-        let (verdict, cause, message) = match self.check_takeover(&mirrors) {
-            Ok(message) => (Verdict::Yes, "", message),
-            Err(FailoverError { verdict, cause, message }) => (verdict, cause, message),
+        let (verdict, cause, reason) = match self.check_takeover(&mirrors) {
+            Ok(reason) => (Verdict::Yes, "", reason),
+            Err(FailoverError { verdict, cause, reason }) => (verdict, cause, reason),
         };
         ServiceFailover {
             group_name: self.key.group().to_owned(),
             name: self.key.service().to_owned(),
             verdict,
             cause: cause.to_owned(),
-            message,
+            message: reason.text.clone(),
+            coded_message: Some(reason),
             local_count: available(self.own).count(),
             remote_count: mirrors.iter().flat_map(|it| available(it.hosts())).count(),
         }
     }
 
-    fn check_takeover(&self, mirrors: &[LinkedSource]) -> CheckResult<String> {
+    fn check_takeover(&self, mirrors: &[LinkedSource]) -> CheckResult<Reason> {
         let link = self.find_link(mirrors)?;
         let mut hosts = Vec::new();
         let mut names = Vec::new();
@@ -101,23 +105,28 @@ impl UsedService<'_> {
         self.check_clusters(&hosts)?;
         dubbo::check_metadata(self, &hosts)?;
         self.check_local_removal()?;
-        Ok(format!("from {}", names.join(", ")))
+
+        let mirrors = names.join(", ");
+        Ok(reason!(TakenOver, "from {mirrors}", mirrors))
     }
 
     /// Returns the service's link, if it has a mirror among its sources.
     fn find_link(&self, mirrors: &[LinkedSource]) -> CheckResult<&Link> {
         let sharing = self.evidence.sharing;
         let Some(link) = sharing.rules.find_link(Kind::Service, self.key.parts()) else {
-            return fail("no-link", "no link matches its group and name".to_owned());
+            return fail("no-link", reason!(NoLink, "no link matches its group and name"));
         };
         if !mirrors.is_empty() {
             return Ok(link);
         }
 
         let name = &link.header.name;
-        match link.sources.iter().find_map(|source| sharing.link_problem(link, source)) {
-            Some(problem) => fail("not-exported", format!("link {name}: {problem}")),
-            None => fail("no-link", format!("its most specific link, {name}, names no mirror")),
+        match link.sources.iter().find_map(|source| link_problem(sharing, link, source)) {
+            Some(problem) => fail("not-exported", broken_link(name, problem)),
+            None => fail(
+                "no-link",
+                reason!(LinkWithoutMirror, "its most specific link, {name}, names no mirror", name),
+            ),
         }
     }
 
@@ -128,32 +137,53 @@ impl UsedService<'_> {
 
         let exports = self.evidence.sharing.origin_exports(mirror).unwrap_or_default();
         if !exports.iter().any(|it| it.overlaps(Kind::Service, group, name)) {
-            let text =
-                format!("the origin of {mirror} does not export {group}/{name} to this site");
-            return fail("not-exported", text);
+            let reason = reason!(
+                ServiceNotExported,
+                "the origin of {mirror} does not export {group}/{name} to this site",
+                mirror,
+                group,
+                name
+            );
+            return fail("not-exported", reason);
         }
 
         let all = source.hosts();
         if all.is_empty() {
-            return fail("no-instances", format!("{mirror} has no instance of {group}/{name}"));
+            let reason = reason!(
+                NoRemoteInstances,
+                "{mirror} has no instance of {group}/{name}",
+                mirror,
+                group,
+                name
+            );
+            return fail("no-instances", reason);
         }
         if available(all).next().is_none() {
-            let text = format!(
-                "no instance in {mirror} is available: {} unhealthy, {} disabled there or by \
-                 `nacre site disable`, {} with weight 0",
-                all.iter().filter(|it| !it.healthy()).count(),
-                all.iter().filter(|it| !it.enabled()).count(),
-                all.iter().filter(|it| it.weight() <= 0.0).count(),
+            let unhealthy = all.iter().filter(|it| !it.healthy()).count();
+            let disabled = all.iter().filter(|it| !it.enabled()).count();
+            let weightless = all.iter().filter(|it| it.weight() <= 0.0).count();
+            let reason = reason!(
+                RemoteUnavailable,
+                "no instance in {mirror} is available: {unhealthy} unhealthy, {disabled} disabled \
+                 there or by `nacre site disable`, {weightless} with weight 0",
+                mirror,
+                unhealthy,
+                disabled,
+                weightless
             );
-            return fail("unavailable", text);
+            return fail("unavailable", reason);
         }
 
         let local = BTreeSet::from_iter(self.own.iter().map(|it| (it.ip(), it.port())));
         let remote = available(all).filter(|it| !local.contains(&(it.ip(), it.port())));
         let remote = Vec::from_iter(remote);
         if remote.is_empty() {
-            let text = format!("{mirror} has only the addresses of the local providers");
-            return fail("same-instances", text);
+            let reason = reason!(
+                SameInstances,
+                "{mirror} has only the addresses of the local providers",
+                mirror
+            );
+            return fail("same-instances", reason);
         }
         Ok(remote)
     }
@@ -162,23 +192,30 @@ impl UsedService<'_> {
     fn check_mirror_state(&self, mirror: &str) -> CheckResult {
         let found = self.evidence.sites.mirrors.iter().find(|it| it.namespace_id == mirror);
         let Some(found) = found.filter(|it| !it.nodes.is_empty()) else {
-            return unknown("stale-mirror", format!("{mirror} is starting"));
+            return unknown(
+                "stale-mirror",
+                reason!(MirrorStarting, "{mirror} is starting", mirror),
+            );
         };
 
         let mut result = Ok(());
         for status in &found.nodes {
-            let describe = |state: &str| {
+            let describe = |code, state: &str| {
                 let node = if status.node.is_empty() { "this node" } else { &status.node };
                 let text = format!("{mirror} is {state} on {node}: {}", status.last_error);
-                text.trim_end_matches(": ").to_owned()
+                let reason = Reason::new(code, text.trim_end_matches(": ").to_owned())
+                    .with_argument("mirror", &mirror)
+                    .with_argument("node", &status.node);
+                Reason { cause: status.coded_last_error.clone().map(Box::new), ..reason }
             };
 
             if status.state == "stale" {
-                return fail("stale-mirror", describe("stale"));
+                return fail("stale-mirror", describe(ReasonCode::MirrorStale, "stale"));
             }
             if status.server.is_empty() || status.age_ms.is_none_or(|it| it > CONFIRMED_AGE_MS_MAX)
             {
-                result = unknown("stale-mirror", describe("waiting for its origin"));
+                let reason = describe(ReasonCode::MirrorWaiting, "waiting for its origin");
+                result = unknown("stale-mirror", reason);
             }
         }
         result
@@ -189,12 +226,16 @@ impl UsedService<'_> {
         for clusters in self.clusters {
             let filter = Filter { clusters: Some(clusters.as_str().into()), healthy_only: false };
             if !remote.iter().any(|it| filter.selects_cluster(it)) {
-                let text = format!(
-                    "clients select the cluster {clusters:.128}, but the other site has only \
-                     {:.128}: use --rename-cluster on the mirror",
-                    Vec::from_iter(remote).join(",")
+                let selected = format!("{clusters:.128}");
+                let offered = format!("{:.128}", Vec::from_iter(remote).join(","));
+                let reason = reason!(
+                    ClusterMismatch,
+                    "clients select the cluster {selected}, but the other site has only \
+                     {offered}: use --rename-cluster on the mirror",
+                    selected,
+                    offered
                 );
-                return fail("cluster", text);
+                return fail("cluster", reason);
             }
         }
         Ok(())
@@ -206,15 +247,21 @@ impl UsedService<'_> {
         let threshold = entry.and_then(|it| Some(it.explicit.as_ref()?.settings.protect_threshold));
         let stays = |it: &Host| it.enabled() && !it.ephemeral() && !it.is_from_kubernetes();
         if threshold.is_some_and(|it| it > 0.0) && self.own.iter().any(stays) {
-            let text = "the protection threshold would report the stopped persistent instances as \
-                        healthy: set it to 0";
-            return fail("protection", text.to_owned());
+            let reason = reason!(
+                ProtectionThreshold,
+                "the protection threshold would report the stopped persistent instances as \
+                 healthy: set it to 0"
+            );
+            return fail("protection", reason);
         }
 
         if self.evidence.usage.unchecked.contains(self.key.grouped()) {
-            let text = "a local persistent instance has no health check, so it is used until it \
-                        is deregistered";
-            return unknown("unchecked", text.to_owned());
+            let reason = reason!(
+                InstanceUnchecked,
+                "a local persistent instance has no health check, so it is used until it is \
+                 deregistered"
+            );
+            return unknown("unchecked", reason);
         }
         Ok(())
     }

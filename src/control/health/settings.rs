@@ -4,6 +4,7 @@ use super::NodeHealth;
 use nacre_messages::health::{
     HealthFinding, ROLLING_CHANGE_CHECK, SETTINGS_CHECK, WEBHOOK_SETTINGS_CHECK,
 };
+use nacre_messages::reason;
 use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
@@ -20,23 +21,33 @@ type Fingerprints = fn(&NodeHealth) -> &BTreeMap<String, SettingFingerprint>;
 
 struct Difference {
     key: String,
-    /// Such as `on a from b, c`.
+    /// The nodes with the newer or rarer value, such as `a, b`.
     nodes: String,
+    others: String,
     is_rolling: bool,
 }
 
 pub fn compare(reports: &[(String, NodeHealth)]) -> Vec<HealthFinding> {
-    let finding = |Difference { key, nodes, is_rolling }| {
+    let finding = |Difference { key, nodes, others, is_rolling }| {
         let check = if is_rolling { ROLLING_CHANGE_CHECK } else { SETTINGS_CHECK };
-        HealthFinding::new(Verdict::No, check, format!("{key} differs {nodes}"))
+        let reason =
+            reason!(SettingDiffers, "{key} differs on {nodes} from {others}", key, nodes, others);
+        HealthFinding::from_reason(Verdict::No, check, reason)
     };
     differences(reports, |it| &it.settings).map(finding).collect()
 }
 
 pub fn compare_webhooks(reports: &[(String, NodeHealth)]) -> Vec<HealthFinding> {
-    let finding = |Difference { key, nodes, .. }| {
-        let name = webhook::name(Some(&*key).filter(|number| !number.is_empty()));
-        HealthFinding::new(Verdict::Yes, WEBHOOK_SETTINGS_CHECK, format!("{name} differs {nodes}"))
+    let finding = |Difference { key: number, nodes, others, .. }| {
+        let name = webhook::name(Some(&*number).filter(|it| !it.is_empty()));
+        let reason = reason!(
+            WebhookDiffers,
+            "{name} differs on {nodes} from {others}",
+            number,
+            nodes,
+            others
+        );
+        HealthFinding::from_reason(Verdict::Yes, WEBHOOK_SETTINGS_CHECK, reason)
     };
     differences(reports, |it| &it.webhooks).map(finding).collect()
 }
@@ -76,9 +87,8 @@ fn compare_setting(
 
     let others: BTreeSet<_> =
         values().map(|(node, _)| node).filter(|it| !named.contains(it)).collect();
-    let [named, others] = [named, &others].map(|it| Vec::from_iter(it.iter().copied()).join(", "));
-    let nodes = format!("on {named} from {others}");
-    Some(Difference { key: key.to_owned(), nodes, is_rolling: newest.is_some() })
+    let [nodes, others] = [named, &others].map(|it| Vec::from_iter(it.iter().copied()).join(", "));
+    Some(Difference { key: key.to_owned(), nodes, others, is_rolling: newest.is_some() })
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 
 use futures_lite::future;
 use nacre_messages::health::{HealthFinding, WEBHOOK_DELIVERY_CHECK, WEBHOOK_FILTER_CHECK};
+use nacre_messages::reason;
+use nacre_messages::reasons::Reason;
 use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook::{self, Format, Settings, Webhooks};
 use nacre_node::reactor::shard_client::ShardClient;
@@ -26,11 +28,18 @@ pub(super) async fn check(
     tables: &Tables,
     shard_client: &ShardClient,
 ) -> Vec<HealthFinding> {
-    let finding = |check, message: String| HealthFinding::new(Verdict::Yes, check, message);
+    let finding = |check, reason| HealthFinding::from_reason(Verdict::Yes, check, reason);
     let mut findings = Vec::new();
     for queue in &webhooks.0 {
-        findings.extend(queue.delivery_problem().map(|it| finding(WEBHOOK_DELIVERY_CHECK, it)));
-        findings.extend(format_note(&queue.settings).map(|it| finding("webhook-format", it)));
+        if let Some(error) = queue.delivery_problem() {
+            let number = queue.settings.number.unwrap_or_default();
+            let receiver = queue.settings.address.authority();
+            let reason = reason!(WebhookFailing, "{error}", number, receiver, error);
+            findings.push(finding(WEBHOOK_DELIVERY_CHECK, reason));
+        }
+        if let Some(note) = format_note(&queue.settings) {
+            findings.push(HealthFinding::new(Verdict::Yes, "webhook-format", note));
+        }
     }
 
     let has_filter = webhooks.0.iter().any(|it| !it.settings.events.namespaces().is_empty());
@@ -39,16 +48,15 @@ pub(super) async fn check(
     }
 
     let Some(created) = list_namespaces(shard_client).await else {
-        let message = "not checked, because the namespaces could not be read";
-        findings.push(finding(WEBHOOK_FILTER_CHECK, message.to_owned()));
+        let reason =
+            reason!(FilterUnchecked, "not checked, because the namespaces could not be read");
+        findings.push(finding(WEBHOOK_FILTER_CHECK, reason));
         return findings;
     };
     for queue in &webhooks.0 {
-        let name = webhook::name(queue.settings.number);
         for pattern in queue.settings.events.namespaces() {
-            let Some(problem) = filter_problem(pattern, &created, tables) else { continue };
-            let message = format!("in the filter of {name}, '{pattern}' {problem}");
-            findings.push(finding(WEBHOOK_FILTER_CHECK, message));
+            let problem = filter_problem(&queue.settings, pattern, &created, tables);
+            findings.extend(problem.map(|it| finding(WEBHOOK_FILTER_CHECK, it)));
         }
     }
     findings
@@ -71,18 +79,33 @@ fn format_note(settings: &Settings) -> Option<String> {
     differs.then(|| format!("{name} has the format {format}, but a URL of {}", expected.name()))
 }
 
-fn filter_problem(pattern: &str, created: &[Namespace], tables: &Tables) -> Option<String> {
+fn filter_problem(
+    settings: &Settings,
+    pattern: &str,
+    created: &[Namespace],
+    tables: &Tables,
+) -> Option<Reason> {
     let matches = |text: &str| matches_wildcards(pattern, text);
     if created.iter().any(|it| matches(&it.id)) {
         return None;
     }
-    if let Some(named) = created.iter().find(|it| matches(&it.name)) {
-        return Some(format!("matches the name of a namespace; use its ID {}", named.id));
+
+    let number = settings.number.unwrap_or_default();
+    let subject = format!("in the filter of {}, '{pattern}'", webhook::name(settings.number));
+    if let Some(Namespace { id, .. }) = created.iter().find(|it| matches(&it.name)) {
+        return Some(reason!(
+            FilterMatchesName,
+            "{subject} matches the name of a namespace; use its ID {id}",
+            number,
+            pattern,
+            id
+        ));
     }
 
     // Clients can use a namespace that was never created.
     let is_used = tables.budget().usage().namespaces().iter().any(|id| matches(id));
-    (!is_used).then(|| "matches no namespace".to_owned())
+    (!is_used)
+        .then(|| reason!(FilterMatchesNothing, "{subject} matches no namespace", number, pattern))
 }
 
 async fn list_namespaces(shard_client: &ShardClient) -> Option<Vec<Namespace>> {

@@ -9,6 +9,8 @@ use crate::limits::{
 };
 use crate::wire::{self, Version};
 use bytes::Bytes;
+use nacre_messages::reason;
+use nacre_messages::reasons::Reason;
 use nacre_messages::sites::{MirrorStatus, PendingConfig};
 use nacre_proto::typed::site::{ConfigVersion, ExportedConfig, Name};
 use nacre_reconcile::deletions::DeletionWindow;
@@ -371,32 +373,47 @@ impl ConfigPlan {
         self.pending.values().filter(|it| it.is_held_in(mirror)).count()
     }
 
-    pub fn pause_reason(&self, mirror: &Mirror) -> Option<String> {
-        let cause = match self.held_count(mirror) {
-            _ if self.has_other_origin(mirror) => {
-                "configs are not copied, because the origin was restored or replaced".to_owned()
-            }
-            0 => return None,
-            held => format!("the origin has deleted many configs, and {held} of them are kept"),
-        };
-
+    pub fn pause_reason(&self, mirror: &Mirror) -> Option<Reason> {
         let namespace = &mirror.namespace;
-        Some(format!(
-            "{cause}; review `nacre site status {namespace}`, then run `nacre site confirm \
-             {namespace}`"
-        ))
+        let remedy = format!(
+            "review `nacre site status {namespace}`, then run `nacre site confirm {namespace}`"
+        );
+
+        match self.held_count(mirror) {
+            _ if self.has_other_origin(mirror) => Some(reason!(
+                OriginReplaced,
+                "configs are not copied, because the origin was restored or replaced; {remedy}"
+            )),
+            0 => None,
+            count => Some(reason!(
+                MassDeletion,
+                "the origin has deleted many configs, and {count} of them are kept; {remedy}",
+                count
+            )),
+        }
     }
 
     /// Why some configs cannot be stored. Only the leader knows of rejected writes.
-    pub fn failure(&self, mirror: &Mirror) -> Option<String> {
+    pub fn failure(&self, mirror: &Mirror) -> Option<Reason> {
         if self.listing_bytes > mirror.quota_bytes {
             let quota = mirror.quota_bytes;
-            return Some(format!("the configs exceed the mirror's quota of {quota} bytes"));
+            return Some(reason!(
+                MirrorQuota,
+                "the configs exceed the mirror's quota of {quota} bytes",
+                quota
+            ));
         }
 
         self.pending.iter().find_map(|(key, pending)| {
-            let ConfigName { group, data_id, .. } = key.name();
-            Some(format!("cannot store {group}/{data_id}: {}", pending.rejection.as_ref()?))
+            let ConfigName { group, data_id: name, .. } = key.name();
+            let error = pending.rejection.as_ref()?;
+            Some(reason!(
+                ConfigRejected,
+                "cannot store {group}/{name}: {error}",
+                group,
+                name,
+                error
+            ))
         })
     }
 

@@ -5,6 +5,7 @@ use super::pattern::{contains, intersects};
 use super::record::{Export, Header, Kind, Link, LinkSource};
 use super::rules::{RuleSet, covers_source};
 use std::collections::BTreeSet;
+use std::fmt;
 
 /// An export of a mirror's origin to this site.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +23,52 @@ impl OriginExport {
     }
 }
 
+/// What a link needs, but its source does not export.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LinkProblem<'a> {
+    pub exporter: Exporter<'a>,
+    pub kind: Kind,
+    /// The link's patterns, as `group/name`.
+    pub pattern: String,
+    /// The services are exported, but their Dubbo metadata is not.
+    pub lacks_only_dubbo: bool,
+}
+
+/// Who would have to export, and to whom.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exporter<'a> {
+    Namespace { namespace: &'a str, consumer: &'a str },
+    Site { site: &'a str, role: &'a str },
+}
+
+impl fmt::Display for LinkProblem<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let missing = if self.lacks_only_dubbo {
+            format!("the Dubbo metadata of {}", self.pattern)
+        } else {
+            format!("any {} that matches {}", self.kind.name(), self.pattern)
+        };
+
+        match self.exporter {
+            Exporter::Namespace { namespace, consumer } => {
+                write!(f, "namespace {namespace} does not export {missing} to {consumer}")
+            }
+            Exporter::Site { site, role } => {
+                write!(f, "site {site} does not export {missing} to role {role}")
+            }
+        }
+    }
+}
+
+/// The users of a namespace's exports.
+#[derive(Debug, Default)]
+pub struct Dependents {
+    /// Each as `namespace/name`.
+    pub links: BTreeSet<String>,
+    /// The roles of other sites.
+    pub roles: BTreeSet<String>,
+}
+
 impl Sharing {
     /// What a mirror's origin last exported; `None` until this node has read the origin.
     pub fn origin_exports(&self, mirror: &str) -> Option<&[OriginExport]> {
@@ -29,28 +76,36 @@ impl Sharing {
     }
 
     /// Why `source` cannot supply `link`; `None` if it can, or if its origin's exports are unknown.
-    pub fn link_problem(&self, link: &Link, source: &LinkSource) -> Option<String> {
+    pub fn link_problem<'a>(
+        &'a self,
+        link: &'a Link,
+        source: &'a LinkSource,
+    ) -> Option<LinkProblem<'a>> {
         let Header { namespace, kind, group, pattern, .. } = &link.header;
         let group = source.group_for(group);
-        let describe = |dubbo_flags: Vec<bool>| {
-            if dubbo_flags.is_empty() {
-                return Some(format!("any {} that matches {group}/{pattern}", kind.name()));
-            }
+        let check = |exporter: Exporter<'a>, dubbo_flags: Vec<bool>| {
+            let is_exported = !dubbo_flags.is_empty();
             let lacks_dubbo = link.includes_dubbo && !dubbo_flags.contains(&true);
-            lacks_dubbo.then(|| format!("the Dubbo metadata of {group}/{pattern}"))
+            (!is_exported || lacks_dubbo).then(|| LinkProblem {
+                exporter,
+                kind: *kind,
+                pattern: format!("{group}/{pattern}"),
+                lacks_only_dubbo: is_exported,
+            })
         };
 
         let from = &source.namespace;
         let local = self.rules.exports_of(from).iter().filter(|it| covers_source(it, link, source));
-        if let Some(missing) = describe(local.map(|it| it.includes_dubbo.0).collect()) {
-            return Some(format!("namespace {from} does not export {missing} to {namespace}"));
+        let exporter = Exporter::Namespace { namespace: from, consumer: namespace };
+        if let Some(problem) = check(exporter, local.map(|it| it.includes_dubbo.0).collect()) {
+            return Some(problem);
         }
 
         let site = self.rules.sites.sites.get(&self.rules.mirror(from)?.site)?;
         let remote = self.origin_exports(from)?.iter();
         let remote = remote.filter(|it| it.overlaps(*kind, group, pattern));
-        let missing = describe(remote.map(|it| it.includes_dubbo).collect())?;
-        Some(format!("site {} does not export {missing} to role {}", site.name, site.role))
+        let exporter = Exporter::Site { site: &site.name, role: &site.role };
+        check(exporter, remote.map(|it| it.includes_dubbo).collect())
     }
 }
 
@@ -68,8 +123,8 @@ fn replaces(new: &Export, old: &Export, used: [&str; 2], uses_dubbo: bool) -> bo
 
 impl RuleSet {
     /// Names the links and roles that may lose something if `namespace` had only the exports `new`.
-    pub fn cut_dependents(&self, namespace: &str, new: &[&Export]) -> BTreeSet<String> {
-        let mut cut = BTreeSet::new();
+    pub fn cut_dependents(&self, namespace: &str, new: &[&Export]) -> Dependents {
+        let mut cut = Dependents::default();
         for old in self.exports_of(namespace).iter().map(|it| &**it).filter(|it| !new.contains(it))
         {
             for link in self.dependent_links(old) {
@@ -80,14 +135,14 @@ impl RuleSet {
                     allowing.any(|it| replaces(it, old, used, link.includes_dubbo))
                 };
                 if !link.sources.iter().filter(|it| covers_source(old, link, it)).all(is_kept) {
-                    cut.insert(format!("link {consumer}/{name}"));
+                    cut.links.insert(format!("{consumer}/{name}"));
                 }
             }
 
             for role in old.roles() {
                 let mut allowing = new.iter().filter(|it| it.roles().any(|other| other == role));
                 if !allowing.any(|it| replaces(it, old, ["*", "*"], true)) {
-                    cut.insert(format!("site role {role}"));
+                    cut.roles.insert(role.to_owned());
                 }
             }
         }
