@@ -3,6 +3,7 @@
 use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
+use nacre_messages::reasons::Reason;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::api_token;
 use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
@@ -79,6 +80,8 @@ pub struct HttpError {
     pub code: i64,
     pub text: String,
     pub(crate) denial: Option<DenialReason>,
+    /// The field `reason` of the response body.
+    pub(crate) reason: Option<Box<Reason>>,
     exceeded: Option<RequestLimit>,
 }
 
@@ -90,7 +93,7 @@ enum RequestLimit {
 
 impl HttpError {
     pub fn new(status: u16, text: impl Into<String>) -> Self {
-        Self { status, code: 0, text: text.into(), denial: None, exceeded: None }
+        Self { status, code: 0, text: text.into(), denial: None, reason: None, exceeded: None }
     }
 
     pub fn no_response(text: impl Into<String>) -> Self {
@@ -557,7 +560,8 @@ fn parse_error(status: u16, body: &[u8], login: &Auth) -> HttpError {
     let (text, denial) = explain::explain_error_response(status, &text, login);
     // Servers report an oversized page with a generic error code, so only the text identifies it.
     let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
-    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, exceeded }
+    let reason = serde_json::from_value(json["reason"].clone()).ok();
+    HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, reason, exceeded }
 }
 
 /// Unwraps Nacos' `Result` (code 0) or `RestResult` (code 200) envelope, if there is one.

@@ -7,11 +7,12 @@ use crate::http::{HttpClient, HttpError, Pair};
 use crate::output::note;
 use crate::variable::{self, Environment};
 use clap::ValueEnum;
+use nacre_messages::reasons::ReasonCode;
 use nacre_runtime::escape;
 use serde_json::Value;
 use std::io::{self, IsTerminal};
 
-/// Part of every error with which a server rejects an edit that `force=true` would permit.
+/// Identifies the refusal of a risky edit by a server of 0.4.0, which sends no reason code.
 const FORCE_ADVICE: &str = "or use --force";
 
 /// Sends an edit with the given query.
@@ -64,34 +65,34 @@ impl OnRisk {
         pairs: &[Pair<'_>],
         request: EditRequest<'_>,
     ) -> Result<(), Error> {
-        let send = |force: &str| {
+        let send = |http: &HttpClient, force: &str| {
             let mut query = pairs.to_vec();
             query.push(("force", force));
-            client.call(|http| request(http, &query)).map(drop)
+            request(http, &query).map(drop)
         };
 
-        if is_forced {
-            return send("true");
+        if !is_forced {
+            // A server of 0.4.0 also rejects a risky edit without the parameter.
+            let risk = client.call(|http| match send(http, "false") {
+                Ok(()) => Ok(None),
+                Err(error) if self == Self::Refuse => Err(error),
+                Err(error) => risk_in_refusal(&error).map(Some).ok_or(error),
+            })?;
+            let Some(risk) = risk else { return Ok(()) };
+            self.confirm(&escape::one_line(&risk), "use --force if that is intended")?;
         }
-
-        // A server of 0.4.0 also rejects a risky edit without the parameter.
-        let Err(error) = send("false") else { return Ok(()) };
-        match risk_in_refusal(&error) {
-            Some(risk) if self != Self::Refuse => {
-                self.confirm(risk, "use --force if that is intended")?
-            }
-            _ => return Err(error),
-        }
-        send("true")
+        client.call(|http| send(http, "true"))
     }
 }
 
-/// The middle of `HTTP 409: RISK: ADVICE`, if the advice is to force the edit.
-fn risk_in_refusal(error: &Error) -> Option<&str> {
-    let (Error::Conflict(text) | Error::Request(text)) = error else { return None };
-    let (_status, message) = text.split_once(": ")?;
-    let (risk, advice) = message.rsplit_once(": ")?;
-    advice.contains(FORCE_ADVICE).then_some(risk)
+/// What the edit would break, if `force=true` would permit it.
+fn risk_in_refusal(error: &HttpError) -> Option<String> {
+    if let Some(reason) = &error.reason {
+        return reason.has_code(ReasonCode::ForceRequired).then(|| reason.text.clone());
+    }
+
+    let (risk, advice) = error.text.rsplit_once(": ")?;
+    advice.contains(FORCE_ADVICE).then(|| risk.to_owned())
 }
 
 /// Asks at the terminal. Any answer but yes cancels the command.
@@ -105,5 +106,23 @@ fn ask(risk: &str) -> Result<(), Error> {
     match answer.trim().to_ascii_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Error::Input("cancelled; nothing was changed".to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacre_messages::reason;
+
+    #[test]
+    fn risk_is_recognized_by_its_code_or_by_the_text_of_an_earlier_release() {
+        let mut truncated = HttpError::new(409, "link a/b, link a/c, li");
+        assert_eq!(risk_in_refusal(&truncated), None);
+
+        truncated.reason = Some(Box::new(reason!(ForceRequired, "links break")));
+        assert_eq!(risk_in_refusal(&truncated).as_deref(), Some("links break"));
+
+        let earlier = HttpError::new(400, "no export: export it first, or use --force");
+        assert_eq!(risk_in_refusal(&earlier).as_deref(), Some("no export"));
     }
 }
