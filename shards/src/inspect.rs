@@ -3,6 +3,7 @@
 //! Each query is bounded in rows and in records visited, so that it does not stall the core's event
 //! loop. The response to a longer list has a cursor for the next query.
 
+mod audience;
 pub mod clients;
 pub(crate) mod diagnosis;
 mod drain;

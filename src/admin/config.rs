@@ -1,5 +1,6 @@
 //! The config routes that only operators and their tools call.
 
+mod audience;
 pub mod batch;
 pub mod bulk;
 mod capacity;

@@ -14,6 +14,7 @@
 
 pub mod admin_channel;
 pub mod alerts;
+pub mod audience;
 pub mod caller;
 pub mod context;
 pub mod drain;

@@ -2,6 +2,8 @@
 
 use crate::admin_channel::AdminQuery;
 use crate::alerts::query::OutageQuery;
+use crate::audience::counts::ListenerCountsQuery;
+use crate::audience::gray::AudienceQuery;
 use crate::context::Context;
 use crate::drain::query::DeliveryQuery;
 use crate::enforcement::EvidenceQuery;
@@ -16,8 +18,10 @@ use crate::rollout::local_survey::SurveyQuery;
 /// The queries of this crate to which a node responds.
 pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<AdminQuery>(),
+    QueryHandler::new::<AudienceQuery>(),
     QueryHandler::new::<DeliveryQuery>(),
     QueryHandler::new::<EvidenceQuery>(),
+    QueryHandler::new::<ListenerCountsQuery>(),
     QueryHandler::new::<LoginsQuery>(),
     QueryHandler::new::<MirrorPageQuery>(),
     QueryHandler::new::<NodeHealthQuery>(),

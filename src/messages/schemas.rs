@@ -49,6 +49,8 @@ macro_rules! messages {
 messages! {
     add_responses:
     admin::Confirmation,
+    audience::ConfigAudience,
+    audience::ListenerCounts,
     changes::Change,
     changes::ChangeClients,
     changes::ItemContents,

@@ -81,6 +81,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "lookups",
             "watchers",
             "link_problems",
+            "audience",
             "health",
             "enforcement",
             "drain",

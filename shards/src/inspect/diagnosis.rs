@@ -1,5 +1,6 @@
 //! Responds to the queries that find out why a client does not receive something.
 
+use super::audience;
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::sharing::dubbo::MAPPING_GROUP;
@@ -48,6 +49,12 @@ pub(crate) fn respond(
             DiagnosisReply::Watchers { rows, next }
         }
         DiagnosisQuery::ListenedAt { address, from } => list_listened_at(home, address, *from),
+        DiagnosisQuery::ListenerCounts { namespace, from } => {
+            audience::count_listeners(home, namespace, *from)
+        }
+        DiagnosisQuery::GrayListeners { config, draft, from } => {
+            audience::list_gray_listeners(home, config, draft.as_ref(), *from)
+        }
         DiagnosisQuery::Connected { among, from } => {
             let end = home.cx.conns.table().slot_count();
             let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);

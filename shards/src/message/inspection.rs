@@ -1,5 +1,6 @@
 //! Read-only queries that operator tools and the HTTP API send to a shard, and their responses.
 
+pub mod audience;
 pub mod clients;
 pub mod diagnosis;
 pub mod drain;

@@ -3,7 +3,7 @@
 //! Nacos' routes are authorized by their filter, so they deny a user who may read only some groups.
 //! These routes check each config instead.
 
-use super::transfer;
+use super::{audience, transfer};
 use crate::archive::MetadataFormat;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::reader::ReadAccess;
@@ -60,7 +60,7 @@ impl SortField {
 }
 
 /// Restricts a filter to readable configs. Fails if nothing in its namespace is readable.
-fn restrict_to_readable(
+async fn restrict_to_readable(
     api: &Api,
     input: &Input<'_>,
     mut filter: Filter,
@@ -70,11 +70,17 @@ fn restrict_to_readable(
     if input.flag("ignoreCase")? == Some(true) {
         filter = filter.ignoring_case();
     }
-    Ok(move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key))
+
+    let counts = audience::counts_for_filter(api, input).await?;
+    Ok(move |entry: &Entry| {
+        filter.matches(entry)
+            && reader.may_read_config(&entry.key)
+            && counts.as_ref().is_none_or(|it| it.has_none(&entry.key))
+    })
 }
 
 pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<ConfigPage>> {
-    let matches = restrict_to_readable(api, input, parse_filter(api, input, false)?)?;
+    let matches = restrict_to_readable(api, input, parse_filter(api, input, false)?).await?;
     let (number, size) = page_params(input)?;
     let field = SortField::from_input(input)?;
     let is_descending = input.flag("descending")? == Some(true);
@@ -94,6 +100,6 @@ pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult<Encode
 }
 
 pub async fn export_readable(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let matches = restrict_to_readable(api, input, export_filter(api, input)?)?;
+    let matches = restrict_to_readable(api, input, export_filter(api, input)?).await?;
     transfer::export_matching_configs(api, input, MetadataFormat::New, matches).await
 }

@@ -1,8 +1,8 @@
 //! The table of the operators' config routes.
 
 use super::{
-    batch, bulk, capacity, compare, find, gray, history, listeners, metrics, readable, republish,
-    review, transfer,
+    audience, batch, bulk, capacity, compare, find, gray, history, listeners, metrics, readable,
+    republish, review, transfer,
 };
 use crate::archive::MetadataFormat;
 use nacre_api::http_api::config::routes::CONFIG;
@@ -173,12 +173,22 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/nacre/find", READ_CONSOLE),
     reader!(readable::list_readable)
         .authenticated()
-        .takes(&[FILTER, "configDetail sort descending:b", PAGES])
+        .takes(&[FILTER, "configDetail sort descending:b withoutListeners:b", PAGES])
         .route(Get, "/v3/console/nacre/configs", READ_CONSOLE),
+    reader!(audience::get_listener_counts)
+        .authenticated()
+        .effect(AuditEffect::Read)
+        .takes(&["namespaceId configs!"])
+        .route(Post, "/v3/console/nacre/configs/listeners", READ_CONSOLE),
+    reader!(audience::get_audience)
+        .effect(AuditEffect::Read)
+        .takes(&[CONFIG, "grayType grayVersion grayRuleExp"])
+        .route(Get, "/v3/console/nacre/configs/audience", READ_CONSOLE)
+        .route(Post, "/v3/console/nacre/configs/audience", READ_CONSOLE),
     reader!(readable::export_readable)
         .authenticated()
         .format(ReplyFormat::Zip)
-        .takes(&[FILTER, "ids"])
+        .takes(&[FILTER, "ids withoutListeners:b"])
         .route(Get, "/v3/console/nacre/configs/export", READ_CONSOLE),
     reader!(compare::compare)
         .authenticated()

@@ -7,6 +7,7 @@ use nacre_shards::key::{ConfigKey, ConnKey, Core, ServiceKey};
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::checked_call::InstanceAddr;
+use nacre_shards::message::inspection::audience::{DraftRule, GrayListener};
 use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
@@ -239,6 +240,14 @@ queries! {
     Watchers { topic: Topic, address: Option<Box<str>> } -> Vec<Watcher>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::Watchers { topic, address, from }),
     Reply::Diagnosis(DiagnosisReply::Watchers { rows, next }) => (rows, next);
+
+    ListenerCounts { namespace: Box<str> } -> Vec<(ConfigKey, usize)>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::ListenerCounts { namespace, from }),
+    Reply::Diagnosis(DiagnosisReply::ListenerCounts { rows, next }) => (rows, next);
+
+    GrayListeners { config: ConfigKey, draft: Option<DraftRule> } -> Vec<GrayListener>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::GrayListeners { config, draft, from }),
+    Reply::Diagnosis(DiagnosisReply::GrayListeners { rows, next }) => (rows, next);
 
     ConnectedAddresses { among: Arc<BTreeSet<IpAddr>> } -> Vec<IpAddr>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::Connected { among, from }),

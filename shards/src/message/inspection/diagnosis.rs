@@ -1,6 +1,7 @@
 //! Inspection queries that find out why a client does not receive something.
 
 use super::Topic;
+use super::audience::{DraftRule, GrayListener};
 use crate::config::entry::Entry;
 use crate::config::md5::Md5;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
@@ -19,6 +20,10 @@ pub enum DiagnosisQuery {
     Watchers { topic: Topic, address: Option<Box<str>>, from: u32 },
     /// A page of the configs that an address listens to. The last page also has its long polls.
     ListenedAt { address: Box<str>, from: u32 },
+    /// A page of the numbers of listeners of a namespace's configs, also of those through links.
+    ListenerCounts { namespace: Box<str>, from: u32 },
+    /// A page of a config's listeners. The last page also has the long polls.
+    GrayListeners { config: ConfigKey, draft: Option<DraftRule>, from: u32 },
     /// The clients of these connections of this core.
     Clients { conns: Vec<ConnKey> },
     /// A page of those addresses that a connection comes from or reports as its own.
@@ -43,6 +48,15 @@ pub enum DiagnosisReply {
     /// Each config with the MD5 of the client's copy.
     ListenedAt {
         rows: Vec<(ConfigKey, Option<Md5>)>,
+        next: Option<u32>,
+    },
+    /// A config may have several rows, which add up.
+    ListenerCounts {
+        rows: Vec<(ConfigKey, usize)>,
+        next: Option<u32>,
+    },
+    GrayListeners {
+        rows: Vec<GrayListener>,
         next: Option<u32>,
     },
     /// `None` for a closed connection.

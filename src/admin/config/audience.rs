@@ -1,0 +1,92 @@
+//! The numbers of listeners in the config list, and the listeners of gray releases.
+
+use crate::coded_error::coded_error_reply;
+use crate::controllers::control;
+use nacre_api::http_api::Api;
+use nacre_api::http_api::config::reader::ReadAccess;
+use nacre_api::http_api::config::search::namespace_param;
+use nacre_api::http_api::config::{HandlerError, HandlerResult, NameParams};
+use nacre_api::http_api::input::Input;
+use nacre_api::http_api::typed_reply::Json;
+use nacre_control::audience::counts::{ClusterCounts, ListenerCountsQuery, count_listeners};
+use nacre_control::audience::gray::{AudienceQuery, find_audience};
+use nacre_messages::audience::{ConfigAudience, ListenerCounts};
+use nacre_messages::reason;
+use nacre_proto::code::Code;
+use nacre_runtime::executor::run_blocking;
+use nacre_shards::auth::ResourceKind;
+use nacre_shards::config::gray::LABEL_RULE_TYPE;
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::validate;
+use std::collections::BTreeSet;
+
+/// The console's largest page.
+const NAMES_MAX: usize = 500;
+
+/// Counts the listeners of the named configs. Omits those that the caller may not read.
+pub async fn get_listener_counts(
+    api: &Api,
+    input: &Input<'_>,
+) -> HandlerResult<Json<ListenerCounts>> {
+    let namespace = namespace_param(input);
+    let reader = ReadAccess::new(api, input);
+    reader.require_namespace(input, namespace)?;
+
+    let mut names = BTreeSet::new();
+    for (index, name) in input.required("configs")?.split(',').enumerate() {
+        let Some((group, data_id)) = name.split_once('/').filter(|_| index < NAMES_MAX) else {
+            let text = format!("invalid configs: expected up to {NAMES_MAX} of group/dataId");
+            return Err(CallError::invalid(text).into());
+        };
+        if reader.may_read(ResourceKind::Config, [namespace, group, data_id]) {
+            names.insert(name.to_owned());
+        }
+    }
+
+    let query = ListenerCountsQuery { namespace: namespace.to_owned(), names: Some(names.clone()) };
+    let found = count_listeners(control(api), query).await?;
+    let counts = names.iter().map(|name| (name.clone(), found.get(name))).collect();
+    Ok(Json::new(&ListenerCounts { counts, silent: found.silent }))
+}
+
+/// The counts for the filter `withoutListeners`, if the request has it. Fails unless all nodes
+/// respond, because people delete what this filter finds.
+pub async fn counts_for_filter(
+    api: &Api,
+    input: &Input<'_>,
+) -> HandlerResult<Option<ClusterCounts>> {
+    if input.flag("withoutListeners")? != Some(true) {
+        return Ok(None);
+    }
+
+    let _searching = api.searches.acquire()?;
+    let query = ListenerCountsQuery { namespace: namespace_param(input).to_owned(), names: None };
+    let counts = count_listeners(control(api), query).await?;
+    if counts.silent.is_empty() {
+        return Ok(Some(counts));
+    }
+
+    let node = counts.silent.join(", ");
+    let reason =
+        reason!(NodeUnreadable, "node {node} is unreachable, or runs an earlier release", node);
+    let text = format!("it is unknown which configs have no listeners: {reason}");
+    let error = CallError::new(ErrorKind::Busy, Code::ResultServerError, text);
+    Err(HandlerError::Response(Box::new(coded_error_reply(&error, &reason))))
+}
+
+/// Groups a config's listeners by gray release. With a rule, also lists those that match it.
+pub async fn get_audience(api: &Api, input: &Input<'_>) -> HandlerResult<Json<ConfigAudience>> {
+    let parts = NameParams::from_input(input)?.to_array();
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
+
+    let mut rule = None;
+    if let Some(expression) = input.get("grayRuleExp") {
+        let kind = input.get("grayType").unwrap_or(LABEL_RULE_TYPE);
+        let version = input.required("grayVersion")?;
+        rule = Some([kind, version, expression].map(|it| it.trim().to_owned()));
+    }
+
+    let audience = find_audience(control(api), AudienceQuery { name, rule }).await?;
+    Ok(run_blocking(move || Json::new(&audience)).await)
+}

@@ -1,0 +1,4 @@
+//! Who listens to configs, on all nodes.
+
+pub mod counts;
+pub mod gray;
