@@ -47,6 +47,18 @@ pub struct SearchResult {
     pub total: usize,
     pub services: Vec<ServiceRef>,
     pub services_truncated: bool,
+    /// If the text is an IP address, with or without a port: the instances there.
+    pub instances: Vec<InstanceMatch>,
+    pub instances_truncated: bool,
+}
+
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct InstanceMatch {
+    #[serde(flatten)]
+    pub service: ServiceRef,
+    pub ip: String,
+    pub port: u32,
 }
 
 #[derive(Debug, Serialize)]

@@ -1,8 +1,10 @@
-//! Finds services and configs by name, and configs by content, in all namespaces that the user may
-//! read (`/v3/console/nacre/find`).
+//! Finds services and configs by name, instances by address, and configs by content, in all
+//! namespaces that the user may read (`/v3/console/nacre/find`).
 //!
 //! Configs are searched in name order, on the core's helper thread. One response covers a bounded
 //! range; `next` is the cursor for the following request.
+
+mod addresses;
 
 use super::history::query_state;
 use nacre_api::http_api::Api;
@@ -64,15 +66,24 @@ pub async fn find_in_all_namespaces(
     check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);
     let namespace = input.get("namespaceId").map(|id| id.trim().to_owned());
-    let services =
-        match from.is_none() && !in_contents && api.function_mode().serves(Module::Naming) {
-            true => find_services(api, (&reader, namespace.as_deref()), &text, rows_max).await?,
-            false => Vec::new(),
-        };
+
+    let mut services = Vec::new();
+    let mut instances = Vec::new();
+    if from.is_none() && !in_contents && api.function_mode().serves(Module::Naming) {
+        let scope = (&reader, namespace.as_deref());
+        services = find_services(api, scope, &text, rows_max).await?;
+        instances = addresses::find_instances(api, scope, &text, rows_max).await?;
+    }
+
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
     let search = ConfigSearch { tables, reader, namespace, text, in_contents, rows_max };
     let mut result = jobs::run("search", move || search.search_page(from)).await??;
+
+    result.instances_truncated = instances.len() > rows_max;
+    instances.truncate(rows_max);
+    result.instances = instances;
+
     result.services_truncated = services.len() > rows_max;
     let row = |service: &ServiceKey| ServiceRef {
         namespace_id: service.namespace().to_string(),
