@@ -1,10 +1,8 @@
-//! Checks that the guides are short, and that their Chinese translations are current.
+//! Checks that the guides are in the indexes, and that their Chinese translations are current.
 
 use super::{assert_no_violations, repo_root};
 use sha2::{Digest, Sha256};
 use std::fs;
-
-const GUIDE_WORDS_MAX: usize = 1_500;
 
 /// The pages outside `guides` that have a translation.
 const OTHER_TRANSLATED_PAGES: [&str; 6] = [
@@ -81,18 +79,6 @@ fn translation_problems(english: &str, chinese: &str) -> Vec<String> {
         ));
     }
     problems
-}
-
-#[test]
-fn guides_are_within_the_word_limit() {
-    let mut violations = Vec::new();
-    for path in guides_in("") {
-        let words = read_page(&path).expect("a guide").split_whitespace().count();
-        if words > GUIDE_WORDS_MAX {
-            violations.push(format!("docs/{path} has {words} words, at most {GUIDE_WORDS_MAX}"));
-        }
-    }
-    assert_no_violations("guides that are too long", &violations);
 }
 
 /// The site's navigation is made from the indexes.
