@@ -70,6 +70,10 @@ class RunError(Exception):
     """A server did not start, or a run gave no valid result."""
 
 
+class HostError(RunError):
+    """The host is not fit for a measurement, which says nothing about the server."""
+
+
 @dataclass(frozen=True)
 class Setup:
     """A server and its configuration."""
@@ -641,7 +645,7 @@ def running_node(
 ) -> Iterator[subprocess.Popen[bytes]]:
     """Starts one node, without waiting until it is ready."""
     if is_listening(port) or is_listening(port + GRPC_OFFSET):
-        raise RunError(f"port {port} or {port + GRPC_OFFSET} is in use")
+        raise HostError(f"port {port} or {port + GRPC_OFFSET} is in use")
     nacre = binaries / "nacre"
     location = Path(os.environ[PEERS[setup.product]]) if setup.product in PEERS else nacre
     data.mkdir()
