@@ -10,7 +10,7 @@ fullnameOverride: ""
 commonLabels: {}
 
 image:
-  # No registry holds it: packaging/image makes it, push it to yours.
+  # To use your own registry, build the image with packaging/image, and push it there.
   repository: nacre
   # The chart's appVersion if empty.
   tag: ""
