@@ -7,7 +7,7 @@ import { useMe } from "@/lib/session";
 import { Alert, Button, FormDialog, Menu, Name, openDialog } from "@/ui";
 import { CommentField, isCommentTooLong } from "../configs/comment";
 import { t as configTexts } from "../configs/texts";
-import { OperationBadge } from "./EditDiff";
+import { ItemKeys, OperationBadge } from "./EditDiff";
 import { GateLimits, PlanFields, toPlan, toPlanForm } from "./PlanFields";
 import { type Action, act, changeUrl, isEditable, isStale, nameOf, updateChange } from "./api";
 import { EndsRollouts } from "./status";
@@ -63,6 +63,7 @@ function ActionDialog({
   }
   return (
     <FormDialog
+      wide={NEED_CURRENT_BASE.includes(action)}
       title={t.actionTitle(label, change.id, namespace)}
       submitLabel={label}
       danger={DANGEROUS.includes(action)}
@@ -83,6 +84,7 @@ function ActionDialog({
               <Name>{nameOf(item)}</Name>
             </span>
             {NEED_CURRENT_BASE.includes(action) && <OperationBadge {...item} />}
+            {NEED_CURRENT_BASE.includes(action) && <ItemKeys change={change} item={item} />}
           </li>
         ))}
       </ul>

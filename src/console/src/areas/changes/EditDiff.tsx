@@ -1,10 +1,11 @@
-import type { ChangeItem } from "@/lib/messages";
+import type { Change, ChangeItem } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { Alert, Async, Badge, Name } from "@/ui";
 import { Diff, FieldChanges, changedDetails } from "../configs/Diff";
 import { formatToCheck, keyOfRow, review } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
-import { type Edit, nameOf } from "./api";
+import { KeyReview, summarizeKeys } from "../keys/review/KeyReview";
+import { type Edit, getEdit, nameOf } from "./api";
 import { t } from "./texts";
 
 let queue: Promise<unknown> = Promise.resolve();
@@ -37,12 +38,13 @@ export function EditDiff({ namespace, load }: Props) {
     const { before, after, ...name } = await load(signal);
     const type = after ? formatToCheck(after.type, after.dataKey) : "text";
     const request = { content: after?.content ?? "", before: before?.content ?? "", type };
-    return { before, after, ...(await review(keyOfRow(namespace, name), request, signal)) };
+    const keys = await summarizeKeys(name.dataId, before, after, signal);
+    return { before, after, keys, ...(await review(keyOfRow(namespace, name), request, signal)) };
   }
   const query = useQuery((signal) => enqueue(() => check(signal)), []);
   return (
     <Async query={query}>
-      {({ before, after, problems, changes }) => (
+      {({ before, after, keys, problems, changes }) => (
         <>
           {problems[0] && (
             <Alert tone="danger" title={configTexts.formatErrors(problems.length)}>
@@ -52,12 +54,23 @@ export function EditDiff({ namespace, load }: Props) {
           {before?.dataKey && after && !after.dataKey && (
             <Alert tone="danger">{configTexts.replacesCiphertext}</Alert>
           )}
+          <KeyReview summary={keys} />
           {after && <FieldChanges changes={changedDetails(before, after)} />}
           <Diff changes={changes} />
         </>
       )}
     </Async>
   );
+}
+
+/** Only the keys of one item, for the confirmation of an approval or a publish. */
+export function ItemKeys({ change, item }: { change: Change; item: ChangeItem }) {
+  async function summarize(signal: AbortSignal) {
+    const { before, after } = await getEdit(change, item, signal);
+    return summarizeKeys(item.dataId, before, after, signal);
+  }
+  const query = useQuery((signal) => enqueue(() => summarize(signal)), []);
+  return <Async query={query}>{(keys) => <KeyReview summary={keys} />}</Async>;
 }
 
 export const EditHeading = ({ edit }: { edit: Edit }) => (

@@ -16,6 +16,8 @@ const CONFLICT = 20005;
 /** The server reviews contents up to this size. */
 const REVIEW_BYTES_MAX = 1024 * 1024;
 
+export const isTooLargeToReview = (text: string) => new Blob([text]).size > REVIEW_BYTES_MAX;
+
 export interface ConfigRow {
   id: string;
   groupName: string;
@@ -190,7 +192,7 @@ export async function review(
   signal?: AbortSignal,
 ): Promise<Review> {
   const isTooLarge = [request.content, request.before ?? "", request.base ?? ""].some(
-    (text) => new Blob([text]).size > REVIEW_BYTES_MAX,
+    isTooLargeToReview,
   );
   if (isTooLarge) return { problems: [], changes: null, merge: null, now: null, deleted: null };
   const result = await api.post<Review>(

@@ -4,6 +4,7 @@ import { Alert, Button, FormDialog } from "@/ui";
 import { GraysStay, ProposeDialog, editOf } from "../../changes/ProposeDialog";
 import { EndsRollout } from "../../changes/status";
 import { t as changeTexts } from "../../changes/texts";
+import { KeyReview } from "../../keys/review/KeyReview";
 import { UnknownNamespace } from "../../namespaces/UnknownNamespace";
 import { WriteImpact } from "../../sharing/parts";
 import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
@@ -121,6 +122,7 @@ export function ReviewDialog({
         </Alert>
       )}
       <CommentField value={comment} onChange={onComment} />
+      <KeyReview summary={plan.keys} />
       <FieldChanges changes={fields} />
       <Diff changes={plan.changes} />
     </FormDialog>

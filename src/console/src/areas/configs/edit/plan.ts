@@ -1,6 +1,7 @@
 // From a draft to a publish: compare it with the server's state, then compare-and-swap.
 
 import type { ResourceKey } from "@/lib/router";
+import { type KeySummary, summarizeKeys } from "../../keys/review/KeyReview";
 import {
   type Delivery,
   EMPTY_MD5,
@@ -41,6 +42,7 @@ export interface Plan extends Review {
   /** Another content was published since the draft began. */
   isOutdated: boolean;
   delivery: Delivery;
+  keys: KeySummary;
 }
 
 /**
@@ -87,7 +89,11 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
     before: base?.content ?? "",
     baseMd5,
   };
-  const [reviewed, delivery] = await Promise.all([review(target, request), getDelivery(target)]);
+  const [reviewed, delivery, keys] = await Promise.all([
+    review(target, request),
+    getDelivery(target),
+    summarizeKeys(target.name, base, { content: draft.content, type: fields.type }),
+  ]);
   const isTaken =
     kind === "create" ? stored.config !== null : kind !== "gray" && stored.gray !== null;
   return {
@@ -103,6 +109,7 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
     isTaken,
     isOutdated: base !== null && base.md5 !== draft.baseMd5,
     delivery,
+    keys,
   };
 }
 
