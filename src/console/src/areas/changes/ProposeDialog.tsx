@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type ResourceKey, navigate } from "@/lib/router";
 import { Alert, FormDialog, SelectField, openDialog, toast } from "@/ui";
@@ -64,7 +65,9 @@ interface Props {
   namespace: string;
   edits: Edit[];
   comment?: string;
-  onSaved?: () => void;
+  /** The page of the saved change is not opened. */
+  stays?: boolean;
+  onSaved?: (change: Change) => void;
   onClose: () => void;
   children?: ComponentChildren;
 }
@@ -93,9 +96,9 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
     const change = await request.catch((error: unknown) => {
       throw isConflict(error) ? new Error(t.proposalOutdated) : error;
     });
-    onSaved?.();
+    onSaved?.(change);
     toast.success(t.draftSaved);
-    navigate(changeUrl(change));
+    if (!props.stays) navigate(changeUrl(change));
   }
 
   const options = [
@@ -159,6 +162,7 @@ export async function propose<T extends ConfigName>(
   namespace: string,
   rows: T[],
   versionOf: (row: T, current: Config | null) => Promise<Version | null> | null,
+  notesOf?: (edits: Edit[]) => Promise<ComponentChildren>,
 ): Promise<void> {
   if (rows.length > ITEMS_MAX) throw new Error(t.tooManyItems(ITEMS_MAX));
   const edits = [];
@@ -169,7 +173,7 @@ export async function propose<T extends ConfigName>(
     hasGrays ||= Boolean(current?.grayNames?.length);
     edits.push(editOf(key, current, await versionOf(row, current)));
   }
-  proposeEdits({ namespace, edits, children: hasGrays && <GraysStay /> });
+  proposeEdits({ namespace, edits, children: [await notesOf?.(edits), hasGrays && <GraysStay />] });
 }
 
 export const GraysStay = () => <Alert tone="warning">{t.graysStay}</Alert>;

@@ -6,7 +6,9 @@ import { Alert, Button, Field, FormDialog, SelectField, TextField, openDialog } 
 import { propose } from "../../changes/ProposeDialog";
 import { useNeedsApproval } from "../../changes/policies";
 import { t as changeTexts } from "../../changes/texts";
-import { type ConfigRow, getConfig, keyOfRow } from "../api";
+import { compareUrl } from "../../keys/api";
+import { guardCopies } from "../../keys/review/CopyGuard";
+import { type Config, type ConfigRow, getConfig, keyOfRow } from "../api";
 import { t } from "../texts";
 import { type Policy, type TransferResult, transfer } from "./Report";
 import {
@@ -40,11 +42,11 @@ function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Po
 function ReviewDialog(props: {
   target: string;
   overwrites: Overwrite[];
+  promoteUrl?: string;
   onSubmit: () => unknown;
   onBack: () => void;
   close: () => void;
 }) {
-  const me = useMe();
   return (
     <FormDialog
       wide
@@ -56,7 +58,11 @@ function ReviewDialog(props: {
       onSubmit={props.onSubmit}
       onClose={props.close}
     >
-      <Overwrites overwrites={props.overwrites} namespace={me.namespaceName(props.target)} />
+      <Overwrites
+        overwrites={props.overwrites}
+        namespace={props.target}
+        promoteUrl={props.promoteUrl}
+      />
     </FormDialog>
   );
 }
@@ -130,13 +136,14 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
 
 function proposeClone(namespace: string, target: string, copies: Copy[], policy: Policy) {
   const rows = copies.map((copy) => ({ ...copy, groupName: copy.group }));
-  return propose(target, rows, async ({ source, dataId }, current) => {
+  async function versionOf({ source, dataId }: Copy, current: Config | null) {
     if (current && policy === "ABORT") throw new Error(`${dataId}: ${t.alreadyExists}`);
     if (current && policy === "SKIP") return current;
     const config = await getConfig(keyOfRow(namespace, source));
     if (!config) throw new Error(`${source.dataId}: ${t.notFound}`);
     return config;
-  });
+  }
+  return propose(target, rows, versionOf, (edits) => guardCopies(namespace, target, edits));
 }
 
 function CloneDialog({
@@ -212,6 +219,7 @@ function CloneDialog({
     return (
       <ReviewDialog
         target={target}
+        promoteUrl={target === namespace ? undefined : compareUrl(namespace, target)}
         overwrites={overwrites}
         onSubmit={() => clone(overwrites.map(({ request }) => request))}
         onBack={() => setOverwrites(undefined)}

@@ -1,8 +1,11 @@
 // What a clone or an import would replace. It is conditional on the versions that are shown here.
 
 import type * as messages from "@/lib/messages";
+import { useMe } from "@/lib/session";
 import { Alert, Name } from "@/ui";
 import { EndsRollout } from "../../changes/status";
+import { CopyGuard, changedSecrets } from "../../keys/review/CopyGuard";
+import { KeyReview, summarizeKeys } from "../../keys/review/KeyReview";
 import { Diff, FieldChanges, changedDetails } from "../Diff";
 import {
   type Config,
@@ -37,6 +40,7 @@ async function compare(key: Parameters<typeof review>[0], before: Config, after:
   return {
     config: before,
     fields: changedDetails(before, after),
+    keys: await summarizeKeys(key.name, before, after),
     changes: (await review(key, request)).changes,
   };
 }
@@ -83,14 +87,21 @@ export async function loadOverwrites(namespace: string, target: string, copies: 
 export function Overwrites({
   overwrites,
   namespace,
+  promoteUrl,
 }: {
   overwrites: Overwrite[];
   namespace: string;
+  promoteUrl?: string;
 }) {
+  const name = useMe().namespaceName(namespace);
+  const secrets = overwrites.flatMap(({ request, replaced }) =>
+    replaced ? changedSecrets(request.dataId, replaced.keys) : [],
+  );
   const count = overwrites.filter(({ exists }) => exists).length;
   return (
     <>
-      <Alert tone="warning">{t.cloneOverwrites(count, overwrites.length - count, namespace)}</Alert>
+      <Alert tone="warning">{t.cloneOverwrites(count, overwrites.length - count, name)}</Alert>
+      <CopyGuard namespace={namespace} secrets={secrets} promoteUrl={promoteUrl} />
       {overwrites.map(
         ({ request: { group, dataId }, exists, replaced }) =>
           exists && (
@@ -101,6 +112,7 @@ export function Overwrites({
               {replaced ? (
                 <>
                   <EndsRollout config={replaced.config} />
+                  <KeyReview summary={replaced.keys} />
                   <FieldChanges changes={replaced.fields} />
                   <Diff changes={replaced.changes} />
                 </>
