@@ -6,6 +6,7 @@ export interface ServerState {
   version?: string;
   auth_enabled?: string;
   auth_admin_request?: string;
+  external_database?: string;
   local_login?: string;
   oidc_login?: string;
 }

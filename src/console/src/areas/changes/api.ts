@@ -7,6 +7,7 @@ import type {
   ChangeItem,
   DraftRequest,
   ItemContents,
+  ItemRequest,
   ItemVersion,
   WaitingChanges,
 } from "@/lib/messages";
@@ -104,16 +105,18 @@ export async function getEdits(change: Change, signal?: AbortSignal): Promise<Ed
   return edits;
 }
 
+export const itemOf = ({ groupName, dataId, baseMd5, after }: Edit): ItemRequest => ({
+  action: after ? "publish" : "delete",
+  groupName,
+  dataId,
+  baseMd5,
+  ...(after && { ...detailsOf(after), content: after.content, encryptedDataKey: after.dataKey }),
+});
+
 const bodyOf = ({ comment, plan, edits }: Draft): DraftRequest => ({
   comment: comment.trim(),
   plan: plan ?? undefined,
-  items: edits.map(({ groupName, dataId, baseMd5, after }) => ({
-    action: after ? "publish" : "delete",
-    groupName,
-    dataId,
-    baseMd5,
-    ...(after && { ...detailsOf(after), content: after.content, encryptedDataKey: after.dataKey }),
-  })),
+  items: edits.map(itemOf),
 });
 
 export const createChange = (namespaceId: string, draft: Draft) =>
