@@ -17,6 +17,7 @@ export type Section =
   | "policies"
   | "deleted"
   | "compare"
+  | "keys"
   | "namespaces"
   | "sharing"
   | "sites"

@@ -10,6 +10,7 @@ import Globe from "~icons/globe";
 import KeyRound from "~icons/key-round";
 import Layers from "~icons/layers";
 import LayoutDashboard from "~icons/layout-dashboard";
+import ListTree from "~icons/list-tree";
 import Lock from "~icons/lock";
 import Plug from "~icons/plug";
 import Server from "~icons/server";
@@ -43,6 +44,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   problems: { icon: Stethoscope, url: "#/problems" },
   locks: { icon: Lock, url: "#/locks" },
   configs: { icon: FileCog, module: "configs" },
+  keys: { icon: ListTree, url: "#/keys", module: "configs" },
   changes: { icon: GitPullRequest, module: "configs" },
   policies: { icon: Stamp, module: "configs" },
   deleted: { icon: Trash, module: "configs" },
@@ -60,7 +62,10 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
   { title: "", sections: ["overview", "clients", "problems"] },
-  { title: t.configuration, sections: ["configs", "changes", "policies", "compare", "deleted"] },
+  {
+    title: t.configuration,
+    sections: ["configs", "keys", "changes", "policies", "compare", "deleted"],
+  },
   { title: t.discovery, sections: ["services", "dependencies", "drains", "ai"] },
   {
     title: t.administration,

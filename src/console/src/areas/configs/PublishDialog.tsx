@@ -11,6 +11,8 @@ import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
 import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { CopyGuard, changedSecrets } from "../keys/review/CopyGuard";
+import { KeyReview, summarizeKeys } from "../keys/review/KeyReview";
 import { WriteImpact } from "../sharing/parts";
 import { type Choices, resolve } from "./Conflicts";
 import { Diff, FieldChanges, changedDetails } from "./Diff";
@@ -52,8 +54,8 @@ interface Publication {
   note?: ComponentChildren;
   /** A gray release that is merged with later changes, and that `after` stops. */
   promotes?: Gray;
-  /** More buttons. */
-  footer?: (current: Config | null) => ComponentChildren;
+  /** For a copy from another environment: the page that promotes only some of its keys. */
+  promoteUrl?: string;
   after?: () => unknown;
 }
 
@@ -80,6 +82,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
           ? null
           : {
               content,
+              keys: await summarizeKeys(target.name, current, { ...version, content }, signal),
               ...(await review(target, { content, type, before: current?.content ?? "" }, signal)),
             };
       return { current, delivery, version, pieces, reviewed };
@@ -118,12 +121,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     refreshAll();
   }
 
-  const footer = query.data && (
-    <>
-      {query.data.reviewed?.problems.length === 0 && !isDangerous && <SubmitShortcut />}
-      {props.footer?.(query.data.current)}
-    </>
-  );
+  const footer = query.data?.reviewed?.problems.length === 0 && !isDangerous && <SubmitShortcut />;
   return (
     <FormDialog
       wide
@@ -169,6 +167,15 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
                 {t.problem(reviewed.problems[0])}
               </Alert>
             )}
+            {props.promoteUrl && current && reviewed && (
+              <CopyGuard
+                key={current.md5}
+                namespace={target.namespace}
+                secrets={changedSecrets(target.name, reviewed.keys)}
+                promoteUrl={props.promoteUrl}
+              />
+            )}
+            {reviewed && <KeyReview summary={reviewed.keys} />}
             <FieldChanges changes={changedDetails(current, version)} />
             {reviewed && <Diff changes={reviewed.changes} />}
           </>

@@ -1,5 +1,4 @@
 import type { Route } from "@/lib/router";
-import { ComparePage } from "./ComparePage";
 import { DeletedPage } from "./DeletedPage";
 import { DetailPage } from "./DetailPage";
 import { HistoryPage } from "./HistoryPage";
@@ -14,5 +13,4 @@ export const routes: Route[] = [
   { path: "ns/:namespace/configs/:group/:name/edit", page: EditPage, section: "configs" },
   { path: "ns/:namespace/configs/:group/:name/versions", page: HistoryPage, section: "configs" },
   { path: "ns/:namespace/deleted", page: DeletedPage, section: "deleted" },
-  { path: "ns/:namespace/compare/:other?", page: ComparePage, section: "compare" },
 ];

@@ -20,7 +20,7 @@ export const draftKey = ({ namespace, group, name }: ResourceKey, mode: Mode) =>
   `nacre.draft ${JSON.stringify([namespace, group, name, mode])}`;
 
 /** Returns false if the browser has no room for it. */
-export function saveDraft(key: string, draft: Draft): boolean {
+function saveDraft(key: string, draft: Draft): boolean {
   try {
     sessionStorage.setItem(key, JSON.stringify(draft));
     return true;

@@ -1,32 +1,22 @@
+// Two namespaces as whole files of the same name. The comparison by key is in the area keys.
+
 import { useState } from "preact/hooks";
-import ArrowLeftRight from "~icons/arrow-left-right";
 import CircleCheck from "~icons/circle-check";
 import { api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import { useQuery } from "@/lib/query";
-import {
-  type PageProps,
-  type ResourceKey,
-  configUrl,
-  listUrl,
-  navigate,
-  setQuery,
-} from "@/lib/router";
+import { type ResourceKey, configUrl, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Async,
   Badge,
   Button,
-  Card,
   type Column,
   Dialog,
   Empty,
   Name,
   NoResults,
-  Page,
-  SearchField,
-  SelectField,
   Table,
   Time,
   openDialog,
@@ -34,10 +24,11 @@ import {
 import { propose } from "../changes/ProposeDialog";
 import { nameOf } from "../changes/api";
 import { t as changeTexts } from "../changes/texts";
+import { pairUrl } from "../keys/api";
+import { guardCopies } from "../keys/review/CopyGuard";
 import { ContentDiff, FieldChanges, changedDetails } from "./Diff";
 import { confirmPublish } from "./PublishDialog";
 import { type Config, detailsOf, getConfig, keyOfRow } from "./api";
-import { draftKey, saveDraft } from "./edit/draft";
 import { t } from "./texts";
 
 const PAGE_SIZE = 100;
@@ -89,7 +80,7 @@ function copyOf(source: Config, current: Config | null) {
   return { ...detailsOf(current ?? source), content, type, dataKey };
 }
 
-/** Proposes to make the rows in `target` equal to `source`. Those that `source` lacks are deleted. */
+/** Proposes copies of the rows that `source` has. The others are the target's own, and stay. */
 function ProposeButton({
   rows,
   source,
@@ -100,12 +91,15 @@ function ProposeButton({
   target: string;
 }) {
   const me = useMe();
-  if (!rows.every((row) => me.canWrite(keyOfRow(target, row), "configs"))) return null;
+  if (rows.length === 0 || !rows.every((row) => me.canWrite(keyOfRow(target, row), "configs")))
+    return null;
+
+  async function versionOf(row: Difference, current: Config | null) {
+    const config = await getConfig(keyOfRow(source, row));
+    return config ? copyOf(config, current) : current;
+  }
   const open = () =>
-    propose(target, rows, async (row, current) => {
-      const config = await getConfig(keyOfRow(source, row));
-      return config && copyOf(config, current);
-    });
+    propose(target, rows, versionOf, (edits) => guardCopies(source, target, edits));
   return (
     <Button small onClick={open}>
       {changeTexts.proposeIn(me.namespaceName(target))}
@@ -123,35 +117,20 @@ async function showDifference(title: string, here: ResourceKey, there: ResourceK
   ));
 }
 
-async function copy(source: ResourceKey, target: ResourceKey, targetName: string) {
+export async function confirmCopy(source: ResourceKey, target: ResourceKey, targetName: string) {
   const config = await getConfig(source);
   if (!config) throw new Error(t.notFound);
-  const { content, type, dataKey } = config;
-  const editFirst = (current: Config) => {
-    if (
-      !saveDraft(draftKey(target, { kind: "edit" }), {
-        baseMd5: current.md5,
-        content,
-        edits: { type },
-      })
-    )
-      throw new Error(t.draftTooLarge);
-    navigate(`${configUrl(target)}/edit`);
-  };
   void confirmPublish({
     title: t.publishTitle(target.name, targetName),
     action: t.publish,
     success: t.published,
     target,
     version: (current) => copyOf(config, current),
-    footer: (current) =>
-      current &&
-      !current.dataKey &&
-      !dataKey && <Button onClick={async () => editFirst(current)}>{t.editFirst}</Button>,
+    promoteUrl: pairUrl(source, target),
   });
 }
 
-function Differences({
+export function FileDifferences({
   namespace,
   other,
   filter,
@@ -190,7 +169,7 @@ function Differences({
         <Button
           small
           label={`${t.copyTo(targetName)}: ${row.dataId}`}
-          onClick={() => copy(keyOfRow(source, row), keyOfRow(target, row), targetName)}
+          onClick={() => confirmCopy(keyOfRow(source, row), keyOfRow(target, row), targetName)}
         >
           {t.copyTo(targetName)}
         </Button>
@@ -295,65 +274,20 @@ function Differences({
           {rows.length > 0 && (
             <div class="config-selection row">
               <strong>{t.selected(rows.length)}</strong>
-              <ProposeButton rows={rows} source={other} target={namespace} />
-              <ProposeButton rows={rows} source={namespace} target={other} />
+              <ProposeButton
+                rows={rows.filter((row) => row.there)}
+                source={other}
+                target={namespace}
+              />
+              <ProposeButton
+                rows={rows.filter((row) => row.here)}
+                source={namespace}
+                target={other}
+              />
             </div>
           )}
         </div>
       )}
     </Async>
-  );
-}
-
-export function ComparePage({ namespace, params: { other = "" }, query }: PageProps) {
-  const me = useMe();
-  const others = me.namespaces.filter((each) => each.namespace !== namespace);
-  const options = [
-    { value: "", label: t.selectNamespace, disabled: true },
-    ...others.map(({ namespace: value }) => ({ value, label: me.namespaceName(value) })),
-  ];
-  const bind = (name: string) => ({
-    value: query.get(name) ?? "",
-    onChange: (value: string) => setQuery({ [name]: value, from: null }, { replace: true }),
-  });
-  const statuses = [
-    { value: "", label: t.allDifferences },
-    { value: "both", label: t.different },
-    { value: "here", label: t.onlyIn(me.namespaceName(namespace)) },
-    { value: "there", label: t.onlyIn(me.namespaceName(other)) },
-  ];
-  const select = (id: string) =>
-    navigate(`${listUrl(namespace, "compare")}/${encodeURIComponent(id)}`);
-  return (
-    <Page title={t.compare} subtitle={t.compareHint}>
-      <Card flush>
-        <div class="toolbar config-filters">
-          <strong>{me.namespaceTitle(namespace)}</strong>
-          <ArrowLeftRight size={16} />
-          <SelectField
-            inline
-            label={t.otherNamespace}
-            value={other}
-            options={options}
-            onChange={select}
-          />
-          {other && (
-            <>
-              <SearchField label={t.dataId} {...bind("name")} />
-              <SearchField label={common.group} {...bind("group")} />
-              <SelectField inline label={common.status} options={statuses} {...bind("status")} />
-            </>
-          )}
-        </div>
-        {other ? (
-          <Differences namespace={namespace} other={other} filter={query} />
-        ) : (
-          <Empty
-            icon={ArrowLeftRight}
-            title={others.length > 0 ? t.compareEmpty : t.noOtherNamespace}
-          />
-        )}
-      </Card>
-    </Page>
   );
 }

@@ -1,0 +1,237 @@
+import { useEffect, useState } from "preact/hooks";
+import SearchX from "~icons/search-x";
+import type { Change, KeyChange, KeyEditResult } from "@/lib/messages";
+import { navigate } from "@/lib/router";
+import { useMe } from "@/lib/session";
+import {
+  Alert,
+  Button,
+  Card,
+  type Column,
+  Empty,
+  NamespaceBadge,
+  SecretsToggle,
+  Table,
+  TextField,
+} from "@/ui";
+import { ITEMS_MAX } from "../changes/api";
+import { t as configTexts } from "../configs/texts";
+import { idOfKey, previewReplacement, urlOfFile } from "./api";
+import { FileLink, Form, KeysPage, NamespaceField, Outcome, Skipped, groupBy } from "./parts";
+import { SecretBadge, ValueChange, hasSecret } from "./review/KeyReview";
+import { KeyLabel, Limited } from "./review/parts";
+import { ScanStatus, sum, useScan } from "./scan";
+import { t } from "./texts";
+import { confirmWrite } from "./write";
+
+const KEYS_SHOWN = 5;
+const NAMESPACES_SHOWN = 10;
+
+/** A preview holds whole contents. This much text takes about the memory of one value. */
+const CHARACTERS_PER_VALUE = 1000;
+
+interface Replacement {
+  find: string;
+  replacement: string;
+  key: string;
+  namespace: string;
+}
+
+/** Values may be passwords, so they are never in the URL. */
+let handedOver: Partial<Replacement> = {};
+
+export function startReplacement(fields: Partial<Replacement>): void {
+  handedOver = fields;
+  navigate("#/keys/replace");
+}
+
+const idOf = ({ file }: KeyEditResult) => urlOfFile(file);
+
+const changeLine = (change: KeyChange) => (
+  <div key={idOfKey(change)}>
+    <KeyLabel name={change} /> <SecretBadge change={change} />
+    <div>
+      <ValueChange change={change} />
+    </div>
+  </div>
+);
+
+const COLUMNS: Column<KeyEditResult>[] = [
+  {
+    header: configTexts.dataId,
+    kind: "name",
+    width: "28%",
+    cell: ({ file }) => <FileLink file={file} />,
+  },
+  {
+    header: configTexts.changes,
+    cell: ({ changes }) => (
+      <Limited rows={changes} limit={KEYS_SHOWN}>
+        {(shown) => shown.map(changeLine)}
+      </Limited>
+    ),
+  },
+];
+
+interface BatchProps {
+  namespace: string;
+  previews: KeyEditResult[];
+  isLoading: boolean;
+  onChange: (change: Change) => void;
+  onOutdated: () => void;
+}
+
+/** The configurations of one namespace. At first, as many are selected as fit into a change. */
+function Batch({ namespace, previews, isLoading, onChange, onOutdated }: BatchProps) {
+  const name = useMe().namespaceName(namespace);
+  const [written, setWritten] = useState(new Set<string>());
+  const [picked, setPicked] = useState<Set<string>>();
+  const rows = previews.filter((preview) => !written.has(idOf(preview)));
+  const selected = picked ?? new Set(rows.slice(0, ITEMS_MAX).map(idOf));
+  const chosen = rows.filter((row) => selected.has(idOf(row)));
+  if (rows.length === 0) return null;
+
+  function onWritten(change: Change | null) {
+    setWritten(new Set([...written, ...chosen.map(idOf)]));
+    if (change) onChange(change);
+  }
+
+  const selection = {
+    selected,
+    onChange: setPicked,
+    label: ({ file }: KeyEditResult) => file.dataId,
+  };
+  const review = (
+    <Button
+      variant="primary"
+      label={`${t.reviewConfigs(chosen.length)}: ${name}`}
+      disabled={isLoading || chosen.length === 0}
+      onClick={() => confirmWrite(namespace, chosen, { stays: true, onWritten, onOutdated })}
+    >
+      {t.reviewConfigs(chosen.length)}
+    </Button>
+  );
+  return (
+    <Card flush title={<NamespaceBadge namespace={namespace} />} actions={review}>
+      {rows.length > ITEMS_MAX && (
+        <Alert tone="warning">{t.severalChanges(rows.length, ITEMS_MAX)}</Alert>
+      )}
+      <Limited key={written.size} rows={rows} limit={ITEMS_MAX}>
+        {(shown) => (
+          <Table label={name} columns={COLUMNS} rows={shown} rowKey={idOf} selection={selection} />
+        )}
+      </Limited>
+    </Card>
+  );
+}
+
+function Preview({
+  fields,
+  ...handlers
+}: { fields: Replacement } & Pick<BatchProps, "onChange" | "onOutdated">) {
+  const { find, replacement, namespace } = fields;
+  const request = {
+    find,
+    replacement,
+    key: fields.key.trim(),
+    namespaceIds: namespace ? [namespace] : [],
+  };
+  const scan = useScan(
+    (from, signal) => previewReplacement({ ...request, from }, signal),
+    ({ configs }) =>
+      sum(
+        configs,
+        ({ changes, item }) => changes.length + (item?.content?.length ?? 0) / CHARACTERS_PER_VALUE,
+      ),
+  );
+
+  const all = scan.pages.flatMap(({ configs }) => configs);
+  const previews = all.filter(({ item }) => item);
+  const skipped = [
+    ...all.filter(({ refused }) => refused.length > 0),
+    ...scan.pages.flatMap((page) => page.skipped.map((file) => ({ file }))),
+  ];
+  const batches = [...groupBy(previews, ({ file }) => file.namespaceId)];
+  return (
+    <>
+      <ScanStatus
+        scan={scan}
+        summary={(searched) => t.replaceable(previews.length, searched, skipped.length)}
+      />
+      {scan.isComplete && previews.length + skipped.length === 0 && (
+        <Card>
+          <Empty icon={SearchX} title={t.noSuchValue} />
+        </Card>
+      )}
+      <Limited rows={batches} limit={NAMESPACES_SHOWN}>
+        {(shown) =>
+          shown.map(([id, rows]) => (
+            <Batch
+              key={id}
+              namespace={id}
+              previews={rows}
+              isLoading={scan.isRunning}
+              {...handlers}
+            />
+          ))
+        }
+      </Limited>
+      {previews.some(({ changes }) => changes.some(hasSecret)) && <SecretsToggle />}
+      <Skipped title={t.notReplaced} rows={skipped} />
+    </>
+  );
+}
+
+export function ReplacePage() {
+  const [fields, setFields] = useState({
+    find: "",
+    replacement: "",
+    key: "",
+    namespace: "",
+    ...handedOver,
+  });
+  const [previewed, setPreviewed] = useState<Replacement>();
+  const [runs, setRuns] = useState(0);
+  const [changes, setChanges] = useState<Change[]>([]);
+  useEffect(() => {
+    handedOver = {};
+  }, []);
+
+  const bind = (name: keyof Replacement) => ({
+    value: fields[name],
+    onChange: (value: string) => setFields((fields) => ({ ...fields, [name]: value })),
+  });
+  function preview() {
+    setPreviewed(fields);
+    setRuns((runs) => runs + 1);
+  }
+
+  const form = (
+    <Form onSubmit={preview}>
+      <TextField mono required label={t.oldValue} {...bind("find")} />
+      <TextField mono label={t.newValue} {...bind("replacement")} />
+      <TextField label={t.onlyBelow} placeholder={t.allKeys} {...bind("key")} />
+      <NamespaceField label={t.searchIn} none={t.allNamespaces} {...bind("namespace")} />
+      <Button type="submit" variant="primary" disabled={fields.find === fields.replacement}>
+        {t.preview}
+      </Button>
+      <p class="muted small">{t.replaceHint}</p>
+    </Form>
+  );
+  return (
+    <KeysPage tab="replace" form={form}>
+      {changes.map((change, index) => (
+        <Outcome key={index} change={change} />
+      ))}
+      {/* A preview of other input than the form's must not be published. */}
+      {previewed === fields && (
+        <Preview
+          key={runs}
+          fields={fields}
+          onChange={(change) => setChanges((changes) => [...changes, change])}
+          onOutdated={preview}
+        />
+      )}
+    </KeysPage>
+  );
+}
