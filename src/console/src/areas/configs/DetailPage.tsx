@@ -2,6 +2,7 @@ import { useRef } from "preact/hooks";
 import Download from "~icons/download";
 import FileX from "~icons/file-x";
 import GitBranch from "~icons/git-branch";
+import GitCompare from "~icons/git-compare";
 import History from "~icons/rotate-ccw-clock";
 import Pencil from "~icons/pencil";
 import Search from "~icons/search";
@@ -30,6 +31,8 @@ import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
 import { explainUrl } from "../diagnosis/api";
 import { t as diagnosisTexts } from "../diagnosis/texts";
+import { t as keyTexts } from "../keys/review/texts";
+import { StoredKeys, ViewTabs, useShowsKeys } from "../keys/views";
 import { ConfigSourcesCard } from "../sharing/Sources";
 import { getConfigSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
@@ -154,7 +157,13 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
   );
 }
 
-function Content({ dataId, content, type }: Pick<Config, "dataId" | "content" | "type">) {
+function Content({
+  configKey,
+  canWrite,
+  content,
+  type,
+}: Omit<PartProps, "change"> & Pick<Config, "content" | "type">) {
+  const showsKeys = useShowsKeys();
   const viewer = useRef<EditorHandle>(null);
   const file = new Blob([content]);
   const actions = (
@@ -165,6 +174,7 @@ function Content({ dataId, content, type }: Pick<Config, "dataId" | "content" | 
         variant="ghost"
         icon={Search}
         label={t.find}
+        disabled={showsKeys}
         onClick={() => viewer.current?.openSearch()}
       />
       <CopyButton text={content} />
@@ -173,13 +183,18 @@ function Content({ dataId, content, type }: Pick<Config, "dataId" | "content" | 
         variant="ghost"
         icon={Download}
         label={t.download}
-        onClick={() => download(dataId, file)}
+        onClick={() => download(configKey.name, file)}
       />
     </>
   );
   return (
     <Card flush title={t.content} actions={actions}>
-      <CodeEditor content={content} format={type} handle={viewer} />
+      <ViewTabs />
+      {showsKeys ? (
+        <StoredKeys config={configKey} content={content} canWrite={canWrite} />
+      ) : (
+        <CodeEditor content={content} format={type} handle={viewer} />
+      )}
     </Card>
   );
 }
@@ -201,6 +216,9 @@ export function DetailPage(props: PageProps) {
     <>
       <Button icon={Stethoscope} href={explainUrl("config", key)}>
         {diagnosisTexts.explain}
+      </Button>
+      <Button icon={GitCompare} href={`${url}/compare`}>
+        {keyTexts.compare}
       </Button>
       <Button icon={History} href={`${url}/versions`}>
         {t.history}
@@ -278,11 +296,12 @@ export function DetailPage(props: PageProps) {
               />
             )}
             {config ? (
-              <Content {...config} />
+              <Content configKey={key} canWrite={canWrite} {...config} />
             ) : (
               sources?.content && (
                 <Content
-                  dataId={key.name}
+                  configKey={key}
+                  canWrite={canWrite}
                   content={sources.content}
                   type={sources.type ?? "text"}
                 />

@@ -8,6 +8,7 @@ import { Alert, Badge, Button, Card, Page, confirm, toast } from "@/ui";
 import { useNeedsApproval } from "../../changes/policies";
 import { OpenChanges } from "../../changes/status";
 import { t as changeTexts } from "../../changes/texts";
+import { DraftKeys, ViewTabs, showText, useShowsKeys } from "../../keys/views";
 import { t as sharingTexts } from "../../sharing/texts";
 import { resolve } from "../Conflicts";
 import { grayEditUrl } from "../GrayReleases";
@@ -59,6 +60,7 @@ export function EditForm({ session }: { session: Session }) {
   const [isValidated, setIsValidated] = useState(false);
   const [isBusy, setIsBusy] = useState(false);
   const editor = useRef<EditorHandle>(null);
+  const showsKeys = useShowsKeys() && !source?.dataKey;
   const latest = useRef(draft);
   latest.current = draft;
   const needsApproval = useNeedsApproval(key.namespace)(target);
@@ -183,19 +185,31 @@ export function EditForm({ session }: { session: Session }) {
         errors={shownErrors}
         onChange={(edits) => update({ edits: { ...latest.current.edits, ...edits } })}
       />
-      <Card flush title={t.content} actions={editorActions}>
-        <CodeEditor
-          content={draft.content}
-          format={fields.type}
-          problems={problems}
-          autofocus={mode.kind !== "create"}
-          handle={editor}
-          onChange={
-            source?.dataKey
-              ? undefined
-              : (content) => content !== latest.current.content && update({ content })
-          }
-        />
+      <Card flush title={t.content} actions={!showsKeys && editorActions}>
+        {!source?.dataKey && <ViewTabs />}
+        {showsKeys && (
+          <DraftKeys
+            config={target}
+            content={draft.content}
+            type={fields.type}
+            onChange={(content) => update({ content })}
+          />
+        )}
+        {/* Hidden instead of removed, so that it keeps its undo history. */}
+        <div hidden={showsKeys}>
+          <CodeEditor
+            content={draft.content}
+            format={fields.type}
+            problems={problems}
+            autofocus={mode.kind !== "create"}
+            handle={editor}
+            onChange={
+              source?.dataKey
+                ? undefined
+                : (content) => content !== latest.current.content && update({ content })
+            }
+          />
+        </div>
         <div class="config-status" aria-live="polite">
           {shownErrors.content && <span class="field-error">{shownErrors.content}</span>}
           {isOutdated && check.now && (
@@ -207,7 +221,7 @@ export function EditForm({ session }: { session: Session }) {
               type="button"
               class="config-problem"
               title="F8"
-              onClick={() => editor.current?.goTo(problem)}
+              onClick={() => (showsKeys ? showText() : editor.current?.goTo(problem))}
             >
               {t.problem(problem)}
             </button>
