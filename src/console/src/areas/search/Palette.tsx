@@ -2,6 +2,7 @@ import { useEffect, useState } from "preact/hooks";
 import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import List from "~icons/list";
+import ListTree from "~icons/list-tree";
 import Search from "~icons/search";
 import TextSearch from "~icons/text-search";
 import { useQuery } from "@/lib/query";
@@ -9,6 +10,8 @@ import { navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
+import { isDottedKey, keySearchUrl } from "../keys/api";
+import { t as keyTexts } from "../keys/review/texts";
 import { type Hit, find, findUrl, rankedHits } from "./find";
 import { t } from "./texts";
 import "./search.css";
@@ -55,6 +58,8 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   }));
   if (hits.length > SHOWN)
     options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
+  if (isDottedKey(text) && me.isEnabled("configs"))
+    options.push({ url: keySearchUrl(text), icon: ListTree, name: keyTexts.findKey(text) });
   if (text && me.isEnabled("configs"))
     options.push({ url: findUrl(text, true), icon: TextSearch, name: t.inContents(text) });
   const go = (url: string) => {

@@ -6,6 +6,7 @@ import { type PageProps, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  Alert,
   Async,
   Badge,
   Button,
@@ -22,6 +23,8 @@ import {
   Tabs,
   Toolbar,
 } from "@/ui";
+import { isDottedKey, keySearchUrl } from "../keys/api";
+import { t as keyTexts } from "../keys/review/texts";
 import { Excerpt } from "./Excerpt";
 import { type Found, configHit, find, findUrl, rankedHits } from "./find";
 import { t } from "./texts";
@@ -87,6 +90,11 @@ function ContentResults({ text }: { text: string }) {
   return (
     <>
       {error && <ErrorAlert error={error} />}
+      {isDottedKey(text) && (
+        <Alert>
+          {keyTexts.nestedKeys} <a href={keySearchUrl(text)}>{keyTexts.findKey(text)}</a>
+        </Alert>
+      )}
       {matches.length === 0 ? (
         isComplete ? (
           <NoResults />
@@ -164,6 +172,11 @@ export function SearchPage({ query }: PageProps) {
               label: t.contents,
               href: findUrl(text, true),
               active: inContents,
+            },
+            me.isEnabled("configs") && {
+              label: keyTexts.keys,
+              href: keySearchUrl(text),
+              active: false,
             },
           ]}
         />
