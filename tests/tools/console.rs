@@ -71,6 +71,18 @@ fn console_manages_changes() {
 }
 
 #[test]
+fn console_works_with_keys() {
+    run_browser_tests("keys");
+}
+
+#[test]
+fn spring_receives_promoted_keys_and_keeps_its_password() {
+    if has_tool("spring2023") {
+        run_browser_tests("keys/Spring");
+    }
+}
+
+#[test]
 fn console_manages_services() {
     run_browser_tests("naming");
 }

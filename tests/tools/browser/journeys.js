@@ -15,6 +15,7 @@
 //   NACRE         the default of --nacre
 //   CONSOLE_DIST  a Vite build to use instead of the console in the binary
 //   SHOTS         a directory for screenshots
+//   TOOLS         the directory of the prepared tools, if this is not the copy in target/tools
 
 const assert = require("node:assert/strict");
 const { mkdirSync, readdirSync } = require("node:fs");

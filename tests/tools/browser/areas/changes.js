@@ -106,7 +106,7 @@ async function author({
   await open(`#/ns/prod/configs/${groupName}/legacy.yaml`);
   for (const name of ["More actions", "Delete", "Propose change"]) await click(name);
   await addToDraft();
-  await open("#/ns/public/compare/prod");
+  await open("#/ns/public/compare/prod?view=files");
   await page.getByRole("searchbox", { name: "Data ID" }).fill("FLAG");
   await see("1 matching difference");
   await click("Select all", "checkbox");

@@ -813,7 +813,6 @@ async function importAndCompare({
   publish,
   content,
   details,
-  lines,
   submit,
   checkPage,
 }) {
@@ -857,7 +856,8 @@ async function importAndCompare({
   }
 
   await open("#/ns/public/compare");
-  await select("Other namespace", "production");
+  await select("Target namespace", "production");
+  await click("Whole files");
   await see("0 differences, 3 identical");
   await publish("cache.yaml", "redis: 2", {
     desc: "Test cache",
@@ -875,14 +875,9 @@ async function importAndCompare({
   assert.deepEqual(await details("cache.yaml", PRODUCTION), ["yaml", "Cache", "shop", "hot,eu"]);
   await click("Copy to production: mail.yaml");
   await see("smtp: 2");
-  await click("Edit first");
-  await see("Find and replace");
-  await see("smtp: 2");
-  assert.deepEqual(
-    [await lines(), await content("mail.yaml", PRODUCTION)],
-    [["smtp: 2"], "smtp: 1"],
-  );
-  await click("Discard draft");
+  await click("Promote only new keys", "link");
+  await see("No key is missing in production.");
+  assert.equal(await content("mail.yaml", PRODUCTION), "smtp: 1");
 }
 
 async function cloneAndDelete({

@@ -14,6 +14,9 @@ const { until } = require("./wait.js");
 const PORT = Number(process.env.PORT ?? 7848);
 const ADMIN = "nacos";
 
+/** The prepared tools. These files run from a copy in that directory. */
+const TOOLS = process.env.TOOLS ?? join(__dirname, "../..");
+
 /** Metadata with which an instance needs no heartbeats. */
 const NO_HEARTBEATS = {
   "preserved.heart.beat.timeout": "3600000",
@@ -101,6 +104,7 @@ class Server {
   constructor({ binary, auth, settings = {}, cluster = false, proxy = cluster }) {
     this.home = fs.mkdtempSync(join(tmpdir(), "nacre-console-"));
     this.clients = [];
+    this.applications = [];
     const hosts = Array.from({ length: cluster ? 3 : 1 }, randomHost);
     const secret = join(this.home, "secret");
     fs.writeFileSync(secret, randomBytes(32).toString("base64"), { mode: 0o600 });
@@ -131,12 +135,13 @@ class Server {
 
   async stop() {
     for (const client of this.clients) client.close();
+    await Promise.all(this.applications.map((application) => application.kill()));
     await Promise.all([this.kill(), this.proxy?.kill()]);
     fs.rmSync(this.home, { recursive: true });
   }
 
   saveLogs(directory) {
-    for (const { home } of [...this.nodes, this.proxy].filter(Boolean)) {
+    for (const { home } of [...this.nodes, ...this.applications, this.proxy].filter(Boolean)) {
       fs.copyFileSync(join(home, "log"), join(directory, `${basename(home)}.log`));
     }
   }
@@ -227,6 +232,13 @@ class Server {
       metadata: all,
       ...instance,
     });
+  }
+
+  /** Runs a prepared tool until the journey ends. Resolves when the URL `probe` responds. */
+  startApplication(tool, args, probe) {
+    const application = new Process(join(TOOLS, tool), args, join(this.home, tool), probe);
+    this.applications.push(application);
+    return application.start();
   }
 
   /** Connects a gRPC client to the first node. */
