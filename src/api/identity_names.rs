@@ -6,11 +6,15 @@ use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 /// Runs [`IdentityChange::validate`], with a more specific error for control characters.
 pub fn validate_names(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
-        IdentityChange::CreateUser { name, .. } if name.starts_with(USER_PREFIX) => {
+        IdentityChange::CreateUser { name, .. }
+        | IdentityChange::SetAdministrator { name, is_administrator: true }
+            if name.starts_with(USER_PREFIX) =>
+        {
             return Err(format!("username is illegal, the prefix {USER_PREFIX} is reserved").into());
         }
         IdentityChange::CreateUser { name, .. }
         | IdentityChange::SetPassword { name, .. }
+        | IdentityChange::SetAdministrator { name, .. }
         | IdentityChange::DeleteUser { name } => [("username", name), ("", "")],
         IdentityChange::AddRole { role, user } | IdentityChange::RemoveRole { role, user } => {
             [("role", role), ("username", user)]

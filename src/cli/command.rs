@@ -388,7 +388,7 @@ pub enum UserAction {
         #[command(flatten)]
         password_source: PasswordSource,
     },
-    /// Remove a user and its roles; administrators cannot be removed
+    /// Remove a user and its roles; an administrator must first lose ROLE_ADMIN
     Remove {
         /// User name
         name: String,

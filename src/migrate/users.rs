@@ -13,7 +13,7 @@ const USERS: Paths<'_> = Paths { v1: "/v1/auth/users", v3: "/v3/auth/user/list" 
 const ROLES: Paths<'_> = Paths { v1: "/v1/auth/roles", v3: "/v3/auth/role/list" };
 const PERMISSIONS: Paths<'_> = Paths { v1: "/v1/auth/permissions", v3: "/v3/auth/permission/list" };
 
-/// The administrator role, which cannot be granted over the HTTP API.
+/// The administrator role, which an import never assigns.
 const ADMINISTRATOR: &str = "ROLE_ADMIN";
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +31,7 @@ pub struct AccountDiff {
     pub passwords: PasswordDiff,
     /// See [`Accounts::take_orphans`].
     pub orphans: BTreeSet<Item>,
-    /// All administrators except `nacos`. They become ordinary users on the new server.
+    /// The administrators, except `nacos`, that are ordinary users on the new server.
     pub extra_administrators: Vec<String>,
     /// Those of `extra_administrators` that have no role on the new server.
     pub without_role: Vec<String>,
@@ -51,8 +51,11 @@ impl AccountDiff {
         from.users = from.users.into_iter().map(|user| hashes.complete(user)).collect();
 
         let orphans = from.take_orphans(&existing);
-        let is_extra =
-            |user: &&User| user.name != FIRST_ADMINISTRATOR && from.is_administrator(user);
+        let is_extra = |user: &&User| {
+            user.name != FIRST_ADMINISTRATOR
+                && from.is_administrator(user)
+                && !existing.is_administrator(user)
+        };
         let extra = from.users.iter().filter(is_extra).map(|user| user.name.clone());
         let has_role = |name: &String| existing.roles.iter().any(|(_, user)| user == name);
         Ok(Self {

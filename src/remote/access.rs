@@ -7,10 +7,12 @@ use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::namespace;
 use crate::output::{Output, note, table};
+use nacre_shards::auth::identities::ROLE_ADMIN;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 const ROLE_PATH: &str = "/v3/auth/role";
+const ADMINISTRATOR_PATH: &str = "/v3/auth/administrator";
 const PERMISSION_PATH: &str = "/v3/auth/permission";
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -72,7 +74,13 @@ pub fn run_role(client: &Client, output: Output, command: &RoleCommand) -> Resul
     let binding = Role { role: role.clone(), username: name.clone() };
     let exists = list(client, ROLE_PATH, Some(role))?.contains(&binding);
     let pairs = [("role", &**role), ("username", name)];
-    let changed = write(client, (ROLE_PATH, &pairs), exists, is_wanted)?;
+    let changed = if role == ROLE_ADMIN && exists != is_wanted {
+        let method = if is_wanted { Method::Put } else { Method::Delete };
+        client.call(|http| http.json(method, ADMINISTRATOR_PATH, &pairs[1..], &[]))?;
+        true
+    } else {
+        write(client, (ROLE_PATH, &pairs), exists, is_wanted)?
+    };
 
     output.print(&json!({ "role": role, "username": name, "changed": changed }), || {
         let verb = if is_wanted { "has" } else { "does not have" };

@@ -284,6 +284,8 @@ pub const DROP_USER: Statement = "DELETE FROM users WHERE username == ? AND pass
 
 pub const ROLES: Statement = "SELECT username, role FROM roles";
 
+pub const ROLE_LOCKED: Statement = "SELECT username FROM roles WHERE role == ? FOR UPDATE";
+
 pub const DROP_ROLES_OF_USER: Statement = "DELETE FROM roles WHERE username == ?";
 pub const ADD_ROLE: Statement = "INSERT INTO roles (username, role) VALUES (?, ?)";
 

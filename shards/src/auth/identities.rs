@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// The role with all permissions. Only the first administrator gets it.
+/// The role with all permissions. Nacos' routes for roles neither assign nor remove it.
 pub const ROLE_ADMIN: &str = "ROLE_ADMIN";
 
 pub const FIRST_ADMINISTRATOR: &str = "nacos";

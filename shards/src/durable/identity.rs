@@ -14,7 +14,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{Record, Table, record};
+use crate::durable::{Record, Table, record, version};
 use bytes::Bytes;
 use change::IdentityChange;
 use nacre_proto::code::Code;
@@ -59,6 +59,13 @@ impl ResourceKind for IdentityState {
         !matches!(command, Command::Identity(IdentityChange::InitKey { .. }))
     }
 
+    fn required_version(command: &Command<'_>) -> u16 {
+        match command {
+            Command::Identity(IdentityChange::SetAdministrator { .. }) => version::ADMINISTRATORS,
+            _ => Self::MIN_VERSION,
+        }
+    }
+
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Identity(change) = command else { return kind::unhandled_reply() };
         let records = &mut cx.records;
@@ -75,6 +82,9 @@ impl ResourceKind for IdentityState {
             IdentityChange::RemovePermission { role, resource, action } => {
                 self.remove_permission(role, resource, action, records);
                 Ok(())
+            }
+            IdentityChange::SetAdministrator { name, is_administrator } => {
+                self.set_administrator(name, is_administrator, records)
             }
             IdentityChange::InitKey { key } => {
                 self.store_key_if_absent(key, records);
@@ -240,6 +250,32 @@ impl IdentityState {
         let mut user = User { hash: hash.into(), roles: roles.unwrap_or_default() };
         add_sorted(&mut user.roles, ROLE_ADMIN);
         self.put_user(FIRST_ADMINISTRATOR, user, records);
+        Ok(())
+    }
+
+    fn set_administrator(
+        &mut self,
+        name: &str,
+        is_administrator: bool,
+        records: &mut Vec<Record>,
+    ) -> Result<(), CommandReply> {
+        let Some(mut user) = self.cloned_user(name) else {
+            return Err(invalid_reply(format!("user {name} does not exist")));
+        };
+        if user.is_administrator() == is_administrator {
+            return Ok(());
+        }
+
+        if is_administrator {
+            add_sorted(&mut user.roles, ROLE_ADMIN);
+        } else if self.working.users().any(|(other, it)| other != name && it.is_administrator()) {
+            user.roles.retain(|role| **role != *ROLE_ADMIN);
+        } else {
+            let text = format!("{name} is the last administrator; add another one first");
+            return Err(CommandReply::rejected(Code::Conflict, text));
+        }
+
+        self.put_user(name, user, records);
         Ok(())
     }
 

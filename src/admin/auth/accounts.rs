@@ -65,6 +65,20 @@ fn admin_exists_reply(version: Version) -> Reply {
     reply::json(status, body.to_string())
 }
 
+/// Makes a user an administrator (PUT), or an ordinary user again (DELETE).
+pub(super) async fn set_administrator(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+    let name = input.required("username")?;
+    let is_administrator = input.method == Method::PUT;
+    if is_administrator && name.starts_with(oidc::PREFIX) {
+        let text = format!("the roles of {} users come from the identity provider", oidc::PREFIX);
+        return Err(CallError::invalid(text));
+    }
+
+    let change = IdentityChange::SetAdministrator { name, is_administrator };
+    validate_identity_names(&change)?;
+    propose(api, change).await.map(|()| true.into())
+}
+
 pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcome {
     let name = || input.required("username");
     match input.method {

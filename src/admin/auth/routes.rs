@@ -44,6 +44,12 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Any, "/v1/auth", Console, WRITE)
         .legacy_route(Any, "/v1/auth/users", Console, WRITE)
         .route(Any, "/v3/auth/user", WRITE),
+    handler!(accounts::set_administrator)
+        .on("console/roles")
+        .requires(UserManagement)
+        .takes(&["username!"])
+        .route(Put, "/v3/auth/administrator", WRITE)
+        .route(Delete, "/v3/auth/administrator", WRITE),
     handler!(user_import::import_user)
         .on("console/users")
         .requires(UserManagement)

@@ -86,7 +86,8 @@ impl Import<'_> {
         }
         if !diff.extra_administrators.is_empty() {
             plan.unsupported.push(format!(
-                "the administrator role of {}: the new server supports only one administrator",
+                "the administrator role of {}: an import never assigns it; run `nacre role \
+                 assign ROLE_ADMIN NAME`",
                 summarize(&diff.extra_administrators)
             ));
         }

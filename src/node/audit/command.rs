@@ -2,7 +2,7 @@
 //! exhaustive, so a new command does not compile until it has a description.
 
 use super::format_resource;
-use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
+use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, ROLE_ADMIN};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
 use nacre_shards::config::change::{self, ChangeAction, ChangeEvent};
@@ -278,6 +278,10 @@ fn describe_identity_change(change: IdentityChange<'_>) -> Option<ChangeDescript
             name,
             format!("action={} resource={resource}", actions.text()),
         ),
+        IdentityChange::SetAdministrator { name, is_administrator } => {
+            let operation = if is_administrator { "role.grant" } else { "role.revoke" };
+            role(operation, ROLE_ADMIN, format!("user={name}"))
+        }
         IdentityChange::InitKey { .. } => return None,
     })
 }

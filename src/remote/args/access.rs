@@ -17,7 +17,7 @@ pub enum RoleCommand {
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct RoleBinding {
-    /// Name of the role
+    /// Name of the role; ROLE_ADMIN is that of administrators
     #[arg(value_parser = parse_name)]
     pub role: String,
     /// Name of the user

@@ -2,7 +2,7 @@ use super::{TransactionResult, evaluate};
 use crate::rows::TenantMapping;
 use crate::session::{Session, SqlError};
 use crate::statements as sql;
-use nacre_shards::auth::identities::{Permission, User};
+use nacre_shards::auth::identities::{Permission, ROLE_ADMIN, User};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow, parse_permission};
@@ -99,6 +99,11 @@ pub fn change_accounts(
             };
             let (first, second) = (remove(short)?, remove(&format!("{PUBLIC}{short}"))?);
             Ok(if second.rows.is_empty() { first } else { second })
+        }
+        IdentityChange::SetAdministrator { .. } => {
+            // Without the lock, two servers could each remove one of the last two administrators.
+            session.read(sql::ROLE_LOCKED, &[ROLE_ADMIN.into()])?;
+            apply(session, scratch, change)
         }
         _ => apply(session, scratch, change),
     }

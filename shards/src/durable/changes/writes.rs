@@ -206,6 +206,9 @@ impl Configs {
             Command::Identity(IdentityChange::RemoveRole { role, user }) => {
                 ["", &approver.user].contains(&user) && approver.roles.iter().any(|it| it == role)
             }
+            Command::Identity(IdentityChange::SetAdministrator { name, is_administrator }) => {
+                !is_administrator && approver.user == name
+            }
             Command::RevokeToken { name } => approver.user.strip_prefix(USER_PREFIX) == Some(name),
             _ => false,
         };

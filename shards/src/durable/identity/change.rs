@@ -54,6 +54,11 @@ pub enum IdentityChange<'a> {
     InitKey {
         key: &'a [u8],
     },
+    /// Gives a user `ROLE_ADMIN`, or takes it away unless no other user has it.
+    SetAdministrator {
+        name: &'a str,
+        is_administrator: bool,
+    },
 }
 
 /// Why a name or resource is invalid. The client receives it with status 400.
@@ -81,6 +86,8 @@ impl<'a> IdentityChange<'a> {
             IdentityChange::AddPermission { .. } => 7,
             IdentityChange::RemovePermission { .. } => 8,
             IdentityChange::InitKey { .. } => 9,
+            IdentityChange::SetAdministrator { is_administrator: true, .. } => 10,
+            IdentityChange::SetAdministrator { is_administrator: false, .. } => 11,
         }
     }
 
@@ -92,6 +99,7 @@ impl<'a> IdentityChange<'a> {
             IdentityChange::CreateFirstAdmin { .. } | IdentityChange::InitKey { .. } => Ok(()),
             IdentityChange::CreateUser { name, .. }
             | IdentityChange::SetPassword { name, .. }
+            | IdentityChange::SetAdministrator { name, .. }
             | IdentityChange::DeleteUser { name } => check_user(name),
             IdentityChange::AddRole { role, user: name } => {
                 check_role(role).and_then(|()| check_user(name))
@@ -115,7 +123,9 @@ impl<'a> IdentityChange<'a> {
                 writer.text(name);
                 writer.text(hash.0);
             }
-            IdentityChange::DeleteUser { name } => writer.text(name),
+            IdentityChange::DeleteUser { name } | IdentityChange::SetAdministrator { name, .. } => {
+                writer.text(name)
+            }
             IdentityChange::AddRole { role, user } | IdentityChange::RemoveRole { role, user } => {
                 writer.text(role);
                 writer.text(user);
@@ -148,6 +158,10 @@ impl<'a> IdentityChange<'a> {
                 }
             }
             9 => IdentityChange::InitKey { key: reader.bytes()? },
+            10 | 11 => IdentityChange::SetAdministrator {
+                name: reader.text()?,
+                is_administrator: kind == 10,
+            },
             _ => return Err("unknown identity change type"),
         })
     }

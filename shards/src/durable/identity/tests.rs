@@ -230,3 +230,32 @@ fn validation_rejects_invalid_names_and_resources() {
 }
 
 const TOO_LONG_NAME_UNITS: usize = change::NAME_UNITS_MAX + 1;
+
+#[test]
+fn every_administrator_but_the_last_can_be_removed() {
+    let set = |name, is_administrator| IdentityChange::SetAdministrator { name, is_administrator };
+    let mut fixture = Fixture::new();
+    for change in [FIRST_ADMIN, CREATE_BOB, ADD_ROLE, set("bob", true), set("bob", true)] {
+        fixture.apply_ok(change);
+    }
+    assert_eq!(fixture.roles("bob"), [ROLE_ADMIN, "dev"]);
+
+    fixture.apply_ok(set("nacos", false));
+    assert!(fixture.roles("nacos").is_empty());
+    assert!(fixture.apply_err(set("bob", false)).1.contains("the last administrator"));
+    assert!(fixture.apply_err(set("eve", true)).1.contains("does not exist"));
+    assert_eq!(fixture.apply_err(FIRST_ADMIN).0, Code::Conflict.number());
+}
+
+#[test]
+fn administrator_commands_keep_their_encoding() {
+    for (is_administrator, tag) in [(true, 10), (false, 11)] {
+        let bytes = [1, opcode::IDENTITY, tag, 1, b'u'];
+        let command =
+            Command::Identity(IdentityChange::SetAdministrator { name: "u", is_administrator });
+
+        assert_eq!(command.encode(), &bytes[..]);
+        assert_eq!(command.required_version(), version::ADMINISTRATORS);
+        assert_eq!(Command::decode(&bytes), Ok(command));
+    }
+}
