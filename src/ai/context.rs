@@ -6,6 +6,7 @@ use crate::store::{Instance, Service, Store};
 use crate::worker::{self, CoreHandle, Session};
 use crate::{Action, Error, Result, metrics, work};
 use futures_util::future::LocalBoxFuture;
+use nacre_api::denial::missing_permission;
 use nacre_node::audit;
 use nacre_proto::naming::{BatchInstanceRequest, InstanceRequest};
 use nacre_proto::request::Request;
@@ -241,8 +242,17 @@ impl Context {
         }
     }
 
+    /// Names the missing permission for the console. Other clients get Nacos' text.
+    fn explain(&self, denial: Denial, action: Action, resource: &Resource<'_>) -> Error {
+        match denial == Denial::Forbidden && self.header("x-nacre").is_some() {
+            true => Error::forbidden(missing_permission(action, resource).text.into_owned()),
+            false => denial.into(),
+        }
+    }
+
     async fn authorize_resource(&self, action: Action, resource: &Resource<'_>) -> Result<()> {
-        self.check_permissions(action, resource)?;
+        self.check_permissions(action, resource)
+            .map_err(|it| self.explain(it, action, resource))?;
         let (&Resource::Item { namespace, group, kind, name }, true) =
             (resource, self.shared.has_policy_service)
         else {
@@ -270,7 +280,10 @@ impl Context {
                 .permissions_of(user)
                 .may_access_namespace(Action::Write, &self.namespace)
         };
-        if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
+        if self.subject().is_none_or(may_write) {
+            return Ok(());
+        }
+        Err(self.explain(Denial::Forbidden, Action::Write, &for_ai(&self.namespace, "")))
     }
 
     /// Writes an audit record for an access denial that does not fail the whole request.

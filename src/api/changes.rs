@@ -8,7 +8,7 @@ pub(crate) mod plan;
 
 pub use drafts::ChangeDraft;
 
-use crate::denial::denial_to_error;
+use crate::denial::{denial_to_error, explain_denial, missing_permission};
 use nacre_auth::Authenticator;
 use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
@@ -20,6 +20,7 @@ use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::metrics;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
+use nacre_shards::auth::resource::for_all;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::change::limits::{COMMENT_UNITS_MAX, ITEMS_MAX, closed_bytes_max};
 use nacre_shards::config::change::observation::SignalKind;
@@ -149,9 +150,10 @@ impl ChangeSession<'_> {
         let granted = self.claims.as_ref().map(|claims| identities.permissions_of(&claims.user));
         let is_granted =
             granted.is_none_or(|granted| granted.may_access_namespace(action, self.namespace));
-        self.audit(&all, if is_granted { Ok(()) } else { Err(Denial::Forbidden) })?;
+        self.audit(action, &all, if is_granted { Ok(()) } else { Err(Denial::Forbidden) })?;
         let claims = self.claims.as_deref();
         self.audit(
+            action,
             &all,
             self.authenticator.check_policy(claims, (action, &all), self.origin).await,
         )?;
@@ -215,9 +217,14 @@ impl ChangeSession<'_> {
         Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text))
     }
 
-    fn audit(&self, resource: &Resource<'_>, result: Result<(), Denial>) -> Result<(), CallError> {
+    fn audit(
+        &self,
+        action: Action,
+        resource: &Resource<'_>,
+        result: Result<(), Denial>,
+    ) -> Result<(), CallError> {
         audit::current().inspect(|it| it.set_authorization(self.user(), resource, result.err()));
-        result.map_err(denial_to_error)
+        result.map_err(|denial| explain_denial(denial, action, resource))
     }
 
     fn check_permission(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
@@ -235,14 +242,24 @@ impl ChangeSession<'_> {
 
     async fn authorize(&self, action: Action, names: Vec<ConfigName<'_>>) -> Result<(), CallError> {
         for resource in &names.into_iter().map(config_resource).collect::<Vec<_>>() {
-            self.audit(resource, self.check_permission(action, resource))?;
+            self.audit(action, resource, self.check_permission(action, resource))?;
             let (claims, check) = (self.claims.as_deref(), (action, resource));
             self.audit(
+                action,
                 resource,
                 self.authenticator.check_policy(claims, check, self.origin).await,
             )?;
         }
         Ok(())
+    }
+
+    /// Authorizes the items of a stored change. A denial names no config that is unreadable.
+    async fn authorize_stored(&self, action: Action, change: &Change) -> Result<(), CallError> {
+        let result = self.authorize(action, change.configs().collect()).await;
+        if self.is_permitted(action, change) || self.is_permitted(Action::Read, change) {
+            return result;
+        }
+        Err(missing_permission(action, &for_all(ResourceKind::Config, self.namespace)))
     }
 
     fn required_permission(
@@ -299,7 +316,7 @@ impl ChangeSession<'_> {
 
     pub async fn get(&self, id: u64) -> Result<Arc<StoredChange>, CallError> {
         let stored = self.find(id, None).await?;
-        self.authorize(Action::Read, stored.change.configs().collect()).await?;
+        self.authorize_stored(Action::Read, &stored.change).await?;
         Ok(stored)
     }
 
@@ -374,12 +391,12 @@ impl ChangeSession<'_> {
         let change = &stored.change;
         let permission =
             self.required_permission(action, &self.tables.changes().review(change), &self.actor());
-        self.authorize(permission, change.configs().collect()).await?;
+        self.authorize_stored(permission, change).await?;
         if action == ChangeAction::Delete && !self.is_administrator() {
-            self.audit(&Resource::Named("console/changes"), Err(Denial::Forbidden))?;
+            self.audit(Action::Write, &Resource::Named("console/changes"), Err(Denial::Forbidden))?;
         }
         if action == ChangeAction::Approve {
-            self.authorize(Action::Read, change.configs().collect()).await?;
+            self.authorize_stored(Action::Read, change).await?;
             digest.ok_or_else(|| CallError::invalid("an approval needs the reviewed digest"))?;
         }
         if matches!(action, ChangeAction::Approve | ChangeAction::Revert) {

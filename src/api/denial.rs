@@ -1,6 +1,7 @@
 //! Converts an authentication or authorization failure to a `CallError`.
 
 use nacre_proto::code::Code;
+use nacre_shards::auth::denial::describe_missing;
 use nacre_shards::auth::resource::ON_CALL;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -10,22 +11,17 @@ pub fn denial_to_error(denial: Denial) -> CallError {
     CallError::new(ErrorKind::from_http_status(denial.status()), code, denial.text())
 }
 
-/// Maximum length of a resource in a denial. Its parts come from the request, before validation.
-const RESOURCE_BYTES_MAX: usize = 1_024;
+/// Like [`denial_to_error`], but names the permission if the user's roles lack it.
+pub fn explain_denial(denial: Denial, action: Action, resource: &Resource<'_>) -> CallError {
+    match denial {
+        Denial::Forbidden => missing_permission(action, resource),
+        other => denial_to_error(other),
+    }
+}
 
-/// A denial that names the missing permission after Nacos' text. The console and the command line
-/// parse that suffix.
+/// A denial that names the missing permission after Nacos' text.
 pub fn missing_permission(action: Action, resource: &Resource<'_>) -> CallError {
-    let mut name = resource.to_string();
-    name.truncate(name.floor_char_boundary(RESOURCE_BYTES_MAX));
-
-    let permission = match (action, resource) {
-        (_, Resource::Named(ON_CALL)) => "on-call".to_owned(),
-        _ if resource.is_admin_only() => "administrator".to_owned(),
-        (Action::Read, _) => format!("read on {name}"),
-        (Action::Write, _) => format!("write on {name}"),
-    };
-    let text = format!("{} Missing permission: {permission}", Denial::Forbidden.text());
+    let text = format!("{} {}", Denial::Forbidden.text(), describe_missing(action, resource));
     CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text)
 }
 

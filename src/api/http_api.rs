@@ -356,7 +356,7 @@ impl Api {
                 // Delay the denial, because some clients retry at once (`http-api.md` 15.2).
                 pause(REJECT_DELAY).await;
             }
-            let denied = identity::denial_reply(denial, head.uri.path());
+            let denied = permissions::denial_reply(self, route, &input, denial);
             self.log_if_monitored_client(&input, &denied);
             return denied;
         }

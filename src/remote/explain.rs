@@ -4,6 +4,7 @@
 //! distinguish them.
 
 use crate::http::Auth;
+use nacre_shards::auth::denial::MISSING_PERMISSION;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DenialReason {
@@ -96,6 +97,12 @@ fn explain_denial(text: &str, login: &Auth) -> (String, Option<DenialReason>) {
         let (message, reason) = explain_denial(rest, login);
         return (format!("{config}: {message}"), reason);
     }
+    if let Some((denial, permission)) = text.split_once(MISSING_PERMISSION)
+        && let Some(reason @ DenialReason::Forbidden) = DenialReason::parse(denial, login)
+    {
+        return (format!("{}: {permission}", reason.message(login)), Some(reason));
+    }
+
     let reason = DenialReason::parse(text, login);
     (reason.map_or_else(|| format!("access denied: {text}"), |it| it.message(login)), reason)
 }

@@ -1,5 +1,26 @@
 //! Reasons for denying a request, with Nacos' texts (`auth.md` 13, 16).
 
+use super::resource::{Action, ON_CALL, Resource};
+
+/// Precedes the permission at the end of a denial. The console and the command line search for it.
+pub const MISSING_PERMISSION: &str = "Missing permission: ";
+
+/// Maximum length of a resource in a denial. Its parts come from the request, before validation.
+const RESOURCE_BYTES_MAX: usize = 1_024;
+
+/// The sentence that ends a denial, and names what an administrator would have to grant.
+pub fn describe_missing(action: Action, resource: &Resource<'_>) -> String {
+    let mut name = resource.to_string();
+    name.truncate(name.floor_char_boundary(RESOURCE_BYTES_MAX));
+
+    match (action, resource) {
+        (_, Resource::Named(ON_CALL)) => format!("{MISSING_PERMISSION}on-call"),
+        _ if resource.is_admin_only() => format!("{MISSING_PERMISSION}administrator"),
+        (Action::Read, _) => format!("{MISSING_PERMISSION}read on {name}"),
+        (Action::Write, _) => format!("{MISSING_PERMISSION}write on {name}"),
+    }
+}
+
 /// The HTTP status of most denials. It is 403, because that makes SDKs log in again.
 pub const DEFAULT_STATUS: u16 = 403;
 

@@ -228,6 +228,11 @@ pub fn matches_wildcards(pattern: &str, name: &str) -> bool {
     glob_matches(pattern.as_bytes(), &Segments::new(&[name]))
 }
 
+/// All resources of one kind in a namespace.
+pub fn for_all(kind: ResourceKind, namespace: &str) -> Resource<'_> {
+    Resource::Item { namespace, group: "", kind, name: "" }
+}
+
 pub fn for_service(key: &ServiceKey) -> Resource<'_> {
     let (namespace, group, name) = (key.namespace(), key.group(), key.service());
     Resource::Item { namespace, group, kind: ResourceKind::Naming, name }

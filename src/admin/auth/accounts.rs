@@ -1,6 +1,6 @@
 //! The first administrator, users, roles and permissions.
 
-use nacre_api::denial::denial_to_error;
+use nacre_api::denial::{denial_to_error, missing_administrator};
 use nacre_api::http_api::identity::{hash_password, propose, validate_identity_names};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
@@ -110,21 +110,27 @@ pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcom
 /// Changes the caller's own password, or any user's if the caller is an administrator.
 async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.required("username")?;
-    if let Some(claims) = &input.claims
-        && *claims.user.name != *name
-        && !api.authenticator.is_administrator(&claims.user)
-    {
-        return Err(denial_to_error(Denial::Forbidden));
-    }
+    authorize_password_change(api, input, name)?;
     validate_identity_names(&IdentityChange::DeleteUser { name })?;
     require_local_user(api, name)?;
     let hash = hash_password(api, input.required("newPassword")?).await?;
-    if let Some(claims) = &input.claims {
-        // Recheck the caller, so that a password reset during hashing cannot be undone.
-        api.authenticator.check_not_revoked(&claims.user).map_err(denial_to_error)?;
-    }
+    // Recheck the caller, so that a revocation during hashing cannot be undone.
+    authorize_password_change(api, input, name)?;
     propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
     Ok(success_reply(input, "update user ok!"))
+}
+
+fn authorize_password_change(api: &Api, input: &Input<'_>, name: &str) -> Result<(), CallError> {
+    let Some(claims) = &input.claims else { return Ok(()) };
+    api.authenticator.check_not_revoked(&claims.user).map_err(denial_to_error)?;
+
+    if *claims.user.name == *name || api.authenticator.is_administrator(&claims.user) {
+        Ok(())
+    } else if input.wants_explained_denials() {
+        Err(missing_administrator())
+    } else {
+        Err(denial_to_error(Denial::Forbidden))
+    }
 }
 
 fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {

@@ -1,13 +1,14 @@
 //! Atomic batch writes of configs, and the baselines (last applied versions) that they record.
 
 use super::history;
+use nacre_api::denial::explain_denial;
 use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::config::{
     HandlerError, HandlerResult, NameParams, check_committed, success_response, write_source,
 };
 use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
-use nacre_api::http_api::{Api, identity, permissions};
+use nacre_api::http_api::{Api, permissions};
 use nacre_messages::changes::{ApplyLogEntry, ItemAction, ItemRequest};
 use nacre_node::audit;
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -152,7 +153,7 @@ async fn authorize_config_write(
         if let Some(request) = audit::current() {
             request.set_authorization(&write_source(input).user, &resource, Some(denial));
         }
-        let rejection = identity::denial_to_error(denial);
+        let rejection = explain_denial(denial, Action::Write, &resource);
         let text = format!("failed to write {group:.128}/{name:.256}: {}", rejection.text);
         CallError::new(rejection.reason, rejection.code, text).into()
     })

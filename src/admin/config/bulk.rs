@@ -10,9 +10,9 @@ use nacre_api::http_api::config::{
 use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
-use nacre_api::http_api::{Api, identity, response};
-use nacre_shards::auth::resource::for_config;
-use nacre_shards::auth::{Action, Denial};
+use nacre_api::http_api::{Api, response};
+use nacre_shards::auth::resource::{for_all, for_config};
+use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::Filter;
 use nacre_shards::message::result::CallError;
@@ -46,9 +46,14 @@ pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
     let text = required_param(input, "ids", input.get("ids"))?;
     let namespace = input.namespace(&["namespaceId", "tenant"]);
     let all = find_by_ids(api, namespace, parse_ids(text)?).await?;
-    if !all.iter().all(|entry| api.is_allowed(input, Action::Write, &for_config(&entry.key))) {
-        let denied = identity::denial_reply(Denial::Forbidden, input.path);
-        return Err(HandlerError::Response(Box::new(denied)));
+    let is_writable = |key| api.is_allowed(input, Action::Write, &for_config(key));
+    if let Some(key) = all.iter().map(|entry| &entry.key).find(|key| !is_writable(*key)) {
+        // The request has only IDs, so the denial must not reveal an unreadable name.
+        let resource = match ReadAccess::new(api, input).may_read_config(key) {
+            true => for_config(key),
+            false => for_all(ResourceKind::Config, namespace.unwrap_or("*")),
+        };
+        return Err(HandlerError::forbidden(input, Action::Write, &resource));
     }
     for entry in &all {
         validate::config::reject_ai_registry_config(entry.key.name(), "", &api.tables)

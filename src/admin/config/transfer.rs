@@ -20,7 +20,7 @@ use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::typed_reply::Encoded;
-use nacre_api::http_api::{Api, identity, response};
+use nacre_api::http_api::{Api, response};
 use nacre_messages::configs::{ArchivePreview, ImportPreview, ImportedConfig};
 use nacre_messages::to_json;
 use nacre_node::audit;
@@ -29,7 +29,8 @@ use nacre_node::jobs::{self, Tenant};
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_proto::code::Code;
 use nacre_proto::text::{Pairs, Text};
-use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::auth::resource::for_all;
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -424,7 +425,11 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
             check_source_md5(selected, None)?;
             continue;
         };
-        authorize(api, input, Action::Read, entry.key.name())?;
+        if authorize(api, input, Action::Read, entry.key.name()).is_err() {
+            // The request has only IDs, so the denial must not reveal the name.
+            let all = for_all(ResourceKind::Config, clone_source(input).unwrap_or("*"));
+            return Err(HandlerError::forbidden(input, Action::Read, &all));
+        }
         let Some((name, formal)) = render::name_and_formal_variant(entry) else { continue };
         let data_id = non_blank(&selected.data_id).unwrap_or(name.data_id);
         let group = non_blank(&selected.group).unwrap_or(name.group);
@@ -496,10 +501,7 @@ fn authorize(
     let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id };
     match api.is_allowed(input, action, &resource) {
         true => Ok(()),
-        false => Err(HandlerError::Response(Box::new(identity::denial_reply(
-            Denial::Forbidden,
-            input.path,
-        )))),
+        false => Err(HandlerError::forbidden(input, action, &resource)),
     }
 }
 

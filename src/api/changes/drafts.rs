@@ -94,7 +94,7 @@ impl ChangeSession<'_> {
         let mut editors = vec![self.user().to_owned()];
         if let Some(ChangeRef { id, digest }) = replaces {
             let old = self.find(id, Some(digest)).await?;
-            self.authorize(Action::Write, old.change.configs().collect()).await?;
+            self.authorize_stored(Action::Write, &old.change).await?;
             editors.extend(old.change.editors.iter().filter(|it| *it != self.user()).cloned());
         }
 

@@ -11,6 +11,7 @@ pub mod routes;
 pub mod search;
 pub mod write;
 
+use super::identity::{denial_to_error, forbidden_reply, missing_permission};
 use super::input::{self, Input};
 use super::operation::{ConfigReadKind, IntoOutcome, SchemaFn};
 use super::response;
@@ -22,6 +23,7 @@ use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_shards::durable::answer as durable;
 use nacre_shards::message::config::WriteSource;
 use nacre_shards::message::result::{CallResult, ErrorKind};
@@ -36,6 +38,18 @@ pub enum HandlerError {
     Rejected(CallError),
     /// A complete error response, in the format of Nacos' web framework.
     Response(Box<Reply>),
+}
+
+impl HandlerError {
+    /// The denial of a resource that the caller may not access.
+    pub fn forbidden(input: &Input<'_>, action: Action, resource: &Resource<'_>) -> Self {
+        // No permission would help against the policy service.
+        let explained = match input.namespace_access.allows(action, resource) {
+            true => missing_permission(action, resource),
+            false => denial_to_error(Denial::PolicyDenied),
+        };
+        Self::Response(Box::new(forbidden_reply(input, &explained)))
+    }
 }
 
 impl From<CallError> for HandlerError {

@@ -28,6 +28,15 @@ pub fn denial_reply(denial: Denial, path: &str) -> Reply {
     response::framework_error(status, denial.text(), path)
 }
 
+/// The response to a request that lacks a permission. `explained` is a result of
+/// [`missing_permission`], whose text only [some callers](Input::wants_explained_denials) get.
+pub fn forbidden_reply(input: &Input<'_>, explained: &CallError) -> Reply {
+    match input.wants_explained_denials() {
+        true => response::framework_error(StatusCode::FORBIDDEN, &explained.text, input.path),
+        false => denial_reply(Denial::Forbidden, input.path),
+    }
+}
+
 /// Issues an access token in exchange for a user name and password, or for a valid token.
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();

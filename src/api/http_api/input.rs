@@ -2,6 +2,7 @@
 //!
 //! Blank parameters count as absent, because real clients also send unset parameters.
 
+use super::origin_check::CONSOLE_HEADER;
 use super::route::Version;
 use nacre_auth::Credentials;
 use nacre_auth::ext_authz::NamespaceAccess;
@@ -55,6 +56,14 @@ impl Input<'_> {
     /// themselves only with `Client-Version`.
     pub fn is_from_sdk(&self) -> bool {
         is_sdk(self.agent) || self.headers.contains_key("client-version")
+    }
+
+    /// Whether a denial names the missing permission: for the console, the command line, and routes
+    /// that Nacos lacks. Other clients may compare the text with that of Nacos.
+    pub fn wants_explained_denials(&self) -> bool {
+        self.headers.contains_key(CONSOLE_HEADER)
+            || self.agent == "nacre-cli"
+            || self.path.contains("/v3/console/nacre/")
     }
 
     /// Collects credentials from headers and parameters. A parameter overrides a same-named header.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 /// The console's requests have this header. A cross-origin page cannot add it without a CORS
 /// preflight, which this server rejects.
-const CONSOLE_HEADER: &str = "x-nacre";
+pub(super) const CONSOLE_HEADER: &str = "x-nacre";
 
 /// Rejects cross-site writes and unknown host names. `hosts`: the allowed names, if the server has
 /// no authentication and listens only on loopback.

@@ -1,9 +1,9 @@
 //! Authorization of all HTTP requests (`auth.md` 2.1, 3).
 
-use super::Api;
 use super::input::Input;
 use super::operation::{AuthRequirement, AuthTarget};
 use super::route::{self, Route, Version};
+use super::{Api, Reply, identity};
 use nacre_auth::Scope;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
 use nacre_auth::token::Claims;
@@ -92,6 +92,19 @@ fn admits_on_call(route: &Route, action: Action) -> bool {
 
 fn is_on_call(api: &Api, claims: Option<&Claims>) -> bool {
     claims.is_none_or(|it| api.tables.identities().load().permissions_of(&it.user).is_on_call())
+}
+
+/// The response to a request that [`authorize`] has denied.
+#[cold]
+pub(super) fn denial_reply(api: &Api, route: &Route, input: &Input<'_>, denial: Denial) -> Reply {
+    let would_permission_help =
+        denial == Denial::Forbidden && is_auth_enabled(api, required_auth(route, &input.method));
+    let explained = match required_permission(route, input).filter(|_| would_permission_help) {
+        Some((action, _)) if admits_on_call(route, action) => identity::missing_on_call(),
+        Some((action, resource)) => identity::missing_permission(action, &resource),
+        None => return identity::denial_reply(denial, input.path),
+    };
+    identity::forbidden_reply(input, &explained)
 }
 
 /// The permission that a request needs, if its route declares one.

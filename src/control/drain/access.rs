@@ -5,6 +5,8 @@ use crate::caller::Caller;
 use crate::context::Context;
 use crate::lookups::load_namespaces;
 use nacre_proto::code::Code;
+use nacre_shards::auth::Action;
+use nacre_shards::auth::denial::describe_missing;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -44,7 +46,9 @@ impl<'a> Access<'a> {
     }
 
     pub fn denied_error(&self) -> Option<CallError> {
-        let text = format!("no permission to write {}", self.denied_labels().first()?);
+        let key = self.denied.iter().find(|key| self.caller.may_read(&for_service(key)))?;
+        let missing = describe_missing(Action::Write, &for_service(key));
+        let text = format!("no permission to write {}. {missing}", label(key));
         Some(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text))
     }
 

@@ -12,7 +12,9 @@ use nacre_messages::drains::{DrainReport, MaintainedHost, MaintenanceRestriction
 use nacre_node::reactor::proposal::{needs_upgrade, propose};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::auth::denial::describe_missing;
+use nacre_shards::auth::resource::for_all;
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::drain::MaintenanceCommand;
 use nacre_shards::message::inspection::drain::DrainAddress;
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -57,7 +59,9 @@ pub(super) async fn start(
         let params = Params { ip: Some(ip), namespace: request.namespace, ..Params::default() };
         validate_params(&params, 0).map_err(|error| CallError::invalid(error.to_string()))?;
         if scopes.is_empty() {
-            let text = "no permission to write all services of a namespace";
+            let all = for_all(ResourceKind::Naming, request.namespace.unwrap_or("*"));
+            let missing = describe_missing(Action::Write, &all);
+            let text = format!("no permission to write all services of a namespace. {missing}");
             return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
         }
     }

@@ -1,10 +1,11 @@
 //! The caller's read permissions, for lists that cover several namespaces. Usable from any thread.
 
 use super::HandlerError;
+use crate::http_api::Api;
 use crate::http_api::input::Input;
-use crate::http_api::{Api, identity};
 use nacre_auth::ext_authz::NamespaceAccess;
-use nacre_shards::auth::{Action, Denial, Resource, ResourceKind, UserPermissions};
+use nacre_shards::auth::resource::for_all;
+use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
 use nacre_shards::key::ConfigKey;
 
 #[derive(Debug, Clone)]
@@ -45,7 +46,7 @@ impl ReadAccess {
         if self.may_read_namespace(namespace) {
             return Ok(());
         }
-        Err(HandlerError::Response(Box::new(identity::denial_reply(Denial::Forbidden, input.path))))
+        Err(HandlerError::forbidden(input, Action::Read, &for_all(ResourceKind::Config, namespace)))
     }
 
     pub fn may_read_config(&self, key: &ConfigKey) -> bool {
