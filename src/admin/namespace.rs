@@ -3,13 +3,14 @@
 
 use crate::controllers::control;
 use nacre_api::http_api::config::check_committed;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_control::lookups::{NamespaceList, load_namespaces};
 use nacre_proto::code::Code;
-use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::auth::ResourceKind;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::key::PUBLIC;
@@ -195,16 +196,15 @@ fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Va
     })
 }
 
-/// Lists all namespaces, but reports 0 configs for any that the user may not fully read.
+/// Lists all namespaces, but counts only the configs that the user may read.
 async fn list_with_masked_counts(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
     let mut all = load_namespaces(control(api)).await?;
-    let Some(claims) = &input.claims else { return Ok(all) };
-    let granted = api.authenticator.identities().load().permissions_of(&claims.user);
+    let reader = ReadAccess::new(api, input);
+    let names = api.tables.config_names();
+
     for (namespace, _, configs) in &mut all {
-        let all_configs =
-            Resource::Item { namespace, group: "", kind: ResourceKind::Config, name: "" };
-        if granted.authorize(Action::Read, &all_configs).is_err() {
-            *configs = 0;
+        if !reader.is_granted_all(ResourceKind::Config, namespace) {
+            *configs = reader.count_configs(&names, namespace).await;
         }
     }
     Ok(all)

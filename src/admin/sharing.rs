@@ -64,6 +64,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     naming!(|api, input| sources::list_linked_names(api, input, Kind::Service).await)
+        .filters_rows()
         .target(AuthTarget::ServicesOfNamespace)
         .exceeds_target()
         .search()
@@ -71,6 +72,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/service/linked", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/linked", READ_CONSOLE),
     config!(|api, input| sources::list_linked_names(api, input, Kind::Config).await)
+        .filters_rows()
         .exceeds_target()
         .reads_configs()
         .search()

@@ -46,7 +46,7 @@ fn print_linked_config(session: &Session, key: &Key) -> Result<(), Error> {
 }
 
 pub fn print_config_list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
-    let mut all = api::list_configs(session, filter.group.as_deref())?;
+    let mut all = api::list_visible_configs(session, filter.group.as_deref())?;
     all.retain(|config| config.key.data_id.contains(filter.name.as_deref().unwrap_or_default()));
     session.output.print(&json!(all), || {
         let rows = all.into_iter().map(|it| {

@@ -28,7 +28,7 @@ pub fn execute(
             let rows = session.read(sql::HISTORY_PAGE, &values)?;
             StateReply::Page { total, rows: parse_rows(rows, tenants, false) }
         }
-        StateQuery::Recent { namespace, deleted, before, size } => {
+        StateQuery::Recent { namespace, deleted, before, size, .. } => {
             let mut last = session.read(sql::LAST_HISTORY, &[])?;
             let last = last.first_mut().map_or(0, Row::next_number);
             let [one, other] = tenants.tenant_ids(namespace);

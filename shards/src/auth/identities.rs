@@ -6,7 +6,7 @@ use super::denial::Denial;
 use super::enforcement::{Enforcement, Observer};
 use super::index::RoleIndex;
 use super::private::{HiddenItems, PrivateResources};
-use super::resource::{Action, ON_CALL, Resource, ResourcePattern};
+use super::resource::{Action, ON_CALL, Resource, ResourceKind, ResourcePattern};
 use super::subject::Subject;
 use arc_swap::{ArcSwap, Guard};
 use std::collections::BTreeMap;
@@ -342,6 +342,17 @@ impl UserPermissions {
 
     pub fn may_read_namespace(&self, namespace: &str) -> bool {
         self.may_access_namespace(Action::Read, namespace)
+    }
+
+    /// Whether the user may read some resources of this kind in the namespace.
+    pub fn may_read_some(&self, kind: ResourceKind, namespace: &str) -> bool {
+        let mut rows = self.rows.iter().flat_map(|role| role.permissions().iter());
+        self.is_administrator
+            || rows.any(|Permission { pattern, action }| {
+                action.includes(Action::Read)
+                    && pattern.may_cover_namespace(namespace)
+                    && pattern.may_cover_kind(kind)
+            })
     }
 
     pub fn may_access_namespace(&self, action: Action, namespace: &str) -> bool {

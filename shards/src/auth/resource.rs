@@ -18,6 +18,8 @@ pub enum ResourceKind {
 }
 
 impl ResourceKind {
+    pub const ALL: [Self; 4] = [Self::Config, Self::Naming, Self::Ai, Self::Lock];
+
     pub const fn text(self) -> &'static str {
         match self {
             ResourceKind::Config => "config",
@@ -131,6 +133,19 @@ impl ResourcePattern {
                 (0..=pattern.len()).any(|end| glob_matches(&pattern[..end], &before))
             }
         }
+    }
+
+    /// Whether the pattern may cover resources of this kind, in some namespace.
+    pub fn may_cover_kind(&self, kind: ResourceKind) -> bool {
+        let Some((first, second)) = self.colons else {
+            // Only a star can stand for a missing colon, and no namespace contains a slash.
+            let start = self.text.split(['*', ':']).next().unwrap_or_default();
+            return self.text.contains('*') && !start.contains('/');
+        };
+
+        let (item, parts) = (&self.text.as_bytes()[second + 1..], [kind.text(), "/"]);
+        let has_group = second > first + 1;
+        has_group && (1..=item.len()).any(|end| glob_matches(&item[..end], &Segments::new(&parts)))
     }
 
     /// The literal prefixes that the parts of every matching resource must have.

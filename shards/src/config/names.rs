@@ -105,6 +105,12 @@ impl NameIndex {
         start..self.count_names_before(&text)
     }
 
+    /// Iterates over the configs at these indexes.
+    pub fn keys(&self, range: Range<usize>) -> impl Iterator<Item = ConfigKey> {
+        let mut names = self.scan(range.start);
+        range.map_while(move |_| names.next_name().map(|name| name.key()))
+    }
+
     pub fn namespace_range(&self, namespace: &str) -> Range<usize> {
         self.prefix_range(&[namespace, ""])
     }

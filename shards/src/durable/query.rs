@@ -1,6 +1,8 @@
 //! Queries of the replicated state for data that the shared tables do not contain: history,
 //! namespaces, quotas. Handled on the Raft core, which reads history rows from disk.
 
+use crate::auth::resource::for_config;
+use crate::auth::{Action, Subject};
 use crate::codec::DecodeError;
 use crate::config::class::{ConfigClass, is_encoded_group, is_internal_group};
 use crate::config::details::PackedDetails;
@@ -34,6 +36,8 @@ pub enum StateQuery {
         /// Restricts the query to history rows whose number is below this one.
         before: u64,
         size: usize,
+        /// Skips the rows that this user may not read. An external database does not.
+        reader: Option<Box<Subject>>,
     },
     /// The history row with this number, if it belongs to this config.
     Row {
@@ -234,11 +238,20 @@ impl ReplicatedState {
                 let numbers = numbers.into_iter().skip(from).take(*size).collect();
                 Lookup::Rows(RowsToRead { total, numbers, ..RowsToRead::default() })
             }
-            StateQuery::Recent { namespace, deleted, before, size } => {
+            StateQuery::Recent { namespace, deleted, before, size, reader } => {
                 let is_deleted = |key: &ConfigKey| {
                     self.kinds.configs.entries.get(key.name()).is_none_or(|e| e.formal.is_none())
                 };
-                let filter = |key: &_, is_newest| !deleted || is_newest && is_deleted(key);
+                let identities = self.tables().identities().load();
+                let granted = reader.as_ref().map(|reader| identities.permissions_of(reader));
+                let is_readable = |key: &ConfigKey| {
+                    let resource = for_config(key);
+                    granted.as_ref().is_none_or(|it| it.authorize(Action::Read, &resource).is_ok())
+                };
+
+                let filter = |key: &_, is_newest| {
+                    (!deleted || is_newest && is_deleted(key)) && is_readable(key)
+                };
                 let (numbers, next) =
                     self.history().recent_rows(namespace, (*before, *size), filter);
                 let rest = next.map_or(OlderRows::None, OlderRows::Before);
@@ -344,7 +357,13 @@ mod tests {
             let namespace = namespace.into();
             lookup_row_numbers(
                 &fixture.state,
-                &StateQuery::Recent { namespace, deleted: false, before: u64::MAX, size },
+                &StateQuery::Recent {
+                    namespace,
+                    deleted: false,
+                    before: u64::MAX,
+                    size,
+                    reader: None,
+                },
             )
             .1
         };
@@ -372,7 +391,13 @@ mod tests {
             let namespace = "public".into();
             lookup_row_numbers(
                 &fixture.state,
-                &StateQuery::Recent { namespace, deleted: true, before: u64::MAX, size },
+                &StateQuery::Recent {
+                    namespace,
+                    deleted: true,
+                    before: u64::MAX,
+                    size,
+                    reader: None,
+                },
             )
             .1
         };

@@ -42,9 +42,9 @@ enum Compared {
 
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<Comparison>> {
     let reader = ReadAccess::new(api, input);
-    reader.require_namespace(input, namespace_param(input))?;
+    reader.require_configs(input, namespace_param(input))?;
     let namespaces = [namespace_param(input).to_owned(), input.required("with")?.trim().to_owned()];
-    reader.require_namespace(input, &namespaces[1])?;
+    reader.require_configs(input, &namespaces[1])?;
     let (_, rows_max) = capped_page_params(input)?;
     let from = input.get("from").map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));

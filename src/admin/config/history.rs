@@ -80,8 +80,13 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
         && scanned < RECENT_ROWS_MAX
     {
         let batch = if scanned == 0 { size.min(SCAN_PAGE_SIZE) } else { SCAN_PAGE_SIZE };
-        let query =
-            StateQuery::Recent { namespace: namespace.into(), deleted, before, size: batch };
+        let query = StateQuery::Recent {
+            namespace: namespace.into(),
+            deleted,
+            before,
+            size: batch,
+            reader: input.claims.as_ref().map(|claims| Box::new(claims.user.clone())),
+        };
         let (rows, older) = match query_state(api, query).await? {
             StateReply::Recent { rows, rest } => (rows, rest),
             other => return Err(unexpected_state_reply(&other)),

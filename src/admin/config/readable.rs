@@ -66,7 +66,7 @@ async fn restrict_to_readable(
     mut filter: Filter,
 ) -> Result<impl Fn(&Entry) -> bool + Send + use<>, HandlerError> {
     let reader = ReadAccess::new(api, input);
-    reader.require_namespace(input, &filter.namespace)?;
+    reader.require_configs(input, &filter.namespace)?;
     if input.flag("ignoreCase")? == Some(true) {
         filter = filter.ignoring_case();
     }

@@ -107,6 +107,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/cs/config/listener", WRITE_ADMIN)
         .route(Get, "/v3/console/cs/config/listener", READ_CONSOLE),
     config!(listeners::list_listened_configs)
+        .filters_rows()
         .exceeds_target()
         .takes(&["ip! all:b 1/tenant 3/namespaceId"])
         .legacy_route(Get, "/v1/cs/listener", Console, READ)
@@ -154,11 +155,10 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v2/cs/history/previous", Admin, READ)
         .route(Get, "/v3/admin/cs/history/previous", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/previous", READ_CONSOLE),
-    reader!(history::list_recent_changes).takes(&["namespaceId opType pageSize:i"]).route(
-        Get,
-        "/v3/console/cs/history/recent",
-        READ_CONSOLE,
-    ),
+    reader!(history::list_recent_changes)
+        .filters_rows()
+        .takes(&["namespaceId opType pageSize:i"])
+        .route(Get, "/v3/console/cs/history/recent", READ_CONSOLE),
     reader!(review::review_publish)
         .content()
         .effect(AuditEffect::Read)

@@ -4,6 +4,7 @@
 
 use super::service_pattern::{self, ServicePattern};
 use crate::top_k::TopK;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
@@ -17,8 +18,8 @@ use nacre_node::memory;
 use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
+use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{Call, CaseSensitivity, ExistenceCheck, Page, RawName};
 use nacre_shards::message::inspection::RowFilter;
@@ -27,7 +28,9 @@ use nacre_shards::naming::view::{Filter, HostState, View};
 use std::cmp::Ordering;
 
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
-    list_services(api, input, false).await
+    let namespace = input.get("namespaceId").unwrap_or_default();
+    let reads_all = ReadAccess::new(api, input).is_granted_all(ResourceKind::Naming, namespace);
+    list_services(api, input, !reads_all).await
 }
 
 /// Handles `/v3/console/nacre/services`, which omits the services that the caller may not read.

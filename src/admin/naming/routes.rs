@@ -35,6 +35,8 @@ pub static OPERATIONS: &[Operation] = &[
         READ_CONSOLE,
     ),
     naming!(catalog::get_services)
+        .filters_rows()
+        .exceeds_target_if(|input| input.is_for_console())
         .target(AuthTarget::ServicesOfNamespace)
         .takes(&[
             "namespaceId serviceNameParam groupNameParam withInstances:b",

@@ -58,6 +58,11 @@ impl Input<'_> {
         is_sdk(self.agent) || self.headers.contains_key("client-version")
     }
 
+    /// Whether the request is for a route of the console's API.
+    pub fn is_for_console(&self) -> bool {
+        self.path.contains("/v3/console/")
+    }
+
     /// Whether a denial names the missing permission: for the console, the command line, and routes
     /// that Nacos lacks. Other clients may compare the text with that of Nacos.
     pub fn wants_explained_denials(&self) -> bool {

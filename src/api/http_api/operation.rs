@@ -137,6 +137,9 @@ pub struct Operation {
     pub allows_anonymous: bool,
     /// Whether the on-call permission replaces the read permission on `target`.
     pub admits_on_call: bool,
+    /// Whether the handler omits unreadable rows, so that the console's route admits everyone who
+    /// may read a part of the namespace. Other routes do not: tools take their lists as complete.
+    pub filters_rows: bool,
     /// Whether applications call the v1 and v2 routes, whatever their compatibility label.
     pub serves_clients: bool,
     /// Whether a request's parameters select an operation of the console on a client route.
@@ -194,6 +197,7 @@ impl Operation {
             target: AuthTarget::Path,
             allows_anonymous: false,
             admits_on_call: false,
+            filters_rows: false,
             serves_clients: false,
             is_console_request: |_| false,
             exceeds_target: |_| false,
@@ -231,6 +235,7 @@ impl Operation {
         serves_clients() { serves_clients: true }
         console_request_if(test: fn(&Input<'_>) -> bool) { is_console_request: test }
         or_on_call() { admits_on_call: true }
+        filters_rows() { filters_rows: true }
         public() { requirement: AuthRequirement::Nothing }
         authenticated() { requirement: AuthRequirement::Authentication }
         requires(requirement: AuthRequirement) { requirement: requirement }

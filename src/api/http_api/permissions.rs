@@ -53,7 +53,7 @@ pub(super) async fn authorize(
     };
     if let RequiredAuth::Permission(_, action) = required {
         let permission = (action, &target_resource(route, input));
-        match admits_on_call(route, action) && is_on_call(api, claims.as_deref()) {
+        match claims.as_deref().is_some_and(|it| has_other_admission(api, route, it, permission)) {
             true => check_policy(api, input, claims.as_deref(), permission).await?,
             false => check(api, input, claims.as_deref(), permission).await?,
         }
@@ -90,8 +90,21 @@ fn admits_on_call(route: &Route, action: Action) -> bool {
     route.operation.admits_on_call && action == Action::Read
 }
 
-fn is_on_call(api: &Api, claims: Option<&Claims>) -> bool {
-    claims.is_none_or(|it| api.tables.identities().load().permissions_of(&it.user).is_on_call())
+/// Whether the route admits the user even without the permission for its whole target.
+fn has_other_admission(
+    api: &Api,
+    route: &Route,
+    claims: &Claims,
+    (action, resource): (Action, &Resource<'_>),
+) -> bool {
+    let granted = || api.tables.identities().load().permissions_of(&claims.user);
+    match *resource {
+        _ if admits_on_call(route, action) => granted().is_on_call(),
+        Resource::Item { namespace, kind, .. } if route.operation.filters_rows => {
+            route.path.starts_with("/v3/console/") && granted().may_read_some(kind, namespace)
+        }
+        _ => false,
+    }
 }
 
 /// The response to a request that [`authorize`] has denied.

@@ -205,6 +205,35 @@ pub fn list_configs(session: &Session, group: Option<&str>) -> Result<Vec<Config
     Ok(all)
 }
 
+/// Like [`list_configs`], but also for a user who may read only a part of what is requested. So a
+/// config that is not listed may still exist.
+pub fn list_visible_configs(
+    session: &Session,
+    group: Option<&str>,
+) -> Result<Vec<ConfigSummary>, Error> {
+    let denial = match list_configs(session, group) {
+        Err(denial @ Error::Denied(_)) if session.client.is_connected() => denial,
+        result => return result,
+    };
+
+    let pairs = [
+        ("namespaceId", &*session.namespace),
+        ("groupName", group.unwrap_or_default()),
+        ("search", "accurate"),
+    ];
+    let mut all: Vec<ConfigSummary> =
+        match session.client.get_paged("/v3/console/cs/config/list", &pairs, usize::MAX) {
+            Err(Error::Denied(_)) => return Err(denial),
+            result => result?,
+        };
+    if all.is_empty() {
+        return Err(denial);
+    }
+
+    all.sort_by(|one, other| one.key.cmp(&other.key));
+    Ok(all)
+}
+
 pub fn publish_form_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>; 8] {
     [
         ("content", content),

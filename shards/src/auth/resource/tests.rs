@@ -165,3 +165,22 @@ proptest! {
         let _ = ResourcePattern::new(&stored).covers(&Resource::Named(&a));
     }
 }
+
+#[test]
+fn pattern_may_cover_only_the_kinds_that_it_can_match() {
+    for (pattern, expected) in [
+        ("*", [true, true]),
+        (":*", [true, true]),
+        ("dev:G:*.yml", [true, true]),
+        ("dev:G:config/a", [true, false]),
+        ("dev:*:n*", [false, true]),
+        ("dev:G:pay.yml", [false, false]),
+        ("dev:G:configs/*", [false, false]),
+        ("dev::*", [false, false]),
+        ("dev:G", [false, false]),
+        ("console/*", [false, false]),
+    ] {
+        let covers = |kind| ResourcePattern::new(pattern).may_cover_kind(kind);
+        assert_eq!([ResourceKind::Config, ResourceKind::Naming].map(covers), expected, "{pattern}");
+    }
+}

@@ -4,8 +4,10 @@ use super::HandlerError;
 use crate::http_api::Api;
 use crate::http_api::input::Input;
 use nacre_auth::ext_authz::NamespaceAccess;
+use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_all;
 use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
+use nacre_shards::config::names::NameIndex;
 use nacre_shards::key::ConfigKey;
 
 #[derive(Debug, Clone)]
@@ -47,6 +49,31 @@ impl ReadAccess {
             return Ok(());
         }
         Err(HandlerError::forbidden(input, Action::Read, &for_all(ResourceKind::Config, namespace)))
+    }
+
+    /// Fails, and names the permission, unless some configs of the namespace may be readable.
+    pub fn require_configs(&self, input: &Input<'_>, namespace: &str) -> Result<(), HandlerError> {
+        let kind = ResourceKind::Config;
+        if self.granted.as_ref().is_none_or(|granted| granted.may_read_some(kind, namespace)) {
+            return self.require_namespace(input, namespace);
+        }
+        Err(HandlerError::forbidden(input, Action::Read, &for_all(kind, namespace)))
+    }
+
+    /// Whether the caller's roles cover all resources of this kind in the namespace.
+    pub fn is_granted_all(&self, kind: ResourceKind, namespace: &str) -> bool {
+        let all = for_all(kind, namespace);
+        self.granted.as_ref().is_none_or(|granted| granted.authorize(Action::Read, &all).is_ok())
+    }
+
+    /// Counts the readable configs of a namespace.
+    pub async fn count_configs(&self, names: &NameIndex, namespace: &str) -> usize {
+        let mut count = 0;
+        if self.may_read_namespace(namespace) {
+            let keys = names.keys(names.namespace_range(namespace));
+            for_each(keys, |key| count += usize::from(self.may_read_config(&key))).await;
+        }
+        count
     }
 
     pub fn may_read_config(&self, key: &ConfigKey) -> bool {

@@ -89,6 +89,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Delete, "/v3/admin/cs/config", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config", WRITE_CONSOLE),
     reader!(|api, input| search::list_configs(api, input, is_exact_search(input)).await)
+        .filters_rows()
         .with_v2_format(ReplyFormat::Json)
         .takes(&[
             "2/dataId! 2/group! 2/pageNo:i 2/pageSize:i 2/config_detail 2/appName 2/tenant",

@@ -76,17 +76,25 @@ async fn scan_lowest_ids(
     Ok(jobs::run_with_deadline("search", scan).await?)
 }
 
+/// With a `reader`, omits the configs that it may not read.
 async fn find_total_and_page(
     api: &Api,
     filter: Filter,
+    reader: Option<ReadAccess>,
     from: usize,
     size: usize,
 ) -> Result<(usize, Vec<Arc<Entry>>), CallError> {
     check_ready(&api.tables)?;
-    let Some((total, results)) = search_by_name(api, &filter, from, size).await? else {
+    let by_name = match reader {
+        Some(_) => None,
+        None => search_by_name(api, &filter, from, size).await?,
+    };
+    let Some((total, results)) = by_name else {
+        let is_listed = move |entry: &Entry| {
+            filter.matches(entry) && reader.as_ref().is_none_or(|it| it.may_read_config(&entry.key))
+        };
         let keep = from.saturating_add(size);
-        let (total, mut results) =
-            scan_lowest_ids(api, keep, move |entry| filter.matches(entry)).await?;
+        let (total, mut results) = scan_lowest_ids(api, keep, is_listed).await?;
         let page = results.split_off(from.min(results.len()));
         for_each(results, drop).await;
         return Ok((total, page));
@@ -180,8 +188,11 @@ pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerR
         let items = Document::default().array(all.into_iter().skip(from).take(size), item);
         return Ok(pages::respond(input, pages::page(total, number, size, items))?);
     }
-    let (total, page) =
-        find_total_and_page(api, parse_filter(api, input, exact)?, from, size).await?;
+
+    let filter = parse_filter(api, input, exact)?;
+    let reader = input.is_for_console().then(|| ReadAccess::new(api, input));
+    let reader = reader.filter(|it| !it.is_granted_all(ResourceKind::Config, &filter.namespace));
+    let (total, page) = find_total_and_page(api, filter, reader, from, size).await?;
     page_reply(input, total, page).await
 }
 
@@ -197,7 +208,7 @@ pub async fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) 
     }
 
     let tenant = render::tenant_as_requested(input, namespace_param(input)).to_owned();
-    let is_console = input.path.contains("/v3/console/");
+    let is_console = input.is_for_console();
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::name_and_formal_variant(&entry)?;
         Some(match with_content {

@@ -56,7 +56,7 @@ pub fn check_group_isolation(node: &AuthNode) {
     let own = data("/v3/console/cs/history/configs?namespaceId=dev&groupName=g");
     assert_eq!(own.as_array().map(Vec::len), Some(2), "its own configs are listed: {own}");
     assert_eq!(data("/v3/console/nacre/find?text=z")["total"], 2);
-    assert_eq!(data("/v3/console/core/namespace/list")[0]["configCount"], 0);
+    assert_eq!(data("/v3/console/core/namespace/list")[0]["configCount"], 2);
 }
 
 fn watch_events(node: &AuthNode, token: &str) -> GrpcStream<WatchEventsResponse> {
