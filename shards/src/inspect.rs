@@ -9,6 +9,7 @@ pub(crate) mod diagnosis;
 mod drain;
 mod health;
 pub(crate) mod rollout;
+mod visible_clients;
 
 use crate::config::sharing::record::Kind;
 use crate::config::table::Tables;

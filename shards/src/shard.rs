@@ -509,6 +509,9 @@ fn inspect(
         Inspection::Services { from, filter } => owner.inspect_services(*from, filter),
         Inspection::Instances { from, filter } => owner.inspect_instances(*from, filter),
         Inspection::Clients { from, filter } => home.inspect_clients(run_time_ms, *from, filter),
+        Inspection::VisibleClients { from, filter, viewer } => {
+            home.inspect_visible_clients(run_time_ms, *from, filter, viewer)
+        }
         Inspection::SubscriberCounts { services } => home.subscriptions.count_subscribers(services),
         Inspection::ListenerCounts { configs } => {
             home.listeners.count_listeners(&home.cx.env.tables, configs)

@@ -57,6 +57,13 @@ impl Caller for RequestCaller<'_> {
         self.api.is_allowed(self.input, Action::Read, resource)
     }
 
+    fn may_see_clients_of(&self, resource: &Resource<'_>) -> bool {
+        self.may_read(resource)
+            || self.is_on_call()
+                && self.input.namespace_access.allows(Action::Read, resource)
+                && !self.api.tables.identities().load().is_private_ai_resource(resource)
+    }
+
     fn may_read_in(&self, namespace: &str) -> bool {
         if !self.input.namespace_access.may_read_in(namespace) {
             return false;

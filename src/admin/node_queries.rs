@@ -6,7 +6,7 @@ mod tests;
 use crate::cluster::plugin::PluginsQuery;
 use crate::config::listeners::ListenerQuery;
 use crate::config::metrics::query::ClientMetricsQuery;
-use crate::console_api::clients::{ClientPageQuery, ClientQuery};
+use crate::console_api::clients::{ClientPageQuery, ClientQuery, VisibleClientsQuery};
 use crate::console_api::explain::config::ConfigClientsQuery;
 use crate::console_api::explain::service::ServiceClientsQuery;
 use crate::console_api::instance_health::InstanceHealthQuery;
@@ -38,6 +38,7 @@ static QUERIES: &[QueryHandler<Api>] = &[
     QueryHandler::new::<ServiceClientsQuery>(),
     QueryHandler::new::<ServiceProblemsQuery>(),
     QueryHandler::new::<SubscriberPageQuery>(),
+    QueryHandler::new::<VisibleClientsQuery>(),
 ];
 
 /// Handles a query from another node, on the Raft core. `cx` must be the health monitor's context.

@@ -309,6 +309,12 @@ impl NamespaceAccess {
         self.allows_in(Action::Read, namespace)
     }
 
+    /// The namespaces that the policy service does not allow to be read.
+    pub fn unreadable_namespaces(&self) -> Vec<String> {
+        let namespaces = self.settings.iter().flat_map(|rules| rules.namespaces.iter());
+        namespaces.filter(|namespace| !self.may_read_in(namespace)).cloned().collect()
+    }
+
     /// Whether the policy service allows the action in every namespace that it controls.
     pub fn allows_everywhere(&self, action: Action) -> bool {
         let mut namespaces = self.settings.iter().flat_map(|rules| rules.namespaces.iter());

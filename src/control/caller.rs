@@ -17,6 +17,9 @@ pub trait Caller {
 
     fn may_read(&self, resource: &Resource<'_>) -> bool;
 
+    /// Whether the user may see the name and the clients of a resource: as its reader, or on call.
+    fn may_see_clients_of(&self, resource: &Resource<'_>) -> bool;
+
     /// Whether the user may read anything in a namespace.
     fn may_read_in(&self, namespace: &str) -> bool;
 

@@ -7,6 +7,7 @@ pub mod drain;
 pub mod health;
 pub mod rollout;
 
+use crate::auth::Subject;
 use crate::config::md5::Md5;
 use crate::counts::ShardMetrics;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
@@ -36,6 +37,12 @@ pub enum Inspection {
     Clients {
         from: u32,
         filter: RowFilter,
+    },
+    /// Like `Clients`, but only with the names that `viewer` may read, and their clients.
+    VisibleClients {
+        from: u32,
+        filter: RowFilter,
+        viewer: Box<Viewer>,
     },
     SubscriberCounts {
         services: Vec<ServiceKey>,
@@ -156,6 +163,14 @@ pub struct RowFilter {
     pub degraded: bool,
     /// Maximum number of rows; capped at [`INSPECTION_ROWS_MAX`].
     pub limit: usize,
+}
+
+/// The user for whom a list is filtered.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Viewer {
+    pub user: Subject,
+    /// The namespaces that the policy service denies to the user.
+    pub denied_namespaces: Vec<String>,
 }
 
 impl RowFilter {

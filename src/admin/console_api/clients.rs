@@ -3,13 +3,15 @@
 mod rows;
 
 use super::instance_edits::set_fields;
-use super::may_read;
-use crate::controllers::{control, gather};
+use crate::controllers::{RequestCaller, control, gather};
 use crate::naming_clients::find::{self, ClientData};
+use nacre_api::denial::missing_on_call;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_api::http_api::{Api, response};
+use nacre_control::caller::Caller;
 use nacre_control::query::{self, NodeQuery, local_address};
 use nacre_control::watchers;
 use nacre_messages::clients::{
@@ -22,12 +24,12 @@ use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::{for_each, run_blocking, yield_if_slice_ended};
-use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::auth::{Action, Resource, ResourceKind, Subject};
 use nacre_shards::key::{ConfigKey, ConnKey};
 use nacre_shards::message::call::RawName;
 use nacre_shards::message::checked_call::InstanceAddr;
-use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole};
+use nacre_shards::message::inspection::{ClientRow, RowFilter, Viewer};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Edit;
 use serde::{Deserialize, Serialize};
@@ -82,19 +84,14 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPag
         let text = input.string("text");
         let from = std::mem::take(&mut at);
         let rows = size - clients.len();
-        let reply = match members.iter().find(|member| member.address == address) {
-            Some(other) if other.status != MemberStatus::Local => {
-                query::query_node(control(api), other, &ClientPageQuery { text, stuck, from, rows })
-                    .await
-            }
-            _ => Some(list_local_clients(api, &text, stuck, from, rows).await?),
-        };
+        let page = ClientPageQuery { text, stuck, from, rows };
+        let reply = list_visible(api, input, address, page).await?;
         let Some(reply) = reply else {
             unreachable.push(address.to_owned());
             continue;
         };
-        let visible =
-            reply.rows.into_iter().filter(|row| may_see_client(api, input, &row.namespace_id));
+        let is_allowed = |id: &str| id.is_empty() || input.namespace_access.may_read_in(id);
+        let visible = reply.rows.into_iter().filter(|row| is_allowed(&row.namespace_id));
         clients.extend(visible.map(|client| ClientPageRow { client, node: address.to_owned() }));
         if let Some((core, slot)) = reply.next {
             next = Some(format!("{core}.{slot}.{address}"));
@@ -104,18 +101,37 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPag
     Ok(Json::new(&ClientPage { rows: clients, next, silent: unreachable }))
 }
 
-/// Whether the caller may see a client's row. A non-administrator must be able to read all configs
-/// of the client's namespace. Naming clients have no namespace and are listed with their services.
-fn may_see_client(api: &Api, input: &Input<'_>, tenant: &str) -> bool {
-    if !tenant.is_empty() && !input.namespace_access.may_read_in(tenant) {
-        return false;
+/// A page of the clients of one node that the caller may see; `None` if the node gives no reply.
+async fn list_visible(
+    api: &Api,
+    input: &Input<'_>,
+    node: &str,
+    page: ClientPageQuery,
+) -> Result<Option<NodeClients>, CallError> {
+    let sees_all = ReadAccess::new(api, input).is_on_call();
+    let Some(claims) = input.claims.as_ref().filter(|_| !sees_all) else {
+        return run_on(api, node, &page).await;
+    };
+
+    let query = VisibleClientsQuery {
+        page,
+        user: claims.user.name.clone(),
+        roles: claims.user.roles.clone(),
+        denied_namespaces: input.namespace_access.unreadable_namespaces(),
+    };
+    run_on(api, node, &query).await
+}
+
+async fn run_on<Q: NodeQuery<State = Api>>(
+    api: &Api,
+    node: &str,
+    query: &Q,
+) -> Result<Option<Q::Reply>, CallError> {
+    let members = api.info.members.snapshot();
+    match members.iter().find(|it| it.address == node && it.status != MemberStatus::Local) {
+        Some(other) => Ok(query::query_node(control(api), other, query).await),
+        None => query.run_locally(api).await.map(Some),
     }
-    let Some(claims) = &input.claims else { return true };
-    let granted = api.authenticator.identities().load().permissions_of(&claims.user);
-    let all_configs =
-        Resource::Item { namespace: tenant, group: "", kind: ResourceKind::Config, name: "" };
-    granted.is_administrator()
-        || !tenant.is_empty() && granted.authorize(Action::Read, &all_configs).is_ok()
 }
 
 /// Lists the clients whose ID, address or application contains `text`, starting at a cursor. With
@@ -135,33 +151,55 @@ impl NodeQuery for ClientPageQuery {
     type Reply = NodeClients;
 
     async fn run_locally(&self, api: &Api) -> Result<Self::Reply, CallError> {
-        list_local_clients(api, &self.text, self.stuck, self.from, self.rows).await
+        list_local_clients(api, self, |filter| scan::Clients { filter }).await
     }
 }
 
-async fn list_local_clients(
+/// Lists the clients that use a name which the user may read. This is a query of its own, because
+/// an earlier release would ignore an added field, and reply with all clients.
+#[derive(Serialize, Deserialize)]
+pub struct VisibleClientsQuery {
+    page: ClientPageQuery,
+    user: Box<str>,
+    /// The roles from an identity provider.
+    roles: Box<[Box<str>]>,
+    denied_namespaces: Vec<String>,
+}
+
+impl NodeQuery for VisibleClientsQuery {
+    const NAME: &str = "VisibleClients";
+    type State = Api;
+    type Reply = NodeClients;
+
+    async fn run_locally(&self, api: &Api) -> Result<Self::Reply, CallError> {
+        let user = Subject { roles: self.roles.clone(), ..Subject::from(&*self.user) };
+        let viewer = Box::new(Viewer { user, denied_namespaces: self.denied_namespaces.clone() });
+        let query = |filter| scan::VisibleClients { filter, viewer: viewer.clone() };
+        list_local_clients(api, &self.page, query).await
+    }
+}
+
+async fn list_local_clients<Q: scan::PagedQuery<Page = Vec<ClientRow>, Cursor = u32>>(
     api: &Api,
-    text: &str,
-    stuck: bool,
-    from: (u16, u32),
-    size: usize,
+    page: &ClientPageQuery,
+    query: impl Fn(RowFilter) -> Q,
 ) -> Result<NodeClients, CallError> {
-    let filter = RowFilter {
-        text: text.trim().to_owned(),
-        congested: stuck,
-        limit: size,
+    let filter = |limit| RowFilter {
+        text: page.text.trim().to_owned(),
+        congested: page.stuck,
+        limit,
         ..RowFilter::default()
     };
-    let mut pages = api.core_query.scan(scan::Clients { filter }).starting_at(from);
+    let mut pages = api.core_query.scan(query(filter(page.rows))).starting_at(page.from);
 
     let mut rows = Vec::new();
     for _ in 0..QUERIES_MAX {
-        let Some(page) = pages.next_page().await? else { break };
-        rows.extend(page.into_iter().map(rows::summary));
-        if rows.len() >= size {
+        let Some(found) = pages.next_page().await? else { break };
+        rows.extend(found.into_iter().map(rows::summary));
+        if rows.len() >= page.rows {
             break;
         }
-        pages.query.filter.limit = size - rows.len();
+        pages.query = query(filter(page.rows - rows.len()));
     }
     Ok(NodeClients { rows, next: pages.position() })
 }
@@ -194,11 +232,13 @@ async fn find_readable_details(api: &Api, input: &Input<'_>) -> Result<FoundClie
     retain_readable(api, input, &mut client.listens, rows::config_resource).await;
 
     let seen = client.publishes.len() + client.subscribes.len() + client.listens.len();
-    let is_administrator =
-        input.claims.as_ref().is_none_or(|claims| api.authenticator.is_administrator(&claims.user));
-    if seen == 0 && !is_administrator {
-        let text = "no permission to read any of this client's services or configs";
-        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
+    if seen == 0 && !ReadAccess::new(api, input).is_on_call() {
+        // A config client is also listed while it listens to nothing.
+        let page = ClientPageQuery { text: id.to_owned(), stuck: false, from: (0, 0), rows: 1 };
+        let listed = list_visible(api, input, &address, page).await?;
+        if !listed.is_some_and(|page| page.rows.iter().any(|row| row.client_id == id)) {
+            return Err(missing_on_call());
+        }
     }
     Ok(FoundClient { client, node: address, silent: missing })
 }
@@ -209,8 +249,9 @@ async fn retain_readable<T>(
     rows: &mut Vec<T>,
     resource: fn(&T) -> Resource<'_>,
 ) {
+    let caller = RequestCaller { api, input };
     for_each(std::mem::take(rows), |row| {
-        if may_read(api, input, &resource(&row)) {
+        if caller.may_see_clients_of(&resource(&row)) {
             rows.push(row);
         }
     })

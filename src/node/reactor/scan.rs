@@ -19,7 +19,7 @@ use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{
     ClientRow, Inspection as Query, InspectionReply as Reply, InstanceFilter, PollReceipt,
-    RowFilter, ServiceRow, Topic, TopicTrace,
+    RowFilter, ServiceRow, Topic, TopicTrace, Viewer,
 };
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::host::Host;
@@ -191,6 +191,10 @@ queries! {
 
     Clients { filter: RowFilter } -> Vec<ClientRow>,
     |from: u32| Query::Clients { from, filter },
+    Reply::Clients { rows, next } => (rows, next);
+
+    VisibleClients { filter: RowFilter, viewer: Box<Viewer> } -> Vec<ClientRow>,
+    |from: u32| Query::VisibleClients { from, filter, viewer },
     Reply::Clients { rows, next } => (rows, next);
 
     Connections { id: Option<Box<str>> } -> Vec<ConnectionRow>,
