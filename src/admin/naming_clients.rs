@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 pub(super) use subscribers::list_subscribers;
 
 const fn mark_as_client_query(operation: Operation) -> Operation {
-    operation.describes_node().target(AuthTarget::Path).exceeds_target().search()
+    operation.describes_node().target(AuthTarget::Path).or_on_call().exceeds_target().search()
 }
 
 pub static OPERATIONS: &[Operation] = &[

@@ -29,7 +29,7 @@ const fn for_site_admins(operation: Operation) -> Operation {
 }
 
 pub static OPERATIONS: &[Operation] = &[
-    for_sites(handler!(list)).route(Get, "/v3/admin/core/sites", READ_ADMIN).route(
+    for_sites(handler!(list)).or_on_call().route(Get, "/v3/admin/core/sites", READ_ADMIN).route(
         Get,
         "/v3/console/core/sites",
         READ_CONSOLE,
@@ -69,6 +69,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Put, "/v3/admin/core/mirror/instance", WRITE_ADMIN)
         .route(Put, "/v3/console/core/mirror/instance", WRITE_CONSOLE),
     for_sites(handler!(check_failover))
+        .or_on_call()
         .takes(&["namespaceId!"])
         .route(Get, "/v3/admin/core/sites/check", READ_ADMIN)
         .route(Get, "/v3/console/core/sites/check", READ_CONSOLE),

@@ -169,7 +169,7 @@ pub enum NodeCommand {
     /// Show the status of a running node: clients, store, members and limits; exit code 0: healthy,
     /// 1: needs attention, 2: unknown, or no running node
     ///
-    /// With --server or a context, shows the whole cluster; administrators also see each node.
+    /// With --server or a context, shows the whole cluster; users on call also see each node.
     /// NACRE_SERVER has the same effect unless --data or NACRE_DATA is set.
     Status {
         /// Print JSON

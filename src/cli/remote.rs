@@ -108,7 +108,7 @@ pub fn run_status(
     json: bool,
     ignore_settings: bool,
 ) -> Result<ExitCode, FatalError> {
-    // Only administrators may read the nodes, and only those of this release.
+    // Only users on call may read the nodes, and only those of this release.
     let nodes = || {
         let results = Cluster(client).send_to_all(&Request::Status);
         let skipped =

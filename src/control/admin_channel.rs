@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::OnceLock;
 
-/// The authenticated administrator who has sent a request.
+/// The authenticated user who has sent a request.
 #[derive(Debug)]
 pub struct AdminCaller {
     pub user: String,
@@ -86,17 +86,21 @@ impl NodeQuery for AdminQuery {
     type Reply = String;
 
     async fn run_locally(&self, cx: &Context) -> Result<Self::Reply, CallError> {
-        run_forwarded(cx, &self.0).await
+        run_read(cx, &self.0, None).await
     }
 }
 
-/// Runs a read for another node.
-async fn run_forwarded(cx: &Context, request: &Request) -> Result<String, CallError> {
+/// Runs a read on this node, and returns the lines of its response.
+pub async fn run_read(
+    cx: &Context,
+    request: &Request,
+    caller: Option<AdminCaller>,
+) -> Result<String, CallError> {
     if !is_node_read(request) {
         return Err(CallError::invalid("the request is not a read"));
     }
 
-    let (mut chunks, mut response) = (start(cx, request.clone(), None)?, String::new());
+    let (mut chunks, mut response) = (start(cx, request.clone(), caller)?, String::new());
     while let Some(chunk) = chunks.next().await {
         response.push_str(&String::from_utf8_lossy(&chunk));
         if response.len() > FORWARDED_BYTES_MAX {

@@ -97,13 +97,11 @@ fn resource_kind(resource: &ProblemResource) -> ResourceKind {
     others.into_iter().find(|kind| kind.text() == resource.r#type).unwrap_or(ResourceKind::Config)
 }
 
-/// Whether the caller may read a name. For a whole namespace, anything in it suffices.
+/// Whether the caller may see a name. For a whole namespace, anything in it suffices.
 fn may_see(caller: &dyn Caller, kind: ResourceKind, name: [&str; 3]) -> bool {
     let [namespace, group, name] = name;
-    if name.is_empty() && group.is_empty() {
-        return caller.may_read_in(namespace);
-    }
-    caller.may_read(&Resource::Item { namespace, group, kind, name })
+    name.is_empty() && group.is_empty() && caller.may_read_in(namespace)
+        || caller.may_see_clients_of(&Resource::Item { namespace, group, kind, name })
 }
 
 /// Removes the matches that the caller may not read.
@@ -116,7 +114,7 @@ pub fn restrict_matches(caller: &dyn Caller, kind: ResourceKind, matches: &mut V
 fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientProblem> {
     let is_own = caller.user() == Some(&*problem.user);
     let Some(resource) = &problem.resource else {
-        return (is_own || caller.is_administrator()).then_some(problem);
+        return (is_own || caller.is_on_call()).then_some(problem);
     };
 
     let kind = resource_kind(resource);
@@ -132,6 +130,14 @@ fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientPro
     let means_visible_namespace = problem.kind == Kind::UnknownNamespace.name()
         && problem.matches.iter().any(|found| found.difference == catalog::NAMESPACE_NAME);
     if means_visible_namespace || may_see(caller, kind, name) {
+        // The rejection of a publish may quote the content.
+        let [namespace, group, name] = name;
+        if problem.kind == Kind::InvalidRequest.name()
+            && !is_own
+            && !caller.may_read(&Resource::Item { namespace, group, kind, name })
+        {
+            problem.detail.clear();
+        }
         return Some(problem);
     }
 

@@ -8,6 +8,7 @@ use crate::http::{Method, Pair};
 use crate::namespace;
 use crate::output::{Output, note, table};
 use nacre_shards::auth::identities::ROLE_ADMIN;
+use nacre_shards::auth::resource::ON_CALL;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -89,6 +90,10 @@ pub fn run_role(client: &Client, output: Output, command: &RoleCommand) -> Resul
 }
 
 fn resource_text(args: &PermissionArgs) -> String {
+    if args.on_call {
+        return ON_CALL.to_owned();
+    }
+
     let item = match (&args.config, &args.service) {
         (Some(pattern), _) => format!("config/{pattern}"),
         (_, Some(pattern)) => format!("naming/{pattern}"),
@@ -113,7 +118,8 @@ pub fn run_permission(
             return output.print(&json!(all), || table(["ROLE", "RESOURCE", "ACTION"], rows));
         }
     };
-    let (role, action, resource) = (&args.role, &args.action, &resource_text(args));
+    let (role, resource) = (&args.role, &resource_text(args));
+    let action = args.action.as_deref().unwrap_or("r");
 
     let session = Session { client, namespace: args.namespace.clone().unwrap_or_default(), output };
     if is_wanted && args.namespace.as_ref().is_some_and(|id| !id.contains('*')) {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 const VERDICT_PATH: &str = "/v3/console/nacre/verdict";
 
-/// The status of every node, as only administrators can read it.
+/// The status of every node, which needs the on-call permission.
 pub struct NodeStatuses {
     pub findings: Vec<HealthFinding>,
     pub json: Value,

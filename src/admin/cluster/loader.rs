@@ -30,11 +30,13 @@ const APP_LABEL: &str = "app_";
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(list_connections)
+        .or_on_call()
         .search()
         .with_v2_format(ReplyFormat::Json)
         .legacy_route(Get, "/v2/core/loader/current", Admin, READ)
         .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
     handler!(|api, input| json_response(input, &cluster_load_json(api, input)))
+        .or_on_call()
         .search()
         .with_v2_format(ReplyFormat::Json)
         .legacy_route(Get, "/v2/core/loader/cluster", Admin, READ)

@@ -28,15 +28,18 @@ const MEMBERS_MAX: usize = 1_000;
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(|api, input| response::wrap_in_envelope(input.version, &local_node(api, input)))
+        .or_on_call()
         .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/core/cluster/self", Admin, READ)
         .legacy_route(Get, "/v2/core/cluster/node/self", Admin, READ)
         .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
     handler!(|api, input| response::wrap_in_envelope(input.version, &node_state(api).into()))
+        .or_on_call()
         .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/core/cluster/health", Admin, READ)
         .legacy_route(Get, "/v2/core/cluster/node/self/health", Admin, READ),
     handler!(|api, input| list_nodes(api, input))
+        .or_on_call()
         .v1_format(ReplyFormat::RestResult)
         .takes(&["23/address 23/state keyword"])
         .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
@@ -52,6 +55,7 @@ pub static OPERATIONS: &[Operation] = &[
         input.version,
         &member_addresses(api, input).into()
     ))
+    .or_on_call()
     .v1_format(ReplyFormat::RestResult)
     .legacy_route(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
     naming!(|api, input| list_cluster_servers(api, input))

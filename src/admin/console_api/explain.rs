@@ -6,6 +6,7 @@ pub mod service;
 use super::may_read;
 use crate::controllers::{RequestCaller, control};
 use nacre_api::http_api::Api;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_control::mirrors::local_status;
 use nacre_control::problems::catalog::Namespaces;
@@ -102,19 +103,18 @@ impl Subject<'_> {
     }
 
     /// The mirrors that the name is in or links to, with only this name's pending change. Only
-    /// administrators get addresses and errors.
+    /// users on call get addresses and errors.
     fn mirrors(self) -> Vec<MirrorStatus> {
         let is_service = self.kind == ResourceKind::Naming;
         let kind = if is_service { SharedKind::Service } else { SharedKind::Config };
         let rules = self.api.tables.sharing().rules();
-        let claims = self.input.claims.as_ref();
-        let is_admin = claims.is_none_or(|it| self.api.authenticator.is_administrator(&it.user));
+        let is_on_call = ReadAccess::new(self.api, self.input).is_on_call();
 
         let names = std::iter::once(self.name).chain(rules.sources(kind, self.name));
         let describe = |[namespace, group, name]: Parts<'_>| {
             let mut status = local_status(control(self.api), namespace)?;
             status.pending.retain(|it| !is_service && it.group_name == group && it.data_id == name);
-            if !is_admin {
+            if !is_on_call {
                 status.set_reason(None);
                 status.set_last_error(None);
                 status.server.clear();

@@ -3,6 +3,7 @@
 
 use crate::controllers::control;
 use nacre_api::http_api::Api;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::health::HealthState;
@@ -13,7 +14,7 @@ use nacre_node::telemetry::health::ReadinessState;
 use nacre_node::telemetry::members::MemberStatus;
 use std::collections::BTreeMap;
 
-/// Returns why this node rejects writes. Only admins also get its alerts, which reveal addresses.
+/// Returns why this node rejects writes. Its alerts reveal addresses, and need on-call.
 pub fn local_alerts(api: &Api, input: &Input<'_>) -> Json<NodeAlerts> {
     let info = &api.info;
     let (alerts, health) = (info.members.alerts(), info.members.health());
@@ -29,7 +30,7 @@ pub fn local_alerts(api: &Api, input: &Input<'_>) -> Json<NodeAlerts> {
     let writes_rejected = causes.map(|(cause, _)| cause.to_owned()).collect();
 
     let mut visible = BTreeMap::new();
-    if input.claims.as_ref().is_none_or(|claims| api.authenticator.is_administrator(&claims.user)) {
+    if ReadAccess::new(api, input).is_on_call() {
         visible.extend(alerts.iter().map(|(name, text)| (name.to_string(), text.clone())));
     }
     Json::new(&NodeAlerts { writes_rejected, alerts: visible })

@@ -1,17 +1,23 @@
 //! The administration commands over HTTP: `/v3/console/nacre/commands`. The response is a stream in
 //! the format of the administration socket.
 
+mod on_call;
+
 use crate::controllers::control;
 use bytes::Bytes;
 use futures_lite::StreamExt;
+use nacre_api::http_api::identity::forbidden_reply;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, Outcome};
-use nacre_control::admin_channel::{AdminCaller, AdminQuery, is_node_read, refusal, start};
+use nacre_control::admin_channel::{
+    AdminCaller, AdminQuery, is_node_read, refusal, run_read, start,
+};
 use nacre_control::query::query_node;
 use nacre_messages::admin::Request;
 use nacre_node::audit::{self, RequestSource};
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
+use nacre_runtime::executor::run_blocking;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_transport::http1::header::HeaderName;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
@@ -30,24 +36,38 @@ async fn respond(api: &Api, input: &Input<'_>) -> Outcome {
                     command on a node's host, with --data";
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     };
-    let request: Request = serde_json::from_slice(input.body)
-        .map_err(|error| CallError::invalid(format!("invalid request: {error}")))?;
-
-    if let Some(response) = forward(api, input.get("node"), &request).await? {
-        return Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, Bytes::from(response)));
+    let request = serde_json::from_slice::<Request>(input.body);
+    if let Err(denial) = on_call::authorize(api, input, request.as_ref().ok()) {
+        return Ok(forbidden_reply(input, &denial));
     }
+    let request =
+        request.map_err(|error| CallError::invalid(format!("invalid request: {error}")))?;
 
     let from = input.source.to_string();
     let source = RequestSource { api: "http", from, ..RequestSource::default() };
     let caller = AdminCaller { user: claims.user.name.to_string(), source };
+
+    let forwarded = forward(api, input.get("node"), &request).await?;
+    if let Some(redact) = on_call::redaction(api, input, &request).await {
+        let response = match forwarded {
+            Some(response) => response,
+            None => run_read(control(api), &request, Some(caller)).await?,
+        };
+        let redacted = run_blocking(move || on_call::redact_lines(&response, redact)).await?;
+        return Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, Bytes::from(redacted)));
+    }
+    if let Some(response) = forwarded {
+        return Ok(reply::with_type(StatusCode::OK, CONTENT_TYPE, Bytes::from(response)));
+    }
+
     let (authenticator, deadline) = (api.authenticator.clone(), input.deadline.cloned());
-    // An event stream ends when its caller is no longer an administrator.
+    // An event stream or a backup ends when its caller is no longer an administrator.
     let is_authorized = move |_: &Bytes| {
         deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
         authenticator.check_not_revoked(&claims.user).is_ok()
             && authenticator.is_administrator(&claims.user)
     };
-    let is_stream = matches!(request, Request::Events(_));
+    let is_stream = matches!(request, Request::Events(_) | Request::Backup);
     let chunks = start(control(api), request, Some(caller))?;
     let chunks = chunks.take_while(move |chunk| is_authorized(chunk) || !is_stream).map(Ok);
 

@@ -66,8 +66,9 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/nacre/explain/service",
         READ_CONSOLE,
     ),
-    // The node that runs a request audits it.
+    // The handler authorizes each command, and the node that runs it audits it.
     handler!(remote_commands::run)
+        .authenticated()
         .on("console/nodes")
         .effect(AuditEffect::MaybeDurable)
         .essential()
@@ -105,6 +106,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["clientId! enabled!:b"])
         .route(Put, "/v3/console/nacre/clients/one", WRITE_CONSOLE),
     handler!(|api, _| rate_limits::list_rules(api).await)
+        .or_on_call()
         .on("/v3/console/nacre/limits")
         .exceeds_target()
         .route(Get, "/v3/console/nacre/limits", READ_CONSOLE),

@@ -2,6 +2,7 @@
 
 use crate::controllers::control;
 use nacre_api::http_api::Api;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::health::monitor::current_health;
@@ -13,7 +14,7 @@ pub async fn get_summary(api: &Api, _: &Input<'_>) -> Result<Json<ClusterHealth>
 }
 
 pub async fn get_details(api: &Api, input: &Input<'_>) -> Result<Json<ClusterHealth>, CallError> {
-    match input.claims.as_ref().is_none_or(|it| api.authenticator.is_administrator(&it.user)) {
+    match ReadAccess::new(api, input).is_on_call() {
         true => Ok(Json::new(&current_health(control(api)).await)),
         false => get_summary(api, input).await,
     }

@@ -275,7 +275,7 @@ fn name_consumers(
     };
 
     for role in query.services.iter().flat_map(|name| site_roles(cx, name)) {
-        add(consumer("site", role, None), caller.is_administrator());
+        add(consumer("site", role, None), caller.is_on_call());
     }
     for list in replies.into_iter().flat_map(|(_, node)| node.lists) {
         let [namespace, group, name] = &list.name;

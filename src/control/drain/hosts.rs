@@ -151,7 +151,7 @@ pub(super) async fn list(
     let known: HashSet<_> = report.instances.iter().map(|it| canonical_host(&it.ip)).collect();
     let is_visible = |host: &MaintainedHost| {
         let is_known = known.contains(&*host.ip);
-        let Some(own) = &host.namespace_id else { return is_known || caller.is_administrator() };
+        let Some(own) = &host.namespace_id else { return is_known || caller.is_on_call() };
 
         let all =
             Resource::Item { namespace: own, group: "", kind: ResourceKind::Naming, name: "" };

@@ -48,10 +48,11 @@ pub struct PermissionArgs {
     pub role: String,
     /// Read, write, or both
     #[arg(long, value_parser = ["r", "w", "rw"])]
-    pub action: String,
+    #[arg(required_unless_present = "on_call")]
+    pub action: Option<String>,
     /// Namespace ID, not its name; may contain *
     #[arg(long, short, value_name = "ID", value_parser = parse_name)]
-    #[arg(required_unless_present = "resource")]
+    #[arg(required_unless_present_any = ["resource", "on_call"])]
     pub namespace: Option<String>,
     /// Only these groups
     #[arg(long, short, value_name = "PATTERN", value_parser = parse_name)]
@@ -66,6 +67,10 @@ pub struct PermissionArgs {
     #[arg(long, value_parser = parse_name)]
     #[arg(conflicts_with_all = ["namespace", "group", "config", "service"])]
     pub resource: Option<String>,
+    /// Reading the cluster's state, all clients, traces and failover checks, but no configs
+    #[arg(long, conflicts_with_all = ["action", "namespace", "group", "config", "service"])]
+    #[arg(conflicts_with = "resource")]
+    pub on_call: bool,
 }
 
 /// Rejects a blank text, such as an unset shell variable, which the server may read as "all".
