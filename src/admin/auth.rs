@@ -3,6 +3,7 @@
 mod accounts;
 pub mod api_tokens;
 pub mod enforcement_routes;
+mod permission_preview;
 pub mod routes;
 mod single_sign_on;
 mod user_import;

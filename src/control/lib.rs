@@ -25,6 +25,7 @@ pub mod link_problems;
 pub mod lookups;
 pub mod mirrors;
 pub mod node_checks;
+pub mod permission_preview;
 pub mod problems;
 pub mod query;
 pub mod query_table;

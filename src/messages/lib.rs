@@ -22,6 +22,7 @@ pub mod limits;
 pub mod lists;
 pub mod locks;
 pub mod overview;
+pub mod permissions;
 pub mod policies;
 pub mod problems;
 pub mod reasons;

@@ -86,6 +86,7 @@ messages! {
     overview::MetricsHistory,
     overview::NodeAlerts,
     overview::TroubledServices,
+    permissions::PermissionPreview,
     policies::Policy,
     policies::SavedPolicy,
     problems::ClientProblems,

@@ -6,7 +6,8 @@ use crate::client::{Client, Session};
 use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::namespace;
-use crate::output::{Output, note, table};
+use crate::output::{Output, note, pluralize, table};
+use nacre_messages::permissions::PermissionPreview;
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::auth::resource::ON_CALL;
 use serde::{Deserialize, Serialize};
@@ -104,13 +105,43 @@ fn resource_text(args: &PermissionArgs) -> String {
     args.resource.clone().unwrap_or_else(|| format!("{namespace}:{group}:{item}"))
 }
 
+/// Rejects a resource that can never match, and warns of a part of a namespace that is empty.
+/// Returns `None` if the server is an earlier release.
+fn check_resource(client: &Client, resource: &str) -> Result<Option<PermissionPreview>, Error> {
+    let path = format!("{PERMISSION_PATH}/preview");
+    let found = client.get_if_supported::<PermissionPreview>(&path, &[("resource", resource)])?;
+    let Some(preview) = &found else { return Ok(None) };
+
+    if !preview.valid {
+        return Err(Error::Input(format!(
+            "{resource} can never match: expected NAMESPACE:GROUP:* or NAMESPACE:GROUP:TYPE/NAME, \
+             where TYPE is config, naming, ai (in DEFAULT_GROUP) or lock (in public:DEFAULT_GROUP)"
+        )));
+    }
+    if preview.unmatched && !resource.ends_with(":*:*") {
+        note(&format!("warning: {resource} covers no existing config or service"));
+    }
+    Ok(found)
+}
+
+fn print_preview(output: Output, resource: &str, preview: &PermissionPreview) -> Result<(), Error> {
+    output.print(&json!(preview), || {
+        let kinds = [("config", &preview.configs), ("service", &preview.services)];
+        let [configs, services] = kinds.map(|(noun, covered)| pluralize(covered.count, noun));
+        let rows = kinds.into_iter().flat_map(|(noun, covered)| {
+            covered.names.iter().map(move |name| [noun.to_owned(), name.clone()])
+        });
+        format!("{resource} covers {configs} and {services}\n{}", table(["TYPE", "NAME"], rows))
+    })
+}
+
 pub fn run_permission(
     client: Client,
     output: Output,
     command: &PermissionCommand,
 ) -> Result<(), Error> {
     let (args, is_wanted) = match command {
-        PermissionCommand::Grant(args) => (args, true),
+        PermissionCommand::Grant { permission, .. } => (permission, true),
         PermissionCommand::Revoke(args) => (args, false),
         PermissionCommand::List { role } => {
             let all: Vec<Permission> = list(&client, PERMISSION_PATH, role.as_deref())?;
@@ -124,6 +155,15 @@ pub fn run_permission(
     let session = Session { client, namespace: args.namespace.clone().unwrap_or_default(), output };
     if is_wanted && args.namespace.as_ref().is_some_and(|id| !id.contains('*')) {
         namespace::check_referenced_namespace(&session, &session.namespace)?;
+    }
+
+    if let PermissionCommand::Grant { dry_run, .. } = command {
+        let preview = check_resource(&session.client, resource)?;
+        if *dry_run {
+            let too_old =
+                || Error::Request("--dry-run needs a server of a later release".to_owned());
+            return print_preview(session.output, resource, &preview.ok_or_else(too_old)?);
+        }
     }
 
     let all: Vec<Permission> = list(&session.client, PERMISSION_PATH, Some(role))?;

@@ -81,6 +81,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "lookups",
             "watchers",
             "link_problems",
+            "permission_preview",
             "audience",
             "health",
             "enforcement",

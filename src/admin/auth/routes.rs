@@ -1,7 +1,7 @@
 //! The table of the routes for accounts and single sign-on.
 
 use super::single_sign_on::{self, require_provider};
-use super::{accounts, user_import};
+use super::{accounts, permission_preview, user_import};
 use nacre_api::http_api::operation::AuthRequirement::{
     UserManagement, UserManagementOrOwnPassword,
 };
@@ -90,6 +90,12 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["role resource action", PAGES])
         .legacy_route(Any, "/v1/auth/permissions", Console, WRITE)
         .route(Any, "/v3/auth/permission", WRITE),
+    handler!(permission_preview::preview)
+        .on("console/permissions")
+        .requires(UserManagement)
+        .exceeds_target()
+        .takes(&["resource!"])
+        .route(Get, "/v3/auth/permission/preview", READ),
     handler!(accounts::list_permissions)
         .on("console/permissions")
         .requires(UserManagement)

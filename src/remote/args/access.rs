@@ -35,7 +35,13 @@ pub enum PermissionCommand {
     },
     /// Let a role read or write a namespace, or a part of it
     #[command(visible_alias = "add")]
-    Grant(PermissionArgs),
+    Grant {
+        #[command(flatten)]
+        permission: PermissionArgs,
+        /// Only show what the permission would cover
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Take a permission from a role
     #[command(visible_alias = "remove")]
     Revoke(PermissionArgs),
