@@ -63,6 +63,9 @@ pub const DRAINS: u16 = 8;
 /// The first cluster version with the maintenance of hosts, and with chosen deadlines of drains.
 pub const DRAIN_KINDS: u16 = 9;
 
+/// The first cluster version with the gate's finding `most-stopped`.
+pub const MOST_STOPPED: u16 = 9;
+
 /// The first cluster version in which administrators can be added and removed.
 pub const ADMINISTRATORS: u16 = 9;
 

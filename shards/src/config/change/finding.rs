@@ -34,6 +34,7 @@ named! {
         NotCovered = (20, "not-covered"),
         RangeTooLong = (21, "range-too-long"),
         AlreadyViolated = (22, "already-violated"),
+        MostStopped = (23, "most-stopped"),
     }
 }
 
@@ -69,6 +70,10 @@ impl FindingCode {
             Self::NotCovered => "the condition {} has no data for {}",
             Self::RangeTooLong => "the condition {} has a range of {} s, but a stage lasts {} s",
             Self::AlreadyViolated => "the condition {} is already violated for {}",
+            Self::MostStopped => {
+                "{} of {} applications of {} have stopped: advance if that was a scale-down, or \
+                 else roll back"
+            }
         }
     }
 
@@ -78,7 +83,9 @@ impl FindingCode {
             Self::NoResponse | Self::ListsIncomplete | Self::UpgradePending => {
                 Reason::NodeUnreachable
             }
-            Self::InstancesLost | Self::ListenersLost | Self::Failures => Reason::InstancesLost,
+            Self::InstancesLost | Self::ListenersLost | Self::Failures | Self::MostStopped => {
+                Reason::InstancesLost
+            }
             Self::NoListeners | Self::ConfigUnused => Reason::NoListeners,
             Self::NotDelivered => Reason::NotDelivered,
             Self::Selected

@@ -180,6 +180,7 @@ impl RolloutGate {
 
         // Missing applications explain missing listeners and metrics.
         let loss = self.describe_losses(|group| group.missing() > group.exceptions());
+        let loss = loss.or_else(|| self.groups.values().find_map(describe_lost_majority));
         let no_evidence = self.missing_evidence(change, round).or(no_metrics);
         let no_data = observed.missing_data().or(no_evidence.filter(|_| loss.is_none()));
 
@@ -442,6 +443,11 @@ impl RolloutGate {
         let baselines = baselines.filter(|it| it.selected > 0 || it.total > 0);
         Step::Select { baselines: baselines.take(SUBJECTS_MAX).collect(), selection, starts_stage }
     }
+}
+
+fn describe_lost_majority(group: &Group) -> Option<Finding> {
+    let (gone, size) = group.lost_majority()?;
+    Some(Finding::new(FindingCode::MostStopped, &[&gone, &size, &group.name]))
 }
 
 /// Converts the selection of a rollout that began in cluster version 5.

@@ -36,8 +36,6 @@ pub struct Group {
     expected: u32,
     /// The highest value of `expected`.
     pub peak: u32,
-    /// The same, less the losses that maintenance explains or a person has accepted.
-    expected_without_stops: u32,
     /// As in [`Baseline`].
     listed: u32,
     /// Whether a node failure may explain the missing applications.
@@ -73,8 +71,7 @@ impl Group {
     }
 
     pub fn baseline(&self, subject: u64, selection: &Selection) -> Baseline {
-        let running = self.count(|at, it| it.is_up() && selection.contains(at));
-        let selected = running.max(self.expected + self.unexcused_stops());
+        let selected = self.expected.max(self.count(|at, it| it.is_up() && selection.contains(at)));
         Baseline { subject, selected, total: self.initial_size, listed: self.listed }
     }
 
@@ -134,7 +131,6 @@ impl Group {
         self.expected = self.expected.max(self.selected_up());
         self.settle_unreplaced(round);
         self.peak = self.peak.max(self.expected);
-        self.expected_without_stops = self.expected_without_stops.max(self.expected);
         self.departures_ms.retain(|at_ms| round.now_ms < at_ms + round.bake_ms);
         if self.missing() == 0 && !round.may_reconnect {
             self.listed = listed;
@@ -166,7 +162,6 @@ impl Group {
             if member.is_selected {
                 self.departures_ms.push(round.now_ms);
                 self.expected = self.expected.saturating_sub(1);
-                self.expected_without_stops = self.expected_without_stops.saturating_sub(1);
                 if self.expected == 0 {
                     // The group starts over, as one that no stage has reached yet.
                     self.served_ms = None;
@@ -322,23 +317,10 @@ impl Group {
         }
     }
 
-    /// The selected applications that have stopped without a replacement, if they are the majority.
-    /// One that deregisters on SIGTERM looks the same after a failed probe as in a scale-down.
-    fn unexcused_stops(&self) -> u32 {
-        let shortfall = self.full_size().saturating_sub(self.members.len() as u32);
-        let stopped = self.expected_without_stops.saturating_sub(self.expected).min(shortfall);
-
-        let is_majority = stopped > self.expected.max(1);
-        // A modest scale-down may take most of a small stage, but then it also takes others.
-        let may_be_chance = self.excess_stops <= 1 && 2 * shortfall <= self.full_size();
-
-        if is_majority && !may_be_chance && !self.is_config { stopped } else { 0 }
-    }
-
     /// How many selected applications must be up. A service cannot pass with none.
     pub fn required(&self) -> u32 {
         let needs_one = !self.is_config && self.initial_size > 0 && self.served_ms.is_some();
-        (self.expected + self.unexcused_stops()).max(needs_one.into())
+        self.expected.max(needs_one.into())
     }
 
     pub fn missing(&self) -> u32 {
@@ -392,6 +374,16 @@ impl Group {
         self.missing() > 0 && !self.is_uncertain && self.served_ms.is_some_and(is_due)
     }
 
+    /// How many of how many applications are gone, if a service with the new content has lost most.
+    /// One that deregisters on SIGTERM looks the same after a failed probe as in a scale-down.
+    pub fn lost_majority(&self) -> Option<(u32, u32)> {
+        let size = self.full_size();
+        let gone = size.saturating_sub(self.members.len() as u32);
+
+        let is_reached_service = !self.is_config && self.served_ms.is_some();
+        (is_reached_service && 2 * gone > size).then_some((gone, size))
+    }
+
     /// Whether replacements are being replaced. Both an autoscaler and a bad change can do that.
     pub fn is_cycling(&self, round: &Round<'_>) -> bool {
         self.cycled_ms.is_some_and(|at_ms| round.now_ms < at_ms + 2 * round.bake_ms)
@@ -425,9 +417,12 @@ impl Group {
     /// Stops waiting for the missing applications, because a person has decided to go on.
     pub fn accept_losses(&mut self) {
         self.members.retain(|_, member| member.is_up());
+        if let Some((gone, _)) = self.lost_majority() {
+            self.initial_size -= gone;
+        }
+
         self.unreplaced.clear();
         self.expected = 0;
-        self.expected_without_stops = 0;
         self.served_ms = None;
     }
 }

@@ -394,7 +394,7 @@ fn drained_applications_that_are_not_replaced_have_failed() {
 }
 
 #[test]
-fn stage_waits_while_most_selected_applications_have_stopped() {
+fn stage_waits_while_most_applications_have_stopped() {
     for has_hook in [false, true] {
         for (count, stops) in [(3, 2), (6, 4), (8, 7), (200, 101)] {
             let mut fleet = baking(count);
@@ -402,7 +402,7 @@ fn stage_waits_while_most_selected_applications_have_stopped() {
             fleet.stop(stops, true);
             fleet.run(100);
             assert_eq!(fleet.state(), paused(Reason::InstancesLost));
-            assert!(fleet.blocker().contains(&format!("({stops}/{count})")), "{}", fleet.blocker());
+            assert!(fleet.blocker().starts_with(&format!("{stops} of {count} applications")));
 
             fleet.elect_leader();
             fleet.run(60);
@@ -412,6 +412,20 @@ fn stage_waits_while_most_selected_applications_have_stopped() {
             assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
         }
     }
+}
+
+#[test]
+fn stops_add_up_across_stages_and_elections() {
+    let mut fleet = Fleet::new(plan(&[(0, 50), (0, 100)], 30));
+    fleet.start(8, "orders", Reaction::Works);
+    fleet.run(5);
+    fleet.stop(2, true);
+    fleet.run(40);
+    fleet.elect_leader();
+    fleet.run(20);
+
+    fleet.stop(3, true);
+    assert_eq!(fleet.finish(), paused(Reason::InstancesLost));
 }
 
 #[test]
@@ -436,7 +450,7 @@ fn modest_scale_down_may_take_most_of_a_small_stage() {
 }
 
 #[test]
-fn advance_accepts_a_scale_down_of_most_selected_applications() {
+fn advance_accepts_a_scale_down_of_most_applications() {
     let mut fleet = Fleet::new(plan(&[(8, 0), (0, 100)], 30));
     fleet.start(9, "orders", Reaction::Works);
     fleet.run(10);

@@ -29,6 +29,7 @@ const FINDINGS = defineTexts<Record<string, string>>(
     failures: "{0} 选中的应用已失败 {1} 次：{2}",
     "not-covered": "条件 {0} 没有 {1} 的数据",
     "range-too-long": "条件 {0} 的时间范围为 {1} 秒，但有批次的观察时间只有 {2} 秒",
+    "most-stopped": "{2} 的 {1} 个应用中有 {0} 个已停止：如果这是缩容，请进入下一批，否则请回滚",
     "already-violated": "{1} 当前已不满足条件 {0}",
   },
 );
