@@ -31,6 +31,9 @@ export type AdminRequest =
       events: EventSelection;
     }
   | {
+      timeline: TimelineRequest;
+    }
+  | {
       "test-webhooks": {
         number?: number | null;
       };
@@ -105,6 +108,63 @@ export type TraceTarget =
  */
 export type ArchivePreview = ImportPreview[] | ImportFailure;
 /**
+ * A later release may add codes.
+ */
+export type ReasonCode =
+  | "namespace-unused"
+  | "node-unreadable"
+  | "clients-unchecked"
+  | "observation-short"
+  | "observation-lost"
+  | "node-silent"
+  | "clients-reconnecting"
+  | "subscribers-reconnecting"
+  | "address-still-served"
+  | "namespace-lacks-export"
+  | "site-lacks-export"
+  | "link-broken"
+  | "dependents-cut-off"
+  | "force-required"
+  | "queries-truncated"
+  | "namespace-empty"
+  | "no-known-clients"
+  | "taken-over"
+  | "no-link"
+  | "link-without-mirror"
+  | "service-not-exported"
+  | "no-remote-instances"
+  | "remote-unavailable"
+  | "same-instances"
+  | "mirror-starting"
+  | "mirror-stale"
+  | "mirror-waiting"
+  | "cluster-mismatch"
+  | "protection-threshold"
+  | "instance-unchecked"
+  | "dubbo-mapping-missing"
+  | "dubbo-mapping-unapplied"
+  | "dubbo-metadata-missing"
+  | "dubbo-interface-missing"
+  | "site-awaited"
+  | "site-exports-nothing"
+  | "origin-replaced"
+  | "mass-deletion"
+  | "mirror-quota"
+  | "config-rejected"
+  | "configs-not-stored"
+  | "instances-not-saved"
+  | "origin-unavailable"
+  | "origin-not-ready"
+  | "origin-denied"
+  | "origin-too-large"
+  | "origin-invalid"
+  | "setting-differs"
+  | "webhook-differs"
+  | "webhook-failing"
+  | "filter-unchecked"
+  | "filter-matches-name"
+  | "filter-matches-nothing";
+/**
  * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
  */
 export type Verdict = "yes" | "unknown" | "no";
@@ -166,6 +226,32 @@ export interface EventSelection {
    * The cursor from an earlier response, at which to resume.
    */
   resume: string;
+}
+/**
+ * Selects events. An empty text or list matches everything.
+ */
+export interface TimelineRequest {
+  /**
+   * A host, with or without a port.
+   */
+  address?: string;
+  config?: string;
+  cursor?: string;
+  group?: string;
+  /**
+   * Kinds and categories.
+   */
+  kinds?: string[];
+  limit?: number | null;
+  namespaces?: string[];
+  oldest_first?: boolean;
+  service?: string;
+  since?: number;
+  /**
+   * Exclusive; by default, there is no end.
+   */
+  until?: number | null;
+  user?: string;
 }
 export interface ApiToken {
   createTime: number;
@@ -571,6 +657,10 @@ export interface HealthFinding {
    */
   check: string;
   /**
+   * Absent if `check` is the only code.
+   */
+  codedMessage?: Reason | null;
+  /**
    * In English. Only administrators get `node` and `message`.
    */
   message: string;
@@ -582,6 +672,23 @@ export interface HealthFinding {
    * `yes` for a remark that does not affect the health.
    */
   verdict: "yes" | "unknown" | "no";
+}
+/**
+ * An explanation. A client that does not know the code shows the text.
+ */
+export interface Reason {
+  /**
+   * The values in the text. `error` is the message of another system or component.
+   */
+  arguments: {
+    [k: string]: string;
+  };
+  cause?: Reason | null;
+  code: ReasonCode;
+  /**
+   * In English. It includes the cause.
+   */
+  text: string;
 }
 export interface ComparedConfig {
   md5: string;
@@ -605,6 +712,60 @@ export interface ConfigDifference {
   groupName: string;
   here: ComparedConfig | null;
   there: ComparedConfig | null;
+}
+/**
+ * The response of `/v3/console/nacre/configs/audience`.
+ */
+export interface ConfigAudience {
+  all: ListenerGroup;
+  matching: ListenerGroup1;
+  /**
+   * The listeners that are served each gray release, by its name. Omits those without any.
+   */
+  releases: {
+    [k: string]: ListenerGroup;
+  };
+  /**
+   * The nodes that did not respond. If there are any, the counts are lower bounds.
+   */
+  silent: string[];
+}
+export interface ListenerGroup {
+  /**
+   * Up to 1,000 of their addresses, each with one of its applications.
+   */
+  addresses: {
+    [k: string]: string;
+  };
+  count: number;
+  /**
+   * How many of them have the content that they are served.
+   */
+  current: number;
+  /**
+   * Whether there are more addresses.
+   */
+  truncated: boolean;
+}
+/**
+ * The listeners that match the rule in the request, whatever its priority.
+ */
+export interface ListenerGroup1 {
+  /**
+   * Up to 1,000 of their addresses, each with one of its applications.
+   */
+  addresses: {
+    [k: string]: string;
+  };
+  count: number;
+  /**
+   * How many of them have the content that they are served.
+   */
+  current: number;
+  /**
+   * Whether there are more addresses.
+   */
+  truncated: boolean;
 }
 /**
  * A client that listens or subscribes, directly or through a link from its own namespace.
@@ -728,6 +889,8 @@ export interface MirrorStatus {
    * The time since the copy last matched the origin. Null if it never has on this node.
    */
   ageMs: number | null;
+  codedLastError?: Reason | null;
+  codedReason?: Reason | null;
   configBytes: number;
   /**
    * The configs that the origin exports.
@@ -924,6 +1087,13 @@ export interface CoreStatus {
   services?: number;
   subscriptions?: number;
 }
+export interface CoveredNames {
+  count: number;
+  /**
+   * The first 200 distinct names.
+   */
+  names: string[];
+}
 export interface CreatedApiToken {
   createTime: number;
   createdBy: string;
@@ -1020,7 +1190,7 @@ export interface DependentLink {
 export interface DeploymentStep {
   address: string;
   cause: string;
-  kind: "instance-registered" | "instance-removed" | "instance-disabled" | "instance-enabled";
+  kind: "instance-registered" | "instance-removed" | "instance-disabled";
   time: number;
 }
 export interface Diff {
@@ -1105,6 +1275,7 @@ export interface ItemRequest {
 }
 export interface DrainDelivery {
   acknowledged: number;
+  codedUnknown?: Reason[];
   subscriptions: number;
   /**
    * The consumers that have not acknowledged, or cannot; up to 20 of each kind.
@@ -1196,6 +1367,7 @@ export interface DrainedInstance {
   serviceName: string;
 }
 export interface EnforcementCheck {
+  codedUnknown?: Reason[];
   /**
    * The accesses within the window that enforcement denies; up to 1,000 from each node.
    */
@@ -1379,6 +1551,7 @@ export interface ExportRequest {
  * Whether other sites could take over the services that a namespace's clients use.
  */
 export interface FailoverCheck {
+  codedProblems?: Reason[];
   namespaceId: string;
   /**
    * The links that cannot work, and why the check is incomplete.
@@ -1412,6 +1585,7 @@ export interface ServiceFailover {
     | "dubbo-interface"
     | "protection"
     | "unchecked";
+  codedMessage?: Reason | null;
   groupName: string;
   /**
    * The namespace's own available instances.
@@ -1526,6 +1700,13 @@ export interface InstanceHealthPage {
    */
   silent: string[];
   totalCount: number;
+}
+export interface InstanceMatch {
+  groupName: string;
+  ip: string;
+  namespaceId: string;
+  port: number;
+  serviceName: string;
 }
 /**
  * A node that may join the cluster.
@@ -1962,6 +2143,7 @@ export interface Link {
  * The namespace and group from which a linked name is served.
  */
 export interface LinkSource {
+  codedProblem?: Reason | null;
   exported: boolean;
   /**
    * Empty in a link that keeps the requested group.
@@ -2093,6 +2275,21 @@ export interface ListedUser {
   administrator: boolean;
   name: string;
   roles: string[];
+}
+/**
+ * The response of `/v3/console/nacre/configs/listeners`.
+ */
+export interface ListenerCounts {
+  /**
+   * By `group/dataId`. Null if no listener was found, but a node did not respond.
+   */
+  counts: {
+    [k: string]: number | null;
+  };
+  /**
+   * The nodes that did not respond. If there are any, the counts are lower bounds.
+   */
+  silent: string[];
 }
 export interface LockHolder {
   acquiredTime: number;
@@ -2383,6 +2580,22 @@ export interface OpenOutages {
   now: number;
   rows: OpenOutage[];
 }
+export interface PermissionPreview {
+  configs: CoveredNames;
+  /**
+   * The first 200 groups of these configs and services.
+   */
+  groups: string[];
+  services: CoveredNames;
+  /**
+   * Whether the permission is for configs or services, and none of them exists now.
+   */
+  unmatched: boolean;
+  /**
+   * False if no resource can ever match, as with `prod:G:pay.yml`, which lacks `config/`.
+   */
+  valid: boolean;
+}
 export interface Policy {
   approvals: number;
   /**
@@ -2584,6 +2797,11 @@ export interface SavedPolicy {
  */
 export interface SearchResult {
   configs: ConfigMatch[];
+  /**
+   * If the text is an IP address, with or without a port: the instances there.
+   */
+  instances: InstanceMatch[];
+  instancesTruncated: boolean;
   /**
    * The cursor at which the search of configs continues.
    */
