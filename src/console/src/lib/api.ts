@@ -1,6 +1,7 @@
 // The HTTP client. URLs are relative, so the console works under any path prefix.
 
 import { ApiError, proxyDetail } from "./errors";
+import type { Reason } from "./messages";
 import { Store } from "./store";
 
 export { ApiError };
@@ -48,7 +49,9 @@ function encode(values: Values): URLSearchParams {
   return new URLSearchParams(present.map(([name, value]) => [name, String(value)]));
 }
 
-function parseObject(text: string): { code?: number; message?: string; data?: unknown } | null {
+function parseObject(
+  text: string,
+): { code?: number; message?: string; data?: unknown; reason?: Reason } | null {
   try {
     const value: unknown = JSON.parse(text);
     return typeof value === "object" ? value : null;
@@ -107,7 +110,9 @@ export async function send<T>(method: string, url: string, request: Request = {}
   if (!json && response.headers.get("content-type")?.includes("html"))
     throw new ApiError(response.status, 0, proxyDetail(response.status));
   const detail = typeof json?.data === "string" && json.data ? json.data : (json?.message ?? text);
-  throw new ApiError(response.status, json?.code ?? 0, detail.slice(0, 2000));
+  const error = new ApiError(response.status, json?.code ?? 0, detail.slice(0, 2000));
+  error.reason = json?.reason;
+  throw error;
 }
 
 const isForbidden = (error: unknown) => error instanceof ApiError && error.isForbidden;

@@ -1,4 +1,5 @@
 import { language } from "./i18n";
+import type { Reason } from "./messages";
 
 type Translation = readonly [en: string, zh: string];
 
@@ -71,6 +72,9 @@ export const proxyDetail = (status: number) =>
 
 /** A failed request. `message` is translated; `detail` is the server's own text. */
 export class ApiError extends Error {
+  /** Set for the errors that a page must recognize. */
+  reason?: Reason;
+
   /** `status` is 0 if no response came from the server, even if a proxy responded. */
   constructor(
     readonly status: number,

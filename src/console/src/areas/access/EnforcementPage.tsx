@@ -2,7 +2,7 @@ import { api } from "@/lib/api";
 import type { DeniedAccess, EnforcementCheck, NamespaceEnforcement } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
 import { type PageProps, setQuery } from "@/lib/router";
-import { reloadMe } from "@/lib/session";
+import { type Me, reloadMe, useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Alert,
@@ -12,6 +12,7 @@ import {
   Card,
   type Column,
   Empty,
+  NamespaceName,
   Page,
   SelectField,
   Table,
@@ -19,6 +20,8 @@ import {
   Toolbar,
   confirm,
 } from "@/ui";
+import { t as diagnosisTexts } from "../diagnosis/texts";
+import { ReasonList } from "../reasons/ReasonText";
 import { t } from "./enforcementTexts";
 
 const PATH = "auth/enforcement";
@@ -31,11 +34,11 @@ async function save(namespaceId: string, enforced: boolean) {
   refreshAll();
 }
 
-async function enforce(namespaceId: string, windowSeconds: string) {
+async function enforce(namespaceId: string, name: string, windowSeconds: string) {
   // The page's own verdict may be outdated.
   const { verdict } = await api.get<EnforcementCheck>(PATH, { namespaceId, windowSeconds });
   void confirm({
-    title: t.enforceTitle(namespaceId === "*" ? t.all : namespaceId),
+    title: t.enforceTitle(name),
     reach: t.enforceReach[verdict],
     action: t.enforce,
     danger: verdict !== "yes",
@@ -44,17 +47,17 @@ async function enforce(namespaceId: string, windowSeconds: string) {
   });
 }
 
-const observe = (namespaceId: string) =>
+const observe = (namespaceId: string, name: string) =>
   void confirm({
-    title: t.observeTitle(namespaceId),
+    title: t.observeTitle(name),
     reach: t.observeReach,
     action: t.observe,
     danger: true,
     run: () => save(namespaceId, false),
   });
 
-const namespaceColumns = (windowSeconds: string): Column<NamespaceEnforcement>[] => [
-  { header: t.namespace, kind: "name", cell: (row) => row.namespaceId },
+const namespaceColumns = (me: Me, windowSeconds: string): Column<NamespaceEnforcement>[] => [
+  { header: t.namespace, kind: "name", cell: (row) => me.namespaceTitle(row.namespaceId) },
   {
     header: t.state,
     cell: ({ enforced }) => (
@@ -70,16 +73,37 @@ const namespaceColumns = (windowSeconds: string): Column<NamespaceEnforcement>[]
     kind: "actions",
     cell: ({ namespaceId: id, enforced }) =>
       enforced ? (
-        <Button small label={`${t.observe} ${id}`} onClick={() => observe(id)}>
+        <Button
+          small
+          label={`${t.observe} ${me.namespaceName(id)}`}
+          onClick={() => observe(id, me.namespaceTitle(id))}
+        >
           {t.observe}
         </Button>
       ) : (
-        <Button small label={`${t.enforce} ${id}`} onClick={() => enforce(id, windowSeconds)}>
+        <Button
+          small
+          label={`${t.enforce} ${me.namespaceName(id)}`}
+          onClick={() => enforce(id, me.namespaceTitle(id), windowSeconds)}
+        >
           {t.enforce}
         </Button>
       ),
   },
 ];
+
+function describeCause(cause: string): string {
+  const kinds: Record<string, { title: string }> = diagnosisTexts.kinds;
+  return t.causes[cause] ?? kinds[cause]?.title ?? cause;
+}
+
+/** The namespace has its own column. */
+function describeNeed({ action, resource, namespaceId }: DeniedAccess): string {
+  if (!resource) return t.login;
+  const prefix = `${namespaceId}:`;
+  const item = resource.startsWith(prefix) ? resource.slice(prefix.length) : resource;
+  return `${action === "w" ? t.write : t.read} ${item}`;
+}
 
 const deniedColumns: Column<DeniedAccess>[] = [
   { header: t.application, cell: (row) => row.appName },
@@ -88,24 +112,27 @@ const deniedColumns: Column<DeniedAccess>[] = [
     cell: ({ address, reportedAddress: own }) => (own ? `${address} (${own})` : address),
   },
   { header: t.user, cell: (row) => row.user },
-  { header: t.cause, cell: (row) => <code>{row.cause}</code> },
+  { header: t.cause, cell: (row) => describeCause(row.cause) },
+  {
+    header: t.namespace,
+    cell: ({ namespaceId: id }) => id && (id === "*" ? t.all : <NamespaceName id={id} />),
+  },
   {
     header: t.needs,
     kind: "name",
-    cell: (row) => (row.resource ? `${row.action} ${row.resource}` : t.login),
+    cell: describeNeed,
   },
   { header: t.seen, cell: (row) => (row.connected ? t.connected : <Time value={row.lastTime} />) },
 ];
 
 function Report({ check, windowSeconds }: { check: EnforcementCheck; windowSeconds: string }) {
+  const me = useMe();
   if (check.mode !== "observe") return <Alert>{check.mode === "on" ? t.modeOn : t.modeOff}</Alert>;
   return (
     <>
       {check.unknown.length > 0 && (
         <Alert tone="warning" title={t.unknown}>
-          {check.unknown.map((gap) => (
-            <div key={gap}>{gap}</div>
-          ))}
+          <ReasonList reasons={check.codedUnknown} texts={check.unknown} />
         </Alert>
       )}
       <Card flush>
@@ -119,7 +146,7 @@ function Report({ check, windowSeconds }: { check: EnforcementCheck; windowSecon
         </Toolbar>
         <Table
           label={t.namespaces}
-          columns={namespaceColumns(windowSeconds)}
+          columns={namespaceColumns(me, windowSeconds)}
           rows={check.namespaces}
           rowKey={(row) => row.namespaceId}
         />
@@ -148,7 +175,10 @@ export function EnforcementPage({ query }: PageProps) {
     [windowSeconds],
   );
   const actions = check.data?.mode === "observe" && !check.data.enforced && (
-    <Button variant="primary" onClick={() => enforce("*", windowSeconds)}>
+    <Button
+      variant={check.data.verdict === "yes" ? "primary" : "default"}
+      onClick={() => enforce("*", t.all, windowSeconds)}
+    >
       {t.enforceAll}
     </Button>
   );

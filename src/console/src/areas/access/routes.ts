@@ -1,9 +1,11 @@
 import type { Route } from "@/lib/router";
-import { EnforcementPage } from "./EnforcementPage";
+import { lazy } from "@/ui";
 import { RolesPage } from "./RolesPage";
 import { TokensPage } from "./TokensPage";
 import { UsersPage } from "./UsersPage";
 import "./access.css";
+
+const EnforcementPage = lazy(async () => (await import("./EnforcementPage")).EnforcementPage);
 
 export const routes: Route[] = [
   { path: "people", page: UsersPage, section: "users" },

@@ -9,7 +9,7 @@ import { ItemCard } from "./ItemCard";
 import { openRebase } from "./RebaseDialog";
 import { Rollout } from "./Rollout";
 import { changeUrl, getChange, isDraft, isStale, nameOf } from "./api";
-import { detailOf, reasonOf, titleOf } from "./events";
+import { commentOf, detailOf, reasonOf, titleOf } from "./events";
 import { Status } from "./status";
 import { t } from "./texts";
 
@@ -120,7 +120,7 @@ export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
     <Page
       title={t.change(id)}
       crumbs={crumbs}
-      subtitle={change?.comment && <span class="config-comment">{change.comment}</span>}
+      subtitle={change?.comment && <span class="config-comment">{commentOf(change)}</span>}
       badges={change && <Status change={change} />}
       actions={change && <Actions change={change} recentEditors={recentEditors} reload={reload} />}
     >

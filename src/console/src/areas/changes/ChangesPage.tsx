@@ -23,6 +23,7 @@ import { t as configTexts } from "../configs/texts";
 import { WaitingChanges } from "./WaitingChanges";
 import { changeUrl, isDraft, isRollingOut, isStale, listChanges, nameOf } from "./api";
 import { Status } from "./status";
+import { commentOf } from "./events";
 import { t } from "./texts";
 
 const NAMES_SHOWN = 2;
@@ -45,7 +46,7 @@ const columns: Column<Change>[] = [
         <a class="config-link" href={changeUrl(change)}>
           {t.change(change.id)}
         </a>
-        <div class="config-comment-line muted small">{change.comment}</div>
+        <div class="config-comment-line muted small">{commentOf(change)}</div>
       </>
     ),
   },

@@ -6,7 +6,7 @@ import { Async, Badge, Card, type Column, Table, Time, type Tone } from "@/ui";
 import { nullIfNotFound } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
 import { changeUrl, listWaiting } from "./api";
-import { detailOf } from "./events";
+import { commentOf, detailOf } from "./events";
 import { t } from "./texts";
 
 const POLL_MS = 10_000;
@@ -52,7 +52,7 @@ export function WaitingChanges({ except }: { except?: string }) {
           <a class="config-link" href={changeUrl(change)}>
             {me.namespaceName(change.namespaceId)} · {t.change(change.id)}
           </a>
-          <div class="config-comment-line muted small">{change.comment}</div>
+          <div class="config-comment-line muted small">{commentOf(change)}</div>
         </>
       ),
     },

@@ -4,6 +4,7 @@ import type { ResourceKey } from "@/lib/router";
 import { Alert, Badge, ErrorAlert, type Tone } from "@/ui";
 import type { Config } from "../configs/api";
 import { type State, changeUrl, isDraft, isRollingOut, isStale, listChanges, nameOf } from "./api";
+import { commentOf } from "./events";
 import { t } from "./texts";
 
 export const TONES: Record<State, Tone> = {
@@ -81,7 +82,7 @@ export function OpenChanges({ config: { namespace, group, name } }: { config: Re
       {changes.map((change) => (
         <div key={change.id} class="change-line">
           <a href={changeUrl(change)}>{t.change(change.id)}</a> · {t.states[change.state]}
-          {change.comment && ` · ${change.comment}`}
+          {change.comment && ` · ${commentOf(change)}`}
         </div>
       ))}
     </Alert>

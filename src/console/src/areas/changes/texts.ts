@@ -47,6 +47,7 @@ export const t = defineTexts(
     approvalsMissing: (n: number) => `Needs ${plural(n, "approval")}`,
     ownChange: "You have edited this change, so another user must approve it.",
     reverts: "Reverts",
+    revertOf: (id: number) => `Revert change ${id}`,
     digest: "Digest",
     editedMeanwhile: (users: string) =>
       `${users} edited this change after you opened it. Review it again.`,
@@ -325,6 +326,7 @@ export const t = defineTexts(
     approvalsMissing: (n) => `还需 ${n} 人批准`,
     ownChange: "您编辑过此变更单，需要由其他用户批准。",
     reverts: "还原对象",
+    revertOf: (id) => `还原变更单 ${id}`,
     digest: "摘要",
     editedMeanwhile: (users) => `您打开此页面后，${users} 修改了变更单。请重新查看。`,
     inDrafts: "有进行中的变更单包含此配置",

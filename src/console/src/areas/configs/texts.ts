@@ -283,6 +283,8 @@ export const t = defineTexts(
     skipped: "Skipped",
     alreadyExists: "Already exists",
     notProcessed: "Not processed",
+    notInArchive: "Listed in .metadata.yml, but missing from the archive",
+    notInMetadata: "Not listed in .metadata.yml",
     openNamespace: (name: string) => `Open ${name}`,
     dismiss: "Dismiss",
 
@@ -569,6 +571,8 @@ export const t = defineTexts(
     skipped: "跳过",
     alreadyExists: "配置已存在",
     notProcessed: "未处理",
+    notInArchive: "已在 .metadata.yml 中列出，但导入文件中没有",
+    notInMetadata: "未在 .metadata.yml 中列出",
     openNamespace: (name) => `打开 ${name}`,
     dismiss: "关闭",
 

@@ -13,6 +13,7 @@ import {
   SelectField,
   toast,
 } from "@/ui";
+import { ReasonList } from "../reasons/ReasonText";
 import { addressOf } from "../naming/api";
 import { t as namingTexts } from "../naming/texts";
 import { type Address, PATH, useDrains } from "./api";
@@ -66,12 +67,19 @@ function Instances({ instances }: Pick<DrainReport, "instances">) {
   );
 }
 
-function Delivery({ verdict, acknowledged, subscriptions, unknown, unconfirmed }: DrainDelivery) {
+function Delivery({
+  verdict,
+  acknowledged,
+  subscriptions,
+  unknown,
+  codedUnknown,
+  unconfirmed,
+}: DrainDelivery) {
   return (
     <>
       {verdict !== "yes" && (
         <Alert tone="warning" title={t.notConfirmed}>
-          {unknown.join("; ")}
+          <ReasonList reasons={codedUnknown} texts={unknown} />
         </Alert>
       )}
       <p>{t.acknowledged(acknowledged, subscriptions)}</p>

@@ -8,6 +8,7 @@ import { type Query, useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Async, Page, Stat, Stats, Time } from "@/ui";
+import { FindingText } from "../reasons/onDemand";
 import { WaitingChanges } from "../changes/WaitingChanges";
 import { useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
@@ -81,13 +82,13 @@ function Findings({ query }: { query: Query<ClusterHealth> }) {
   const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes");
   return (
     <>
-      {findings?.map(({ check, verdict, node, message }, index) => (
+      {findings?.map((finding, index) => (
         <Alert
           key={index}
           tone="warning"
-          title={verdict === "no" ? t.alert(check) : t.healthUnknown}
+          title={finding.verdict === "no" ? t.alert(finding.check) : t.healthUnknown}
         >
-          {[node, message].filter(Boolean).join(": ") || t.askAdministrator}
+          <FindingText {...finding} />
         </Alert>
       ))}
       <WebhookWarnings findings={query.data?.findings ?? []} />

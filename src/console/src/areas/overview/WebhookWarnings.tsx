@@ -1,5 +1,6 @@
 import type { HealthFinding } from "@/lib/messages";
 import { Alert } from "@/ui";
+import { FindingText } from "../reasons/onDemand";
 import { t } from "./texts";
 
 const CHECKS = ["webhook-delivery", "webhook-filter", "webhook-settings"] as const;
@@ -17,9 +18,9 @@ export function WebhookWarnings({ findings }: { findings: HealthFinding[] }) {
         return (
           <Alert key={check} tone="warning" title={t.webhookProblems[check]}>
             <div>{t.webhookRemedies[check]}</div>
-            {found.map(({ node, message }, index) => (
+            {found.map((finding, index) => (
               <div key={index}>
-                {[node, message].filter(Boolean).join(": ") || t.askAdministrator}
+                <FindingText {...finding} />
               </div>
             ))}
           </Alert>

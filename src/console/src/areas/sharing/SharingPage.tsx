@@ -7,6 +7,7 @@ import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, type Column, Empty, Page, Table } from "@/ui";
+import { ReasonText } from "../reasons/onDemand";
 import { type Rule, getSharing, isPattern } from "./api";
 import { Pattern, deleteExport, deleteLink, editExport, editLink } from "./dialogs";
 import { useSourceName } from "./parts";
@@ -90,7 +91,11 @@ function LinkSources({ sources }: Link) {
       {sources.map((source, index) => (
         <li key={index}>
           {nameOf(source)} {!source.exported && <Badge tone="danger">{t.notExported}</Badge>}
-          {source.problem && <div class="muted small name">{source.problem}</div>}
+          {source.problem && (
+            <div class="muted small name">
+              <ReasonText reason={source.codedProblem} text={source.problem} />
+            </div>
+          )}
         </li>
       ))}
     </ol>

@@ -1,9 +1,10 @@
 import { ApiError } from "@/lib/api";
 import { common } from "@/lib/texts";
 import { Alert, confirm } from "@/ui";
+import { ReasonText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-/** Matches the errors with which the server rejects an edit that `force=true` would permit. */
+/** Matches the refusal of a risky edit by a node of 0.4.0, which sends no reason code. */
 const REFUSAL = /^(.*): [^:]*or use --force/s;
 
 /**
@@ -19,7 +20,8 @@ export async function sendEdit(
     return true;
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    const risk = REFUSAL.exec(error.detail)?.[1];
+    const { reason } = error;
+    const risk = reason?.code === "force-required" ? reason.text : REFUSAL.exec(error.detail)?.[1];
     if (!risk) throw error;
 
     return confirm({
@@ -27,7 +29,9 @@ export async function sendEdit(
       reach: (
         <>
           <Alert tone="warning">{error.status === 409 ? t.cutsOff : t.lacksExport}</Alert>
-          <p class="muted name">{risk}</p>
+          <div class="muted name">
+            <ReasonText reason={reason} text={risk} />
+          </div>
         </>
       ),
       action: common.save,

@@ -4,6 +4,7 @@ import { useQuery } from "@/lib/query";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Card, type Column, Name, SelectField, Table, type Tone } from "@/ui";
+import { ReasonList, ReasonText } from "../reasons/ReasonText";
 import { t as configTexts } from "../configs/texts";
 import { checkFailover, namespaceOfLink } from "./api";
 import { t } from "./texts";
@@ -15,32 +16,35 @@ const TONES: Record<Verdict, Tone> = { yes: "success", unknown: "warning", no: "
 
 const COLUMNS: Column<ServiceFailover>[] = [
   { header: t.service, kind: "name", cell: ({ name }) => <Name>{name}</Name> },
-  { header: common.group, secondary: true, cell: ({ groupName }) => <Name>{groupName}</Name> },
+  {
+    header: common.group,
+    width: "170px",
+    secondary: true,
+    cell: ({ groupName }) => <Name>{groupName}</Name>,
+  },
   { header: t.localCount, kind: "number", cell: ({ localCount }) => localCount },
   { header: t.remoteCount, kind: "number", cell: ({ remoteCount }) => remoteCount },
   {
     header: common.status,
-    cell: ({ verdict, cause, message }) => (
+    cell: ({ verdict, cause, message, codedMessage }) => (
       <>
         <Badge dot tone={TONES[verdict]}>
           {t.causes[cause] ?? cause}
         </Badge>
-        <p class="muted small name">{message}</p>
+        <div class="muted small name">
+          <ReasonText reason={codedMessage} text={message} />
+        </div>
       </>
     ),
   },
 ];
 
-function Result({ verdict, problems, services, unusedCount }: FailoverCheck) {
+function Result({ verdict, problems, codedProblems, services, unusedCount }: FailoverCheck) {
   return (
     <>
       <div class="card-body stack">
         <Alert tone={TONES[verdict]} title={t.verdicts[verdict]}>
-          {problems.map((problem) => (
-            <p key={problem} class="name">
-              {problem}
-            </p>
-          ))}
+          <ReasonList reasons={codedProblems} texts={problems} />
         </Alert>
         <p class="muted small">
           {t.networkUnchecked} {unusedCount > 0 && t.unusedServices(unusedCount)}

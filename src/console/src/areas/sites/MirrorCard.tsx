@@ -2,9 +2,10 @@ import Trash from "~icons/trash";
 import { formatBytes, formatDuration, formatNumber } from "@/lib/format";
 import type { Mirror, MirrorStatus, Site } from "@/lib/messages";
 import { listUrl } from "@/lib/router";
-
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Facts, Table, Time } from "@/ui";
+import { ReasonText } from "../reasons/ReasonText";
 import { Namespaces } from "../sharing/SharingPage";
 import { type PendingAction, namespaceOfLink, originOf } from "./api";
 import {
@@ -14,16 +15,17 @@ import {
   removeMirror,
   reviewPending,
 } from "./dialogs";
-import { PendingTable, StateBadge, TONES, formatAge } from "./status";
+import { PendingTable, StateBadge, StateReason, TONES, formatAge } from "./status";
 import { t } from "./texts";
 
 const PREVIEW_ROWS = 5;
 
-function LastError({ lastError, lastErrorTime }: MirrorStatus) {
+function LastError({ lastError, codedLastError, lastErrorTime }: MirrorStatus) {
   return (
-    <p class="muted small name">
-      {t.lastError(lastError)} (<Time value={lastErrorTime} />)
-    </p>
+    <div class="muted small name">
+      <Time value={lastErrorTime} /> · {t.lastError}
+      <ReasonText reason={codedLastError} text={lastError} />
+    </div>
   );
 }
 
@@ -39,7 +41,11 @@ function Summary({ mirror, status }: { mirror: Mirror; status: MirrorStatus }) {
   const renamed = Object.entries(mirror.clusterNames).map((pair) => pair.join(" → "));
   return (
     <div class="card-body stack sites-summary">
-      {status.reason && <Alert tone={TONES[status.state]}>{status.reason}</Alert>}
+      {status.reason && (
+        <Alert tone={TONES[status.state]}>
+          <StateReason {...status} />
+        </Alert>
+      )}
       <Facts
         items={[
           [
@@ -64,17 +70,19 @@ function Summary({ mirror, status }: { mirror: Mirror; status: MirrorStatus }) {
 }
 
 function Pending({ status }: { status: MirrorStatus }) {
-  const button = (action: PendingAction) => (
-    <Button
-      small
-      variant={action === "confirm" ? "primary" : "default"}
-      disabled={status.state === "stale" || status.state === "connecting"}
-      label={`${t.apply[action]} ${status.namespaceId}`}
-      onClick={() => reviewPending(action, status)}
-    >
-      {t.apply[action]}
-    </Button>
-  );
+  const { administrator } = useMe();
+  const button = (action: PendingAction) =>
+    administrator && (
+      <Button
+        small
+        variant={action === "confirm" ? "primary" : "default"}
+        disabled={status.state === "stale" || status.state === "connecting"}
+        label={`${t.apply[action]} ${status.namespaceId}`}
+        onClick={() => reviewPending(action, status)}
+      >
+        {t.apply[action]}
+      </Button>
+    );
   return (
     <>
       <div class="card-header sites-section">
@@ -92,6 +100,7 @@ function Pending({ status }: { status: MirrorStatus }) {
 }
 
 function DisabledInstances({ namespaceId, disabledInstances }: Mirror) {
+  const { administrator } = useMe();
   return (
     <div class="sites-section">
       <Table
@@ -108,7 +117,7 @@ function DisabledInstances({ namespaceId, disabledInstances }: Mirror) {
               </span>
             ),
           },
-          {
+          administrator && {
             header: common.actions,
             kind: "actions",
             cell: (row) => (
@@ -146,7 +155,11 @@ function Nodes({ namespaceId, nodes }: Mirror) {
             cell: (status) => (
               <>
                 <StateBadge state={status.state} />
-                {status.reason !== nodes[0]?.reason && <p class="small name">{status.reason}</p>}
+                {status.reason !== nodes[0]?.reason && (
+                  <div class="small name">
+                    <StateReason {...status} />
+                  </div>
+                )}
                 {status.lastError && <LastError {...status} />}
               </>
             ),
@@ -164,16 +177,17 @@ function Nodes({ namespaceId, nodes }: Mirror) {
 /** Describes a mirror as the responding node has it, and lists every node of a cluster. */
 export function MirrorCard({ mirror, sites }: { mirror: Mirror; sites: Site[] }) {
   const { namespaceId, nodes } = mirror;
+  const me = useMe();
   const [status] = nodes;
   const differing = nodes.filter(({ state }) => state !== status?.state).length;
   const title = (
     <span class="row">
-      <span class="name">{namespaceId}</span>
+      <span class="name">{me.namespaceName(namespaceId)}</span>
       {status && <StateBadge state={status.state} />}
       {differing > 0 && <Badge tone="warning">{t.nodesDiffer(differing)}</Badge>}
     </span>
   );
-  const actions = (
+  const actions = me.administrator && (
     <>
       <Button small onClick={() => disableInstance(namespaceId)}>
         {t.disableInstance}

@@ -5,6 +5,7 @@ import Trash from "~icons/trash";
 import type { ExportReader, Site, Sites } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Button, Card, type Column, Empty, Page, Table, Time } from "@/ui";
 import { UnreachableNodes } from "../naming/status";
@@ -17,6 +18,7 @@ import { t } from "./texts";
 import "./sites.css";
 
 function SiteTable({ sites, mirrors }: Sites) {
+  const { administrator } = useMe();
   const actions = (site: Site) => (
     <>
       <Button small label={t.editSite(site.name)} onClick={() => editSite(sites, site)}>
@@ -31,7 +33,7 @@ function SiteTable({ sites, mirrors }: Sites) {
       />
     </>
   );
-  const columns: Column<Site>[] = [
+  const columns: (Column<Site> | false)[] = [
     { header: common.name, kind: "name", cell: ({ name }) => name },
     {
       header: t.servers,
@@ -52,13 +54,15 @@ function SiteTable({ sites, mirrors }: Sites) {
         </>
       ),
     },
-    { header: common.actions, kind: "actions", cell: actions },
+    administrator && { header: common.actions, kind: "actions", cell: actions },
   ];
   return <Table label={t.otherSites} rows={sites} rowKey={({ name }) => name} columns={columns} />;
 }
 
 function Readers({ readers, namespace }: { readers: ExportReader[]; namespace: string }) {
-  const openSharing = <Button href={listUrl(namespace, "sharing")}>{t.openSharing}</Button>;
+  const openSharing = useMe().administrator && (
+    <Button href={listUrl(namespace, "sharing")}>{t.openSharing}</Button>
+  );
   return (
     <Card flush title={t.readers}>
       <Table
@@ -89,7 +93,7 @@ function Readers({ readers, namespace }: { readers: ExportReader[]; namespace: s
 
 function Records({ all, namespace }: { all: Sites; namespace: string }) {
   const { sites, mirrors } = all;
-  const addSite = (
+  const addSite = useMe().administrator && (
     <Button small icon={Plus} onClick={() => editSite(sites)}>
       {t.addSite}
     </Button>
@@ -129,7 +133,7 @@ function Records({ all, namespace }: { all: Sites; namespace: string }) {
 export function SitesPage({ namespace }: PageProps) {
   const query = useQuery(getSites, [], { live: true });
   const sites = query.data?.sites ?? [];
-  const createMirror = sites.length > 0 && (
+  const createMirror = useMe().administrator && sites.length > 0 && (
     <Button variant="primary" icon={Plus} onClick={() => editMirror(sites)}>
       {t.createMirror}
     </Button>

@@ -15,6 +15,7 @@ import {
   openDialog,
   toast,
 } from "@/ui";
+import { linkTitle } from "../reasons/links";
 import { allows } from "../sharing/api";
 import { useConsumers } from "../sharing/dialogs";
 import { sendEdit } from "../sharing/risk";
@@ -29,7 +30,7 @@ import {
   putSite,
   setInstanceEnabled,
 } from "./api";
-import { PendingTable } from "./status";
+import { PendingTable, StateReason } from "./status";
 import { t } from "./texts";
 
 // The server's limits.
@@ -307,6 +308,12 @@ export function removeSite({ name }: Site, mirrors: Mirror[]): void {
   });
 }
 
+function AffectedLinks({ links }: Pick<Mirror, "links">) {
+  const me = useMe();
+  const names = links.map((link) => linkTitle(link, me)).join(", ");
+  return <Alert tone="warning">{t.linksLoseMirror(names)}</Alert>;
+}
+
 /** Forces the deletion only if the user was warned about links. */
 export function removeMirror(mirror: Mirror): void {
   const { namespaceId, links } = mirror;
@@ -316,7 +323,7 @@ export function removeMirror(mirror: Mirror): void {
     reach: (
       <>
         <p>{t.deleteMirrorReach(originOf(mirror))}</p>
-        {isUsed && <Alert tone="warning">{t.linksLoseMirror(links.join(", "))}</Alert>}
+        {isUsed && <AffectedLinks links={links} />}
       </>
     ),
     action: common.delete,
@@ -338,7 +345,11 @@ export const reviewPending = (action: PendingAction, status: MirrorStatus): void
       onSubmit={() => applyPending(action, status).finally(refreshAll)}
       onClose={close}
     >
-      {action === "confirm" && <Alert tone="warning">{status.reason}</Alert>}
+      {action === "confirm" && (
+        <Alert tone="warning">
+          <StateReason {...status} />
+        </Alert>
+      )}
       <p>{t.applyReach[action]}</p>
       {status.pendingCount > 0 && (
         <div class="sites-pending" tabIndex={0}>

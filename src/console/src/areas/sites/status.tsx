@@ -3,8 +3,10 @@
 import { formatDuration } from "@/lib/format";
 import type { MirrorStatus, PendingConfig } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Name, Table, type Tone, confirm } from "@/ui";
+import { ReasonText } from "../reasons/ReasonText";
 import { t as configTexts } from "../configs/texts";
 import { originOf, releaseConfig } from "./api";
 import { t } from "./texts";
@@ -26,14 +28,19 @@ export const StateBadge = ({ state }: Pick<MirrorStatus, "state">) => (
 export const formatAge = ({ ageMs }: MirrorStatus) =>
   ageMs === null ? t.never : common.ago(formatDuration(ageMs));
 
+export const StateReason = ({ reason, codedReason }: MirrorStatus) => (
+  <ReasonText reason={codedReason} text={reason} />
+);
+
 /** For the explanation of a name that is in a mirror, or links to one. */
 export function MirrorLine({ status }: { status: MirrorStatus }) {
-  const { namespaceId, state, reason } = status;
-  const text = t.explanation(namespaceId, originOf(status), t.states[state], formatAge(status));
+  const { namespaceId, state } = status;
+  const name = useMe().namespaceName(namespaceId);
+  const text = t.explanation(name, originOf(status), t.states[state], formatAge(status));
   if (state === "current") return <p>{text}</p>;
   return (
     <Alert tone="warning" title={text}>
-      {reason}
+      <StateReason {...status} />
     </Alert>
   );
 }
@@ -49,6 +56,7 @@ const releaseOne = (status: MirrorStatus, config: PendingConfig): void =>
 
 export function PendingTable(status: MirrorStatus) {
   const { namespaceId, pending, pendingCount } = status;
+  const { administrator } = useMe();
   return (
     <>
       <Table
@@ -69,20 +77,21 @@ export function PendingTable(status: MirrorStatus) {
             cell: ({ waitsFor, remainingMs }) =>
               waitsFor === "delay" ? t.delayLeft(formatDuration(remainingMs)) : t.waits[waitsFor],
           },
-          pendingCount > 1 && {
-            header: common.actions,
-            kind: "actions",
-            cell: (config) =>
-              config.waitsFor === "delay" && (
-                <Button
-                  small
-                  label={`${t.releaseOne} ${config.dataId}`}
-                  onClick={() => releaseOne(status, config)}
-                >
-                  {t.releaseOne}
-                </Button>
-              ),
-          },
+          administrator &&
+            pendingCount > 1 && {
+              header: common.actions,
+              kind: "actions",
+              cell: (config) =>
+                config.waitsFor === "delay" && (
+                  <Button
+                    small
+                    label={`${t.releaseOne} ${config.dataId}`}
+                    onClick={() => releaseOne(status, config)}
+                  >
+                    {t.releaseOne}
+                  </Button>
+                ),
+            },
         ]}
       />
       {pendingCount > pending.length && (

@@ -42,6 +42,13 @@ const revision = new Store(0);
 
 const storageKey = () => `nacre.report ${parseHash(location.hash).path}`;
 
+/** As in Nacos, a prefix of the name tells which part of the archive lacks the item. */
+function describeUnrecognized(itemName: string, reason: string) {
+  const [, part, name] = /^Item not found in (metadata|file): (.*)$/s.exec(itemName) ?? [];
+  if (!name) return { name: itemName, reason };
+  return { name, reason: part === "file" ? t.notInArchive : t.notInMetadata };
+}
+
 /** Runs an import or a clone, and keeps its report for the current page. */
 export async function transfer(
   kind: Report["kind"],
@@ -65,9 +72,8 @@ export async function transfer(
       reason: item.reason ?? t.alreadyExists,
     })),
     ...unrecognizedData.map(({ itemName, reason }) => ({
-      name: itemName,
+      ...describeUnrecognized(itemName, reason),
       isFailure: true,
-      reason,
     })),
     ...skipData.map((item) => ({
       name: nameOf(item),
