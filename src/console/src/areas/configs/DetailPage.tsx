@@ -38,7 +38,7 @@ import { getConfigSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
 import { confirmDelete } from "./DeleteDialog";
-import { GrayReleases } from "./GrayReleases";
+import { GrayReleases, unreachedNames } from "./GrayReleases";
 import { DeliveryBadge, Listeners } from "./Listeners";
 import {
   type Config,
@@ -50,6 +50,8 @@ import {
   keyOfPage,
   operationOf,
 } from "./api";
+import { useAudience } from "./audience/api";
+import { t as audienceTexts } from "./audience/texts";
 import { useCrumbs } from "./crumbs";
 import { CodeEditor, type EditorHandle } from "./editor/CodeEditor";
 import { getGrays } from "./gray";
@@ -208,6 +210,11 @@ export function DetailPage(props: PageProps) {
   const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const query = useQuery((signal) => load(key, signal), [url], { live: true });
   const config = query.data?.config;
+  const releases = query.data?.grays ?? [];
+  const audience = useAudience(key, { enabled: releases.length > 0 });
+  const unreached = unreachedNames(releases, audience);
+  // "Up to date" would suggest that the clients have the gray release.
+  const showsDelivery = releases.length === 0 || (audience && !unreached);
   useShortcut("e", config && canWrite ? () => navigate(`${url}/edit`) : undefined);
   useShortcut("v", () => navigate(`${url}/versions`));
 
@@ -257,7 +264,10 @@ export function DetailPage(props: PageProps) {
   );
   const badges = (
     <>
-      {query.data && config && <DeliveryBadge delivery={query.data.delivery} />}
+      {unreached && (
+        <span class="badge badge-wrap tone-warning">{audienceTexts.reachesNobody(unreached)}</span>
+      )}
+      {query.data && config && showsDelivery && <DeliveryBadge delivery={query.data.delivery} />}
       {config?.dataKey && <Badge tone="info">{t.encrypted}</Badge>}
       {needsApproval && <Badge tone="warning">{changeTexts.approvalRequired}</Badge>}
       <SharingBadges sources={query.data?.sources} />
@@ -292,6 +302,7 @@ export function DetailPage(props: PageProps) {
                 configKey={key}
                 config={config}
                 grays={grays}
+                audience={audience}
                 canWrite={canWrite && !needsApproval}
               />
             )}

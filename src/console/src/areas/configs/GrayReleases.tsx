@@ -18,6 +18,9 @@ import {
 import { ContentDiff } from "./Diff";
 import { confirmPublish } from "./PublishDialog";
 import { type Config, detailsOf } from "./api";
+import { Receivers, SilentNodes } from "./audience/Receivers";
+import { type Audience, isComplete, receiversOf } from "./audience/api";
+import { t as audienceTexts } from "./audience/texts";
 import { FIXED_PRIORITY, type Gray, getGray, stopGray } from "./gray";
 import { t } from "./texts";
 
@@ -71,14 +74,23 @@ async function stop(key: ResourceKey, { grayName, rule }: Gray, isOrphaned: bool
   refreshAll();
 }
 
+/** The names of the releases that are known to reach no listener; empty if there are none. */
+export function unreachedNames(grays: Gray[], audience: Audience): string {
+  if (!isComplete(audience)) return "";
+  const names = grays.map(({ grayName }) => grayName);
+  return names.filter((name) => !receiversOf(audience, name)).join(", ");
+}
+
 interface Props {
   configKey: ResourceKey;
   config: Config | null;
   grays: Gray[];
+  audience: Audience;
   canWrite: boolean;
 }
 
-export function GrayReleases({ configKey: key, config, grays, canWrite }: Props) {
+export function GrayReleases({ configKey: key, config, grays, audience, canWrite }: Props) {
+  const unreached = unreachedNames(grays, audience);
   const actions = (gray: Gray) => {
     const named = (action: string) => ({
       small: true,
@@ -107,6 +119,10 @@ export function GrayReleases({ configKey: key, config, grays, canWrite }: Props)
     { header: t.ruleType, cell: ({ rule }) => <Badge tone="info">{t.ruleTypes[rule.type]}</Badge> },
     { header: t.rule, cell: ({ rule }) => <code class="name">{rule.expr}</code> },
     {
+      header: audienceTexts.receivedBy,
+      cell: ({ grayName }) => <Receivers audience={audience} grayName={grayName} />,
+    },
+    {
       header: t.priority,
       kind: "number",
       secondary: true,
@@ -118,6 +134,12 @@ export function GrayReleases({ configKey: key, config, grays, canWrite }: Props)
   return (
     <Card flush title={t.grayReleases} actions={<span class="muted small">{t.grayOrder}</span>}>
       {!config && <Alert tone="warning">{t.graysStillServed}</Alert>}
+      {unreached && (
+        <Alert tone="warning" title={audienceTexts.reachesNobody(unreached)}>
+          {audienceTexts.nobodyHint}
+        </Alert>
+      )}
+      <SilentNodes nodes={audience?.silent} />
       <Table
         label={t.grayReleases}
         columns={columns}

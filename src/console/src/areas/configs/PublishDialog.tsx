@@ -29,6 +29,8 @@ import {
   publishConfig,
   review,
 } from "./api";
+import { PromotionEvidence } from "./audience/Receivers";
+import { receiversOf, useAudience } from "./audience/api";
 import { CommentField, isCommentTooLong, verifyComment } from "./comment";
 import type { Gray } from "./gray";
 import { t } from "./texts";
@@ -89,8 +91,13 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
     },
     [chosen],
   );
+  const audience = useAudience(target, { enabled: Boolean(promotes) });
+  const isLoading = query.loading || (promotes !== undefined && audience === undefined);
+  const isUntested = promotes && !receiversOf(audience, promotes.grayName)?.current;
   const isDangerous =
-    promotes && query.data && mayRevert(promotes, query.data.current, query.data.pieces);
+    promotes &&
+    query.data &&
+    (isUntested || mayRevert(promotes, query.data.current, query.data.pieces));
 
   async function publish() {
     if (!query.data?.reviewed) return false;
@@ -129,13 +136,14 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       namespaces={[target.namespace]}
       submitLabel={needsApproval ? changeTexts.propose : props.action}
       danger={isDangerous}
-      submitDisabled={!query.data?.reviewed || query.loading || isCommentTooLong(comment)}
+      submitDisabled={!query.data?.reviewed || isLoading || isCommentTooLong(comment)}
       onSubmit={publish}
       onClose={close}
       footer={footer}
     >
       {hasConflict && <Alert tone="danger">{t.changedMeanwhile}</Alert>}
       {props.note && <p>{props.note}</p>}
+      {promotes && <PromotionEvidence audience={audience} grayName={promotes.grayName} />}
       <WriteImpact config={target} />
       <CommentField value={comment} onChange={setComment} />
       <Async query={query}>

@@ -80,6 +80,12 @@ export async function getGrays(
   return grays.filter((gray) => gray !== null).sort((a, b) => b.rule.priority - a.rule.priority);
 }
 
+export const ruleParams = ({ type, expr }: Rule) => ({
+  grayType: type,
+  grayVersion: type === "tagv2" ? "1.1.0" : "1.0.0",
+  grayRuleExp: expr,
+});
+
 export const publishGray = (
   key: ResourceKey,
   grayName: string,
@@ -93,9 +99,7 @@ export const publishGray = (
     {
       ...publishParams(key, version, comment),
       grayName,
-      grayType: rule.type,
-      grayVersion: rule.type === "tagv2" ? "1.1.0" : "1.0.0",
-      grayRuleExp: rule.expr,
+      ...ruleParams(rule),
       grayPriority: rule.priority,
     },
     { headers: { casMd5 } },

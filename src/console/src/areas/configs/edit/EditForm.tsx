@@ -179,6 +179,7 @@ export function EditForm({ session }: { session: Session }) {
       {source?.dataKey && <Alert>{t.ciphertextReadOnly}</Alert>}
       {step?.plan.isTaken && <Taken plan={step.plan} />}
       <FieldsCard
+        config={key}
         mode={mode}
         allowsGray={!needsApproval && !opened.linked}
         fields={fields}

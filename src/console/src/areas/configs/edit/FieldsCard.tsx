@@ -1,12 +1,15 @@
+import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Card, SelectField, TextField } from "@/ui";
 import { FORMATS } from "../api";
+import { AddressPicker } from "../audience/AddressPicker";
 import { t } from "../texts";
 import type { Errors, Fields, Mode } from "./form";
 
 const EXAMPLES = { beta: "10.0.0.1, 10.0.0.2", tag: "canary", tagv2: "zone=north && tier=web,api" };
 
 interface Props {
+  config: ResourceKey;
   mode: Mode;
   allowsGray: boolean;
   fields: Fields;
@@ -14,7 +17,14 @@ interface Props {
   onChange: (edits: Partial<Fields>) => void;
 }
 
-export function FieldsCard({ mode: { kind }, allowsGray, fields, errors, onChange }: Props) {
+export function FieldsCard({
+  config,
+  mode: { kind },
+  allowsGray,
+  fields,
+  errors,
+  onChange,
+}: Props) {
   const { audience } = fields;
   const bind = (name: keyof Fields) => ({
     value: fields[name],
@@ -89,6 +99,13 @@ export function FieldsCard({ mode: { kind }, allowsGray, fields, errors, onChang
           </>
         )}
       </div>
+      {audience === "beta" && (
+        <AddressPicker
+          config={config}
+          value={fields.expression}
+          onChange={(expression) => onChange({ expression })}
+        />
+      )}
     </Card>
   );
 }

@@ -11,6 +11,7 @@ import { Diff, type FieldChange, FieldChanges, changedDetails } from "../Diff";
 import { Reach } from "../Listeners";
 import { SubmitShortcut } from "../PublishDialog";
 import { publisherOf } from "../api";
+import { RuleMatches } from "../audience/Receivers";
 import { CommentField, isCommentTooLong } from "../comment";
 import { t } from "../texts";
 import type { Mode } from "./form";
@@ -115,6 +116,7 @@ export function ReviewDialog({
       ) : (
         <Reach delivery={plan.delivery} grayCount={plan.stored.config?.grayNames?.length} />
       )}
+      {release && <RuleMatches config={target} rule={release.rule} />}
       <WriteImpact config={target} />
       {problems[0] && (
         <Alert tone="danger" title={t.formatErrors(problems.length)}>

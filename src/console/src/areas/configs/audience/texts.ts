@@ -1,0 +1,58 @@
+import { defineTexts, plural } from "@/lib/i18n";
+
+export const t = defineTexts(
+  {
+    unknown: "Unknown",
+    listenersUnknown: "It is unknown whether clients are listening.",
+    anyListeners: "Any listeners",
+    withoutListeners: "Without listeners",
+    withoutListenersHint:
+      "No client is listening to these now. Stopped applications, clients that only read, and other sites may still need them.",
+    filterUnknown: "It is unknown which configurations have no listeners",
+    notFetched: "Notified, not fetched yet",
+
+    receivedBy: "Received by",
+    nobody: "No listener",
+    share: (n: number, total: number) => `${n} of ${plural(total, "listener")}`,
+    notYet: (n: number) => `${n} not updated yet`,
+    reachesNobody: (names: string) => `Gray release ${names} reaches no listener`,
+    nobodyHint: "Check the rule. A release with a higher priority may also take its clients.",
+    untested: "No listener has this gray release, so it may never have been tested.",
+    testUnknown: "It is unknown whether any listener has this gray release.",
+    tested: (share: string) => `In use by ${share}:`,
+    matches: (share: string) => `The rule matches ${share}:`,
+    matchesNobody: "The rule matches no client that is listening now.",
+    matchesUnknown: "It is unknown whether the rule matches a listener.",
+    showAll: "Show all",
+    addresses: "Addresses of the listeners",
+    findAddress: "Address or application",
+    moreAddresses: "Not all addresses are listed.",
+  },
+  {
+    unknown: "未知",
+    listenersUnknown: "无法确定是否有客户端在监听。",
+    anyListeners: "不限监听者",
+    withoutListeners: "没有监听者",
+    withoutListenersHint:
+      "当前没有客户端监听这些配置。已停止的应用、只读取不监听的客户端和其他站点可能仍需要它们。",
+    filterUnknown: "无法确定哪些配置没有监听者",
+    notFetched: "已通知，尚未拉取",
+
+    receivedBy: "接收方",
+    nobody: "未命中监听者",
+    share: (n, total) => `${n}/${total} 个监听者`,
+    notYet: (n) => `${n} 个尚未更新`,
+    reachesNobody: (names) => `灰度版本 ${names} 未命中任何监听者`,
+    nobodyHint: "请检查规则。客户端也可能命中了优先级更高的灰度版本。",
+    untested: "没有监听者在使用此灰度版本，它可能从未经过验证。",
+    testUnknown: "无法确定是否有监听者在使用此灰度版本。",
+    tested: (share) => `${share}正在使用：`,
+    matches: (share) => `此规则命中 ${share}：`,
+    matchesNobody: "此规则未命中任何正在监听的客户端。",
+    matchesUnknown: "无法确定此规则是否命中监听者。",
+    showAll: "查看全部",
+    addresses: "监听者的地址",
+    findAddress: "地址或应用",
+    moreAddresses: "未列出全部地址。",
+  },
+);
