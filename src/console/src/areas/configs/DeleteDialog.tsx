@@ -12,6 +12,7 @@ import { getConfigSources } from "../sharing/api";
 import { ConfigImpact } from "../sharing/parts";
 import { applicationsOf } from "./Listeners";
 import { type ConfigRow, getConfig, getDelivery, keyOfRow, listenerCount, paramsOf } from "./api";
+import { t as audienceTexts } from "./audience/texts";
 import { stopGray } from "./gray";
 import { t } from "./texts";
 
@@ -107,7 +108,9 @@ function DeleteDialog({
         {() => (
           <>
             <Alert tone={isInUse || grayCount > 0 ? "warning" : "neutral"}>
-              {t.deleteReach(listeners, applicationsOf(deliveries))}{" "}
+              {listeners === 0 && silent.length > 0
+                ? audienceTexts.listenersUnknown
+                : t.deleteReach(listeners, applicationsOf(deliveries))}{" "}
               {grayCount > 0 && !needsApproval && t.deleteStopsGrays(grayCount)}{" "}
               {silent.length > 0 && t.silentNodes(silent.join(", "))}
             </Alert>

@@ -1,4 +1,4 @@
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import Copy from "~icons/copy";
 import Download from "~icons/download";
 import FileText from "~icons/file-text";
@@ -31,9 +31,14 @@ import {
   Toolbar,
 } from "@/ui";
 import { useNeedsApproval } from "../changes/policies";
+import { ReasonText } from "../reasons/onDemand";
 import { LinkedPreview } from "../sharing/LinkedPage";
 import { confirmDelete } from "./DeleteDialog";
 import { type ConfigRow, FORMATS, keyOfRow } from "./api";
+import { SilentNodes } from "./audience/Receivers";
+import { COUNTS_REFRESH_MS, missingNodeOf, useListenerColumn } from "./audience/counts";
+import { t as audienceTexts } from "./audience/texts";
+import { rememberList } from "./crumbs";
 import { getOrphans } from "./gray";
 import { t } from "./texts";
 import { TransferReport } from "./transfer/Report";
@@ -47,7 +52,7 @@ const TEXT_FILTERS = {
   tag: t.tag,
   text: t.content,
 };
-const FILTERS = [...Object.keys(TEXT_FILTERS), "type"];
+const FILTERS = [...Object.keys(TEXT_FILTERS), "type", "listeners"];
 
 /** The largest page; its IDs still fit into a URL that proxies accept. */
 const EXPORT_IDS_MAX = 500;
@@ -71,14 +76,18 @@ function filterOf(namespaceId: string, query: URLSearchParams) {
     appName: value("app"),
     configTags: value("tag"),
     type: value("type"),
+    withoutListeners: value("listeners") === "none" || undefined,
     sort: value("sort"),
     descending: value("descending"),
   };
 }
 
-/** Nacos' routes use the name index, but cannot sort, and need the whole namespace to be readable. */
-const pathsOf = ({ namespaceId, sort }: Filter) =>
-  sort || currentUser.get()?.readsPartly(namespaceId, "configs")
+/**
+ * Nacos' routes use the name index, but cannot sort or filter by listeners, and need the whole
+ * namespace to be readable.
+ */
+const pathsOf = ({ namespaceId, sort, withoutListeners }: Filter) =>
+  sort || withoutListeners || currentUser.get()?.readsPartly(namespaceId, "configs")
     ? { list: "console/nacre/configs", export: "console/nacre/configs/export" }
     : { list: "console/cs/config/list", export: "console/cs/config/export2" };
 
@@ -126,12 +135,17 @@ function Filters({ query }: { query: URLSearchParams }) {
     { value: "", label: t.allFormats },
     ...FORMATS.map((value) => ({ value, label: value })),
   ];
+  const listeners = [
+    { value: "", label: audienceTexts.anyListeners },
+    { value: "none", label: audienceTexts.withoutListeners },
+  ];
   return (
     <div class="toolbar config-filters" role="search" aria-label={t.configs}>
       {Object.entries(TEXT_FILTERS).map(([name, label]) => (
         <SearchField key={name} label={label} {...bind(name)} />
       ))}
       <SelectField inline label={t.format} options={formats} {...bind("type")} />
+      <SelectField inline label={t.listeners} options={listeners} {...bind("listeners")} />
     </div>
   );
 }
@@ -187,9 +201,16 @@ export function ListPage({ namespace, query }: PageProps) {
   const filter = filterOf(namespace, query);
   const view = JSON.stringify([filter, page, pageSize]);
   // A content filter reads every configuration, which is too expensive to repeat.
-  const list = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
-    live: !filter.configDetail,
+  const fetched = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
+    live: !filter.configDetail && (filter.withoutListeners ? COUNTS_REFRESH_MS : true),
   });
+  // Rows of an earlier result must not pass for configurations without listeners.
+  const missingNode = missingNodeOf(fetched.error);
+  const isOutdated = filter.withoutListeners && (fetched.loading || fetched.error);
+  const list = isOutdated ? { ...fetched, data: undefined } : fetched;
+  const listeners = useListenerColumn(namespace, list.data?.pageItems);
+  useEffect(() => rememberList(namespace, query), [namespace, query]);
+
   // A selection belongs to its filter and page, so an action never includes rows that are not displayed.
   const [selection, setSelection] = useState({ view, ids: new Set<string>() });
   const selected = selection.view === view ? selection.ids : new Set<string>();
@@ -249,6 +270,7 @@ export function ListPage({ namespace, query }: PageProps) {
       secondary: true,
       cell: (row) => row.appName,
     },
+    listeners.column,
     {
       header: t.modified,
       sort: sortBy("modifyTime", filter),
@@ -292,25 +314,35 @@ export function ListPage({ namespace, query }: PageProps) {
       <Card flush>
         <Filters query={query} />
         {readsPartly && <Alert>{t.partialList}</Alert>}
-        <Async query={list}>
-          {({ totalCount, pageItems }) => (
-            <>
-              <Table
-                label={t.configs}
-                columns={columns}
-                rows={pageItems}
-                rowKey={(row) => row.id}
-                empty={empty}
-                selection={{
-                  selected,
-                  onChange: (ids) => setSelection({ view, ids }),
-                  label: (row) => row.dataId,
-                }}
-              />
-              <Pagination total={totalCount} query={query} />
-            </>
-          )}
-        </Async>
+        {filter.withoutListeners && list.data && (
+          <Alert>{audienceTexts.withoutListenersHint}</Alert>
+        )}
+        {missingNode ? (
+          <Empty tone="warning" title={audienceTexts.filterUnknown}>
+            <ReasonText reason={missingNode} text={missingNode.text} />
+          </Empty>
+        ) : (
+          <Async query={list}>
+            {({ totalCount, pageItems }) => (
+              <>
+                <Table
+                  label={t.configs}
+                  columns={columns}
+                  rows={pageItems}
+                  rowKey={(row) => row.id}
+                  empty={empty}
+                  selection={{
+                    selected,
+                    onChange: (ids) => setSelection({ view, ids }),
+                    label: (row) => row.dataId,
+                  }}
+                />
+                <Pagination total={totalCount} query={query} />
+              </>
+            )}
+          </Async>
+        )}
+        <SilentNodes nodes={listeners.silent} />
       </Card>
       {/* Below the list, so that its rows do not move when this arrives. */}
       {!list.error && !readsPartly && <Orphans namespace={namespace} />}

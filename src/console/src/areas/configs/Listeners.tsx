@@ -3,6 +3,8 @@ import { common } from "@/lib/texts";
 import { Alert, Badge, Card, type Column, Empty, Table, Time } from "@/ui";
 import { PartialBadge } from "../naming/status";
 import { type Delivery, type Listener, listenerCount } from "./api";
+import { compareAddresses } from "./audience/api";
+import { t as audienceTexts } from "./audience/texts";
 import { t } from "./texts";
 
 const APPLICATIONS_MAX = 8;
@@ -22,7 +24,10 @@ export function Reach({ delivery, grayCount = 0 }: { delivery: Delivery; grayCou
   const count = listenerCount(delivery);
   return (
     <Alert tone={count > 0 || delivery.silent.length > 0 ? "warning" : "neutral"}>
-      {t.reach(count, applicationsOf([delivery]))} {grayCount > 0 && t.graysKeepContent(grayCount)}{" "}
+      {count === 0 && delivery.silent.length > 0
+        ? audienceTexts.listenersUnknown
+        : t.reach(count, applicationsOf([delivery]))}{" "}
+      {grayCount > 0 && t.graysKeepContent(grayCount)}{" "}
       {delivery.silent.length > 0 && t.silentNodes(delivery.silent.join(", "))}
     </Alert>
   );
@@ -42,6 +47,18 @@ export function DeliveryBadge({
   );
 }
 
+function describeDelay({ state, acknowledgedAfterMs }: Listener): string {
+  // An acknowledged push stays scheduled until the client has fetched the content.
+  if (state === "told again soon" && acknowledgedAfterMs !== null) return audienceTexts.notFetched;
+  return t.pushStates[state] ?? state;
+}
+
+/** Outdated listeners come first. */
+const compareListeners = (a: Listener, b: Listener) =>
+  Number(a.hasNewest) - Number(b.hasNewest) ||
+  a.appName.localeCompare(b.appName) ||
+  compareAddresses(a.ip, b.ip);
+
 const columnsOf = (exists: boolean): Column<Listener>[] => [
   {
     header: t.address,
@@ -60,7 +77,7 @@ const columnsOf = (exists: boolean): Column<Listener>[] => [
         <Badge dot>{t.hasNoContent}</Badge>
       ) : (
         <Badge dot tone={row.hasNewest ? "success" : "warning"}>
-          {row.hasNewest ? t.upToDate : (t.pushStates[row.state] ?? row.state)}
+          {row.hasNewest ? t.upToDate : describeDelay(row)}
         </Badge>
       ),
   },
@@ -90,13 +107,13 @@ export function Listeners({ delivery, exists }: { delivery: Delivery; exists: bo
       <Table
         label={t.listeners}
         columns={columnsOf(exists)}
-        rows={rows}
+        rows={rows.toSorted(compareListeners)}
         rowKey={(row) => row.clientId}
         empty={
           longPolls > 0 ? (
             <Empty title={t.noGrpcListeners}>{t.longPollsHint}</Empty>
           ) : (
-            <Empty title={t.noListeners} />
+            <Empty title={silent.length > 0 ? audienceTexts.listenersUnknown : t.noListeners} />
           )
         }
       />
