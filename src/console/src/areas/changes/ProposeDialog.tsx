@@ -76,6 +76,7 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
   const edits = props.edits.filter(hasEffect);
   const deleted = edits.filter(({ after }) => !after).map(({ dataId }) => dataId);
   const needsApproval = useNeedsApproval(namespace);
+  const isCovered = edits.some((edit) => needsApproval(keyOfRow(namespace, edit)));
   const [comment, setComment] = useState(props.comment ?? "");
   const [plan, setPlan] = useState(toPlanForm(null));
   const [targetId, setTargetId] = useState("");
@@ -97,7 +98,7 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
       throw isConflict(error) ? new Error(t.proposalOutdated) : error;
     });
     onSaved?.(change);
-    toast.success(t.draftSaved);
+    toast.success(change.approvalsMissing > 0 ? t.submitted : t.draftSaved);
     if (!props.stays) navigate(changeUrl(change));
   }
 
@@ -113,15 +114,14 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
       wide
       title={t.propose}
       namespaces={[namespace]}
-      submitLabel={t.saveDraft}
+      submitLabel={isCovered ? t.submit : t.saveDraft}
       submitDisabled={edits.length === 0 || isCommentTooLong(comment)}
       onSubmit={save}
       onClose={onClose}
     >
       {children}
       <p>
-        {edits.some((edit) => needsApproval(keyOfRow(namespace, edit))) && t.policyApplies}{" "}
-        {t.draftReach}
+        {isCovered && t.policyApplies} {t.draftReach}
       </p>
       {deleted.length > 0 && <Alert tone="warning">{t.deletes(deleted.join(", "))}</Alert>}
       {drafts.length > 0 && (

@@ -18,7 +18,7 @@ export const t = defineTexts(
     noChangesHint:
       "Choose Propose change when you edit or delete configurations, or select differences on the Compare page.",
     states: {
-      draft: "Draft",
+      draft: "Proposed",
       approved: "Approved",
       "rolling-out": "Rolling out",
       paused: "Paused",
@@ -139,7 +139,7 @@ export const t = defineTexts(
       revert: {
         label: "Revert",
         reach:
-          "A new change restores the previous contents for all clients immediately, without approval. If a configuration has changed since, it is saved as a draft instead.",
+          "A new change restores the previous contents for all clients immediately, without approval. If a configuration has changed since, the new change is only proposed.",
       },
       reject: {
         label: "Reject",
@@ -153,7 +153,7 @@ export const t = defineTexts(
       retry: {
         label: "Retry",
         reach:
-          "The rollout starts again now, with the same approvals. If an approver was removed, the change becomes a draft instead.",
+          "The rollout starts again now, with the same approvals. If an approver was removed, the change needs approval again.",
       },
       delete: {
         label: "Delete record",
@@ -177,14 +177,16 @@ export const t = defineTexts(
     deletes: (names: string) => `The change deletes ${names}.`,
     addTo: "Add to",
     newChange: "A new change",
-    saveDraft: "Save draft",
-    draftSaved: "Draft saved.",
+    saveDraft: "Save change",
+    draftSaved: "Change saved.",
+    submit: "Submit for approval",
+    submitted: "Submitted for approval.",
     nothingToChange: "There is nothing to change.",
     tooManyItems: (n: number) => `A change can include at most ${n} configurations.`,
     proposalOutdated:
-      "Nothing was saved, because a configuration or the draft changed meanwhile. Close this dialog and review again.",
+      "Nothing was saved, because a configuration or the change was edited meanwhile. Close this dialog and review again.",
     editVoids: "An edit voids all approvals, and you cannot approve a change that you have edited.",
-    replacesItems: (names: string) => `This replaces the draft's version of ${names}.`,
+    replacesItems: (names: string) => `This replaces the change's version of ${names}.`,
     editPlan: "Edit comment and plan",
     remove: "Remove",
     removeTitle: (name: string, id: number) => `Remove ${name} from change ${id}?`,
@@ -193,12 +195,12 @@ export const t = defineTexts(
     ciphertext: "The content is encrypted by a client plugin, so only that client can change it.",
     stale: "Stale base",
     staleHint:
-      "A configuration was modified after this draft was written. The draft must be merged with it before it can be approved or published.",
+      "A configuration was modified after this change was proposed. The change must be merged with it before it can be approved or published.",
     merge: "Merge",
     rebase: "Merge with the published content",
     conflicts: (user: string) =>
       `${user} published a change to the same lines. Choose a version for each conflict.`,
-    both: "Both, the draft first",
+    both: "Both, the change first",
     recreates: "The configuration was deleted. The change creates it again.",
     alreadyDeleted: "The configuration is already deleted, so this item is removed.",
 
@@ -280,7 +282,7 @@ export const t = defineTexts(
     policySaved: "Policy saved.",
     deletePolicy: (name: string) => `Delete policy ${name}?`,
     deletePolicyReach:
-      "Its configurations and open drafts can then be published without approval, unless another policy covers them.",
+      "Its configurations and open changes can then be published without approval, unless another policy covers them.",
   },
   {
     // List and detail.
@@ -297,7 +299,7 @@ export const t = defineTexts(
     noChanges: "暂无变更单",
     noChangesHint: "编辑或删除配置时选择“提交变更单”，或在“配置对比”页面选择差异。",
     states: {
-      draft: "草稿",
+      draft: "已提交",
       approved: "已批准",
       "rolling-out": "发布中",
       paused: "已暂停",
@@ -407,7 +409,7 @@ export const t = defineTexts(
       revert: {
         label: "还原",
         reach:
-          "将创建新的变更单，无需审批，立即为所有客户端恢复原内容。若配置此后又被修改过，则只保存为草稿。",
+          "将创建新的变更单，无需审批，立即为所有客户端恢复原内容。若配置此后又被修改过，则只提交变更单，不会发布。",
       },
       reject: {
         label: "驳回",
@@ -419,7 +421,7 @@ export const t = defineTexts(
       },
       retry: {
         label: "重试",
-        reach: "将沿用已有的批准，立即重新开始分批发布。若批准人已被移除，则恢复为草稿。",
+        reach: "将沿用已有的批准，立即重新开始分批发布。若批准人已被移除，则需要重新审批。",
       },
       delete: {
         label: "删除记录",
@@ -442,24 +444,26 @@ export const t = defineTexts(
     deletes: (names) => `此变更单将删除 ${names}。`,
     addTo: "加入",
     newChange: "新变更单",
-    saveDraft: "保存草稿",
-    draftSaved: "草稿已保存。",
+    saveDraft: "保存变更单",
+    draftSaved: "变更单已保存。",
+    submit: "提交审批",
+    submitted: "已提交审批。",
     nothingToChange: "没有需要变更的内容。",
     tooManyItems: (n) => `一个变更单最多包含 ${n} 个配置。`,
-    proposalOutdated: "配置或草稿在此期间已被修改，本次未保存。请关闭对话框后重新预览。",
+    proposalOutdated: "配置或变更单在此期间已被修改，本次未保存。请关闭对话框后重新预览。",
     editVoids: "修改会使所有批准失效，且您不能批准自己编辑过的变更单。",
-    replacesItems: (names) => `草稿中的 ${names} 将被替换。`,
+    replacesItems: (names) => `变更单中的 ${names} 将被替换。`,
     editPlan: "编辑说明和计划",
     remove: "移除",
     removeTitle: (name, id) => `从变更单 ${id} 中移除 ${name}？`,
     itemOutdated: "此项在此期间已被修改。请复制您的内容，放弃修改后重新编辑。",
     ciphertext: "配置内容由客户端插件加密，只能通过该客户端修改。",
     stale: "基准已过期",
-    staleHint: "草稿创建后有配置被修改。必须先合并，才能批准或发布。",
+    staleHint: "变更单创建后有配置被修改。必须先合并，才能批准或发布。",
     merge: "合并",
     rebase: "与已发布的内容合并",
     conflicts: (user) => `${user} 发布的版本修改了相同的行。请为每处冲突选择一个版本。`,
-    both: "都保留，草稿在前",
+    both: "都保留，变更单在前",
     recreates: "此配置已被删除，变更单将重新创建它。",
     alreadyDeleted: "此配置已被删除，该项将被移除。",
 
@@ -538,6 +542,6 @@ export const t = defineTexts(
     policyExists: "已存在同名策略。",
     policySaved: "策略已保存。",
     deletePolicy: (name) => `删除策略 ${name}？`,
-    deletePolicyReach: "删除后，除非还有其他策略覆盖，相关配置和草稿无需审批即可发布。",
+    deletePolicyReach: "删除后，除非还有其他策略覆盖，相关配置和变更单无需审批即可发布。",
   },
 );
