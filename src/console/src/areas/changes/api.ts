@@ -65,7 +65,7 @@ export const isStale = ({ items }: Change) => items.some((item) => item.stale);
 /** The server rejects a draft with a stale base, so that must be merged first. */
 export const isEditable = (change: Change) => change.actions.includes("edit") && !isStale(change);
 
-export const listChanges = (namespaceId: string, open: true | null, signal: AbortSignal) =>
+export const listChanges = (namespaceId: string, open: true | null, signal?: AbortSignal) =>
   api.get<Change[]>(`${PATH}/list`, { namespaceId, open }, { signal });
 
 export const listWaiting = (signal: AbortSignal) =>

@@ -3,12 +3,27 @@ import type { Policy } from "@/lib/messages";
 import { matchesPattern } from "@/lib/pattern";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
-import { useMe } from "@/lib/session";
+import { currentUser, useMe } from "@/lib/session";
 
 export const POLICY_PATH = "console/cs/policy";
 
 export const listPolicies = (namespaceId: string, signal?: AbortSignal) =>
   api.get<Policy[]>(`${POLICY_PATH}/list`, { namespaceId }, { signal });
+
+const isCovered = (policies: Policy[], { group, name }: ResourceKey, username?: string | null) =>
+  policies.some(
+    ({ groupName, dataId, exemptUsers }) =>
+      matchesPattern(groupName, group) &&
+      matchesPattern(dataId, name) &&
+      !exemptUsers.includes(username ?? ""),
+  );
+
+/** Like `useNeedsApproval`, for an action outside of a component. */
+export async function loadNeedsApproval(namespace: string) {
+  const me = currentUser.get();
+  const policies = me?.isProtected(namespace) ? await listPolicies(namespace) : [];
+  return (key: ResourceKey) => isCovered(policies, key, me?.username);
+}
 
 /**
  * Returns a test for whether the user needs a change to write a configuration. Until the policies
@@ -21,13 +36,6 @@ export function useNeedsApproval(namespace: string) {
     async (signal) => (isProtected ? listPolicies(namespace, signal) : []),
     [namespace, isProtected],
   );
-  return ({ group, name }: ResourceKey): boolean => {
-    if (loading || !data) return isProtected;
-    return data.some(
-      ({ groupName, dataId, exemptUsers }) =>
-        matchesPattern(groupName, group) &&
-        matchesPattern(dataId, name) &&
-        !exemptUsers.includes(me.username ?? ""),
-    );
-  };
+  return (key: ResourceKey): boolean =>
+    loading || !data ? isProtected : isCovered(data, key, me.username);
 }

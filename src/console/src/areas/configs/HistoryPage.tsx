@@ -73,7 +73,7 @@ function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
   ) : (
     canWrite &&
     version && (
-      <Button small variant="primary" onClick={() => void rollBack(key, version, !current)}>
+      <Button small variant="primary" onClick={() => rollBack(key, version, !current)}>
         {current ? t.rollBackToVersion : t.restoreVersion}
       </Button>
     )
