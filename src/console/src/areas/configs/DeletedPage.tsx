@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import Trash from "~icons/trash";
 import { api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
@@ -19,11 +20,16 @@ import {
   Toolbar,
 } from "@/ui";
 import { type HistoryRow, authorOf, keyOfRow } from "./api";
+import { confirmRestore } from "./restore/RestoreDialog";
+import { t as restoreTexts } from "./restore/texts";
 import { undoChange } from "./rollback";
 import { t } from "./texts";
 
 /** The route has one page, of at most this size. */
 const ROWS_MAX = 500;
+
+const contains = (text: string, part: string) =>
+  text.toLowerCase().includes(part.trim().toLowerCase());
 
 export function DeletedPage({ namespace, query }: PageProps) {
   const me = useMe();
@@ -38,8 +44,15 @@ export function DeletedPage({ namespace, query }: PageProps) {
     { live: true },
   );
   const name = query.get("name") ?? "";
-  const matches = (row: HistoryRow) => row.dataId.toLowerCase().includes(name.trim().toLowerCase());
-  const filter = (name: string) => setQuery({ name }, { replace: true });
+  const group = query.get("group") ?? "";
+  const matches = (row: HistoryRow) => contains(row.dataId, name) && contains(row.groupName, group);
+  const filter = (changes: Record<string, string>) => setQuery(changes, { replace: true });
+
+  const [selected, setSelected] = useState(new Set<string>());
+  const selection = { selected, onChange: setSelected, label: (row: HistoryRow) => row.dataId };
+  const chosen = deleted.data?.filter((row) => selected.has(row.id) && matches(row)) ?? [];
+  const restorable = chosen.filter((row) => me.canWrite(keyOfRow(namespace, row), "configs"));
+
   const columns: (Column<HistoryRow> | false)[] = [
     {
       header: t.dataId,
@@ -68,18 +81,20 @@ export function DeletedPage({ namespace, query }: PageProps) {
         ),
     },
   ];
-  const empty = name ? (
-    <NoResults onClear={() => filter("")} />
-  ) : (
-    <Empty icon={Trash} title={t.noDeleted}>
-      {t.retentionHint}
-    </Empty>
-  );
+  const empty =
+    name || group ? (
+      <NoResults onClear={() => filter({ name: "", group: "" })} />
+    ) : (
+      <Empty icon={Trash} title={t.noDeleted}>
+        {t.retentionHint}
+      </Empty>
+    );
   return (
     <Page title={t.recentlyDeleted} subtitle={me.namespaceTitle(namespace)}>
       <Card flush>
         <Toolbar>
-          <SearchField label={t.dataId} value={name} onChange={filter} />
+          <SearchField label={t.dataId} value={name} onChange={(name) => filter({ name })} />
+          <SearchField label={common.group} value={group} onChange={(group) => filter({ group })} />
         </Toolbar>
         <Async query={deleted}>
           {(rows) => (
@@ -90,6 +105,7 @@ export function DeletedPage({ namespace, query }: PageProps) {
                 rows={rows.filter(matches)}
                 rowKey={(row) => row.id}
                 empty={empty}
+                selection={me.canWriteIn(namespace, "configs") ? selection : undefined}
               />
               {rows.length === ROWS_MAX && (
                 <p class="config-footnote">{t.deletedLimit(ROWS_MAX)}</p>
@@ -98,6 +114,21 @@ export function DeletedPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
+      {chosen.length > 0 && (
+        <div class="config-selection">
+          <Toolbar>
+            <strong>{t.selected(chosen.length)}</strong>
+            <Button
+              small
+              variant="primary"
+              disabled={restorable.length === 0}
+              onClick={() => confirmRestore(namespace, restorable)}
+            >
+              {restoreTexts.restoreSelected}
+            </Button>
+          </Toolbar>
+        </div>
+      )}
     </Page>
   );
 }

@@ -1,10 +1,12 @@
 import type { Route } from "@/lib/router";
-import { DeletedPage } from "./DeletedPage";
+import { lazy } from "@/ui";
 import { DetailPage } from "./DetailPage";
 import { HistoryPage } from "./HistoryPage";
 import { ListPage } from "./ListPage";
 import "./configs.css";
 import { EditPage } from "./edit/EditPage";
+
+const DeletedPage = lazy(async () => (await import("./DeletedPage")).DeletedPage);
 
 export const routes: Route[] = [
   { path: "ns/:namespace/configs", page: ListPage, section: "configs" },
