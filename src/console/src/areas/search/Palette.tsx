@@ -3,6 +3,7 @@ import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import List from "~icons/list";
 import ListTree from "~icons/list-tree";
+import Plug from "~icons/plug";
 import Search from "~icons/search";
 import TextSearch from "~icons/text-search";
 import { useQuery } from "@/lib/query";
@@ -12,7 +13,7 @@ import { common } from "@/lib/texts";
 import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
-import { type Hit, find, findUrl, rankedHits } from "./find";
+import { type Hit, clientsUrl, find, findUrl, hostOf, rankedHits } from "./find";
 import { t } from "./texts";
 import "./search.css";
 
@@ -58,6 +59,8 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   }));
   if (hits.length > SHOWN)
     options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
+  const host = hostOf(text);
+  if (host) options.push({ url: clientsUrl(host), icon: Plug, name: t.clientsAt(host) });
   if (isDottedKey(text) && me.isEnabled("configs"))
     options.push({ url: keySearchUrl(text), icon: ListTree, name: keyTexts.findKey(text) });
   if (text && me.isEnabled("configs"))

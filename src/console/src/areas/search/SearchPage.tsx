@@ -26,7 +26,7 @@ import {
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
 import { Excerpt } from "./Excerpt";
-import { type Found, configHit, find, findUrl, rankedHits } from "./find";
+import { type Found, clientsUrl, configHit, find, findUrl, hostOf, rankedHits } from "./find";
 import { t } from "./texts";
 
 const PAGE_SIZE = 50;
@@ -34,6 +34,7 @@ const PAGE_SIZE = 50;
 function NameResults({ text }: { text: string }) {
   const me = useMe();
   const query = useQuery((signal) => find({ text, pageSize: PAGE_SIZE }, signal), [text]);
+  const host = hostOf(text);
   return (
     <Async query={query}>
       {(found) => (
@@ -58,7 +59,14 @@ function NameResults({ text }: { text: string }) {
               { header: common.group, cell: (hit) => hit.group },
             ]}
           />
-          {(found.next || found.servicesTruncated) && <p class="search-progress">{t.truncated}</p>}
+          {host && (
+            <p class="search-progress">
+              <a href={clientsUrl(host)}>{t.clientsAt(host)}</a>
+            </p>
+          )}
+          {(found.next || found.servicesTruncated || found.instancesTruncated) && (
+            <p class="search-progress">{t.truncated}</p>
+          )}
         </>
       )}
     </Async>

@@ -1,6 +1,7 @@
 import { type Values, api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import { configUrl, serviceUrl } from "@/lib/router";
+import { addressOf } from "../naming/api";
 
 /** Only a search in contents sets the fields that follow the name. */
 export type ConfigMatch = Required<messages.ConfigMatch>;
@@ -8,7 +9,7 @@ export type ConfigMatch = Required<messages.ConfigMatch>;
 export type Found = Omit<messages.SearchResult, "configs"> & { configs: ConfigMatch[] };
 
 export interface Hit {
-  kind: "config" | "service";
+  kind: "config" | "service" | "instance";
   namespace: string;
   group: string;
   name: string;
@@ -26,14 +27,37 @@ export function configHit({ namespaceId, groupName, dataId }: ConfigMatch): Hit 
   return { ...key, kind: "config", url: configUrl(key) };
 }
 
-/** The hits by name: prefix matches first, then shorter names. */
-export function rankedHits({ configs, services = [] }: Found, text: string): Hit[] {
+/** The IP address, or the start of one, that `text` is. A port is dropped. */
+export function hostOf(text: string): string | undefined {
+  const patterns = [
+    /^(\d{1,3}\.\d[\d.]*)(?::\d*)?$/,
+    /^\[(.+)\](?::\d*)?$/,
+    /^((?:[\da-f]*:){2}[\da-f:.]*)$/i,
+  ];
+  return patterns.map((pattern) => pattern.exec(text.trim())?.[1]).find(Boolean);
+}
+
+export const clientsUrl = (host: string) => `#/clients?${new URLSearchParams({ text: host })}`;
+
+function instanceHit(instance: messages.InstanceMatch): Hit {
+  const key = {
+    namespace: instance.namespaceId,
+    group: instance.groupName,
+    name: instance.serviceName,
+  };
+  const address = addressOf(instance);
+  const url = `${serviceUrl(key)}?${new URLSearchParams({ text: `${instance.ip}:${instance.port}` })}`;
+  return { ...key, kind: "instance", name: `${address} · ${key.name}`, url };
+}
+
+/** The hits by name and address: prefix matches first, then shorter names. */
+export function rankedHits({ configs, services = [], instances = [] }: Found, text: string): Hit[] {
   const serviceHits = services.map(({ namespaceId, groupName, serviceName }): Hit => {
     const key = { namespace: namespaceId, group: groupName, name: serviceName };
     return { ...key, kind: "service", url: serviceUrl(key) };
   });
   const isPrefix = ({ name }: Hit) => Number(name.toLowerCase().startsWith(text.toLowerCase()));
-  return [...configs.map(configHit), ...serviceHits].sort(
+  return [...configs.map(configHit), ...serviceHits, ...instances.map(instanceHit)].sort(
     (a, b) =>
       isPrefix(b) - isPrefix(a) || a.name.length - b.name.length || a.name.localeCompare(b.name),
   );

@@ -2,7 +2,9 @@ import { defineTexts, plural } from "@/lib/i18n";
 
 export const t = defineTexts(
   {
-    placeholder: "Search services and configurations",
+    placeholder: "Search services, configurations and IP addresses",
+    instance: "Instance",
+    clientsAt: (host: string) => `Show the clients at ${host}`,
     service: "Service",
     config: "Configuration",
     type: "Type",
@@ -23,7 +25,9 @@ export const t = defineTexts(
     truncated: "There are more results. Enter a longer search term.",
   },
   {
-    placeholder: "搜索服务和配置",
+    placeholder: "搜索服务、配置和 IP 地址",
+    instance: "实例",
+    clientsAt: (host) => `查看 ${host} 上的客户端`,
     service: "服务",
     config: "配置",
     type: "类型",
