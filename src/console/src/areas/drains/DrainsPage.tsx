@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import Unplug from "~icons/unplug";
 import { formatTime } from "@/lib/format";
 import type { DrainDetails, DrainedInstance, MaintainedHost } from "@/lib/messages";
@@ -10,16 +11,19 @@ import {
   Card,
   type Column,
   Empty,
+  FormDialog,
   Name,
   NamespaceName,
   Page,
   Pagination,
   Table,
+  TextField,
   Time,
+  openDialog,
 } from "@/ui";
 import { addressOf } from "../naming/api";
 import { t as namingTexts } from "../naming/texts";
-import { undrain, useDrains } from "./api";
+import { drain, undrain, useDrains } from "./api";
 import { t } from "./texts";
 
 const keyOf = (row: DrainedInstance) => ({
@@ -49,6 +53,22 @@ function Service({ row }: { row: Row }) {
     <a href={serviceUrl(keyOf(row))}>
       <Name>{row.serviceName}</Name>
     </a>
+  );
+}
+
+function HostDialog({ close }: { close: () => void }) {
+  const [host, setHost] = useState("");
+  const ip = host.trim();
+  return (
+    <FormDialog
+      title={t.drainHost}
+      submitLabel={t.next}
+      submitDisabled={!ip}
+      onSubmit={() => drain([{ ip, port: null }])}
+      onClose={close}
+    >
+      <TextField mono label={t.host} value={host} onChange={setHost} />
+    </FormDialog>
   );
 }
 
@@ -95,8 +115,14 @@ export function DrainsPage({ query }: PageProps) {
         ),
     },
   ];
+  const canDrain = me.namespaces.some(({ namespace }) => me.canWriteIn(namespace, "services"));
+  const start = canDrain && (
+    <Button icon={Unplug} onClick={() => void openDialog((close) => <HostDialog close={close} />)}>
+      {t.drainHost}
+    </Button>
+  );
   return (
-    <Page title={t.title} subtitle={t.subtitle}>
+    <Page title={t.title} subtitle={t.subtitle} actions={start}>
       <Card flush>
         <Async query={drains}>
           {({ hosts = [], instances }) => (

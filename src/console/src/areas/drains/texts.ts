@@ -15,6 +15,9 @@ export const t = defineTexts(
     noneHint: "Start a drain from an instance's menu, or from a client's page.",
     reach: "Clients will no longer receive these instances:",
     force: "Drain anyway",
+    drainHost: "Drain a host",
+    host: "IP address",
+    next: "Continue",
     maintenance: "Host maintenance",
     maintenanceHint: "Takes the whole host, also instances that start later, until you undrain it.",
     beforeStop:
@@ -41,7 +44,8 @@ export const t = defineTexts(
     kinds: {
       subscriber: "Has not acknowledged:",
       poller: "Polls, and cannot be confirmed:",
-      watcher: "DNS, stream and console clients cannot be confirmed:",
+      watcher:
+        "Open in a console (possibly this one), or watched by DNS or a stream, which do not acknowledge:",
       site: "Other sites cannot be confirmed:",
       node: "A node is gone, and its clients have had time to move:",
     },
@@ -60,6 +64,9 @@ export const t = defineTexts(
     noneHint: "可在实例的菜单或客户端详情页发起摘流。",
     reach: "客户端将不再收到以下实例：",
     force: "仍然摘流",
+    drainHost: "主机摘流",
+    host: "IP 地址",
+    next: "继续",
     maintenance: "主机维护",
     maintenanceHint: "摘除整台主机，包括之后启动的实例，直到手动结束。",
     beforeStop: "请随后停止应用。新进程注册后摘流即结束，最迟 90 秒后结束。",
@@ -83,7 +90,7 @@ export const t = defineTexts(
     kinds: {
       subscriber: "尚未确认：",
       poller: "轮询客户端，无法确认：",
-      watcher: "DNS、流式和控制台客户端，无法确认：",
+      watcher: "正被控制台页面（可能就是本页）、DNS 或流式客户端查看，它们不会确认：",
       site: "其他站点，无法确认：",
       node: "节点已离线，其客户端已有足够时间迁移：",
     },
