@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use nacre_node::reactor::scan;
-use nacre_shards::key::ConnKey;
+use nacre_shards::key::{ConfigKey, ConnKey};
 use nacre_shards::message::inspection::Topic;
 use nacre_shards::message::inspection::diagnosis::Watcher;
 use nacre_shards::message::result::CallError;
@@ -32,4 +32,22 @@ pub async fn list(
 pub async fn clients(cx: &Context, conns: Vec<ConnKey>) -> Result<Vec<Client>, CallError> {
     let found = cx.core_query.look_up(&conns, |conns| scan::Identities { conns }).await?;
     Ok(found.into_iter().filter_map(|(_, client)| client).collect())
+}
+
+/// Whether the connection `conn`, whose ID is `id`, has the content that it is served. That may be
+/// a gray release's. Visits the config's listeners on one core.
+pub async fn has_served_content(
+    cx: &Context,
+    conn: ConnKey,
+    id: &str,
+    key: &ConfigKey,
+) -> Result<bool, CallError> {
+    let query = scan::Traces { topic: Topic::Config(key.clone()) };
+    let mut pages = cx.core_query.scan_core(conn.home.0, query);
+    while let Some(trace) = pages.next_page().await? {
+        if let Some(client) = trace.subscribers.iter().find(|it| it.id == id) {
+            return Ok(client.md5 == client.served);
+        }
+    }
+    Ok(false)
 }

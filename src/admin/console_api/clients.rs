@@ -305,7 +305,7 @@ async fn get_local_client(api: &Api, id: &str) -> Result<Option<ClientDetails>, 
         }),
         publishes: collect_usages(&published, rows::publication).await?,
         subscribes: collect_usages(subscribed, |it| rows::service_usage(&it.service, None)).await?,
-        listens: get_listened_configs(api, row.conn).await?,
+        listens: get_listened_configs(api, row.conn, id).await?,
     }))
 }
 
@@ -346,7 +346,11 @@ async fn connectionless_client(id: &str, data: &ClientData) -> Result<ClientDeta
 }
 
 /// The configs that a connection listens to, and whether it has the latest content of each.
-async fn get_listened_configs(api: &Api, conn: ConnKey) -> Result<Vec<ConfigUsage>, CallError> {
+async fn get_listened_configs(
+    api: &Api,
+    conn: ConnKey,
+    id: &str,
+) -> Result<Vec<ConfigUsage>, CallError> {
     let mut all = Vec::new();
     let mut pages = api.core_query.scan_core(conn.home.0, scan::ListenedConfigs { conn });
     while let Some(rows) = pages.next_page().await? {
@@ -362,7 +366,15 @@ async fn get_listened_configs(api: &Api, conn: ConnKey) -> Result<Vec<ConfigUsag
                 exists: Some(api.tables.resolve(name, |_| true).is_some()),
             }
         };
-        all.extend(rows.iter().map(to_usage));
+        for row in &rows {
+            let (key, _) = row;
+            let mut usage = to_usage(row);
+            if api.tables.candidate_configs(key.name()).iter().any(|it| !it.grays.is_empty()) {
+                usage.has_newest =
+                    watchers::has_served_content(control(api), conn, id, key).await?;
+            }
+            all.push(usage);
+        }
         memory::check_memory_for_rows(all.len())?;
     }
     Ok(all)

@@ -11,7 +11,7 @@ export const t = defineTexts(
     restoredCount: (n: number) => `${plural(n, "configuration")} restored.`,
     incomplete: (n: number) => `${plural(n, "configuration")} could not be restored.`,
     mixed:
-      "A policy covers only some of these. The others are restored first; then select the rest again.",
+      "A policy covers only some of these. They stay selected, and the others are restored first.",
   },
   {
     restoreSelected: "批量恢复",
@@ -21,6 +21,6 @@ export const t = defineTexts(
     restored: "已恢复",
     restoredCount: (n) => `已恢复 ${n} 个配置。`,
     incomplete: (n) => `${n} 个配置未能恢复。`,
-    mixed: "只有部分配置需要审批。将先恢复无需审批的配置，其余的请随后再次选择。",
+    mixed: "只有部分配置需要审批。将先恢复无需审批的配置，其余的保持选中。",
   },
 );
