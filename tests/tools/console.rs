@@ -98,6 +98,21 @@ fn console_manages_sites_and_mirrors() {
 }
 
 #[test]
+fn console_shows_who_listens() {
+    run_browser_tests("listeners");
+}
+
+#[test]
+fn console_undoes_changes_and_deletions() {
+    run_browser_tests("undo");
+}
+
+#[test]
+fn console_has_no_untranslated_text() {
+    run_browser_tests("language");
+}
+
+#[test]
 fn console_shows_clients() {
     run_browser_tests("clients");
 }

@@ -44,7 +44,7 @@ module.exports = {
       assert.equal(await read(), 404);
       await open("#/enforcement");
       await see("Clients need no login in: public, any new namespace.");
-      await see("r public:G:config/a");
+      await see("Read G:config/a");
 
       await click("Enforce public");
       await see("Some clients lack a permission, and will be denied.");

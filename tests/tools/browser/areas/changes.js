@@ -90,18 +90,18 @@ async function author({
   await click("Roll out in stages", "checkbox");
   await fill("Stage 2: Total size", "25");
   await checkPage("What the gate cannot detect", "change-propose");
-  await submit("Save draft");
+  await submit("Submit for approval");
   await see("Needs 1 approval");
   assert.deepEqual(await buttons(/Approve|Start rollout|Emergency/), []);
   await click("Edit orders.yaml");
   await write(withPool("20"));
   await shot("change-edit");
-  await click("Save draft");
+  await click("Save change");
   await page.locator(".diff").getByText("pool-size: 20").waitFor();
 
   async function addToDraft() {
     await page.getByLabel("Add to").selectOption("1");
-    await submit("Save draft");
+    await submit("Submit for approval");
   }
   await open(`#/ns/prod/configs/${groupName}/legacy.yaml`);
   for (const name of ["More actions", "Delete", "Propose change"]) await click(name);
@@ -280,7 +280,7 @@ async function bypass({
   await dialog.getByText("1 line added").waitFor();
   assert.doesNotMatch(await dialog.textContent(), /s3cret/);
   await shot("change-merge");
-  await submit("Save draft");
+  await submit("Save change");
   await see("Edit comment and plan");
   await click("More actions");
   await click("Emergency publish");

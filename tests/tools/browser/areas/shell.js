@@ -24,6 +24,7 @@ const webhookJourney = (locale, failing, unmatched) => ({
     await open("#/");
     await see(failing);
     await see(unmatched);
+    if (locale === "zh-CN") await page.getByText("原始信息").click();
     await see("webhook 1 has failed to deliver to 127.0.0.1:0");
     assert.doesNotMatch(await page.locator("main").innerText(), /hidden-token/);
     await shot(`webhooks-${locale}`, { all: false });

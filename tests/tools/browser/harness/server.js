@@ -241,11 +241,11 @@ class Server {
     return application.start();
   }
 
-  /** Connects a gRPC client to the first node. */
-  async client(options = {}) {
+  /** Connects a gRPC client to the node with the index `node`. */
+  async client({ node = 0, ...options } = {}) {
     const client = new Client({ token: this.token, ...options });
     this.clients.push(client);
-    await client.connect(this.nodes[0].host, PORT + 1000);
+    await client.connect(this.nodes[node].host, PORT + 1000);
     return client;
   }
 }
