@@ -1,4 +1,6 @@
-import type { Route } from "@/lib/router";
-import { LocksPage } from "./LocksPage";
+import type { PageProps, Route } from "@/lib/router";
+import { lazy } from "@/ui";
+
+const LocksPage = lazy<PageProps>(() => import("./LocksPage").then((module) => module.LocksPage));
 
 export const routes: Route[] = [{ path: "locks", page: LocksPage, section: "locks" }];

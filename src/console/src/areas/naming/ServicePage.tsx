@@ -24,7 +24,7 @@ import {
   listInstances,
   waitForChange,
 } from "./api";
-import { Dependencies } from "./graph/Dependencies";
+import { Dependencies } from "./graph";
 import { InstancesTab, useInstanceFilter } from "./InstancesTab";
 import { deleteService, editService } from "./serviceActions";
 import { SettingsTab } from "./SettingsTab";

@@ -1,5 +1,5 @@
 import type { Route } from "@/lib/router";
-import { DependenciesPage } from "./graph/DependenciesPage";
+import { DependenciesPage } from "./graph";
 import { ServicePage } from "./ServicePage";
 import { ServicesPage } from "./ServicesPage";
 import "./naming.css";
