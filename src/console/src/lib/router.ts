@@ -5,6 +5,7 @@ import { Store } from "./store";
 
 export type Section =
   | "overview"
+  | "timeline"
   | "services"
   | "dependencies"
   | "drains"

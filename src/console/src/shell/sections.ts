@@ -1,6 +1,7 @@
 import Trash from "~icons/trash";
 import Bot from "~icons/bot";
 import Boxes from "~icons/boxes";
+import ChartGantt from "~icons/chart-no-axes-gantt";
 import FileCog from "~icons/file-cog";
 import Eye from "~icons/eye";
 import Gauge from "~icons/gauge";
@@ -36,6 +37,7 @@ interface SectionInfo {
 
 export const SECTIONS: Record<Section, SectionInfo> = {
   overview: { icon: LayoutDashboard, url: "#/" },
+  timeline: { icon: ChartGantt, url: "#/timeline" },
   services: { icon: Boxes, module: "services" },
   dependencies: { icon: Waypoints, module: "services" },
   drains: { icon: Unplug, url: "#/drains", module: "services" },
@@ -61,7 +63,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
-  { title: "", sections: ["overview", "clients", "problems"] },
+  { title: "", sections: ["overview", "timeline", "clients", "problems"] },
   {
     title: t.configuration,
     sections: ["configs", "keys", "changes", "policies", "compare", "deleted"],

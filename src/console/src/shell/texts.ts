@@ -6,6 +6,7 @@ export const t = defineTexts(
     menu: "Menu",
     sections: {
       overview: "Overview",
+      timeline: "Timeline",
       services: "Services",
       dependencies: "Dependencies",
       drains: "Drains",
@@ -101,6 +102,7 @@ export const t = defineTexts(
     menu: "菜单",
     sections: {
       overview: "概览",
+      timeline: "时间线",
       services: "服务列表",
       dependencies: "服务依赖",
       drains: "摘流",

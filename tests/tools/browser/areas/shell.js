@@ -216,7 +216,7 @@ module.exports = {
       await open(`#/ns/${namespace}/configs`);
       const links = await page.getByRole("navigation", { name: "主导航" }).getByRole("link").all();
       const listed = await Promise.all(links.map((link) => link.getAttribute("href")));
-      assert.equal(listed.length, 21);
+      assert.equal(listed.length, 23);
       const config = `#/ns/${namespace}/configs/DEFAULT_GROUP/app.yaml`;
       const service = `#/ns/${namespace}/services/DEFAULT_GROUP/${encodeURIComponent(DUBBO)}`;
       const details = [

@@ -1,0 +1,26 @@
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { Alert, Card, Empty } from "@/ui";
+import { t } from "./texts";
+
+/** Renders its content only while it is open, so that a closed one loads nothing. */
+export function Disclosure({ label, children }: { label: string; children: ComponentChildren }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details class="timeline-disclosure" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{label}</summary>
+      {isOpen && children}
+    </details>
+  );
+}
+
+export function MissingNodes({ nodes }: { nodes: string[] }) {
+  if (nodes.length === 0) return null;
+  return <Alert tone="warning">{t.missingNodes([...new Set(nodes)].join(", "))}</Alert>;
+}
+
+export const TimelineDisabled = () => (
+  <Card flush>
+    <Empty title={t.disabled}>{t.disabledHint}</Empty>
+  </Card>
+);
