@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { OutageBanner } from "@/areas/timeline/outages/OutageBanner";
 import { loadAlerts } from "@/lib/alerts";
 import { unreachableSince } from "@/lib/api";
 import { toError } from "@/lib/errors";
@@ -106,6 +107,7 @@ function Console({ me }: { me: Me }) {
           onNamespace={selectNamespace}
           onMenu={() => setMenuOpen(!menuOpen)}
         />
+        <OutageBanner namespace={namespace} />
         <Banners namespace={match?.params.namespace} section={section} />
         <main ref={main} tabIndex={-1} data-url={match ? hash : undefined}>
           {match && (

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import ChartGantt from "~icons/chart-no-axes-gantt";
 import Plug from "~icons/plug";
 import Scale from "~icons/scale";
 import Server from "~icons/server";
@@ -20,6 +21,7 @@ import {
   Toolbar,
 } from "@/ui";
 import { drain, undrain, useDrains } from "../drains/api";
+import { timelineUrl } from "../timeline/urls";
 import { addressOf, type Instance, instanceKey, type InstancePage } from "./api";
 import {
   disable,
@@ -104,6 +106,11 @@ function RowActions({
           clientId
             ? { label: t.viewClient, icon: Plug, onSelect: () => navigate(clientUrl(clientId)) }
             : null,
+          {
+            label: t.hostEvents,
+            icon: ChartGantt,
+            onSelect: () => navigate(timelineUrl({ address: instance.ip })),
+          },
         ]}
       />
     </>

@@ -3,7 +3,7 @@ import Pencil from "~icons/pencil";
 import Stethoscope from "~icons/stethoscope";
 import Trash from "~icons/trash";
 import { ApiError } from "@/lib/api";
-import { formatNumber } from "@/lib/format";
+import { formatNumber, formatTime } from "@/lib/format";
 import { useQuery, useWatch } from "@/lib/query";
 import { listUrl, type PageProps, type ResourceKey, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -16,6 +16,10 @@ import { ServiceSourcesTab } from "../sharing/Sources";
 import { getServiceSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
+import { ServiceTimeline } from "../timeline";
+import { DownBadge } from "../timeline/outages/DownBadge";
+import { useOutages } from "../timeline/outages/store";
+import { t as outageTexts } from "../timeline/outages/texts";
 import {
   type Counts,
   type Delivery,
@@ -32,7 +36,14 @@ import { isProtected, PartialBadge, ServiceStatus, statusOf, UnreachableNodes } 
 import { SubscribersTab } from "./SubscribersTab";
 import { t } from "./texts";
 
-const TABS = ["instances", "sources", "subscribers", "dependencies", "settings"] as const;
+const TABS = [
+  "instances",
+  "timeline",
+  "sources",
+  "subscribers",
+  "dependencies",
+  "settings",
+] as const;
 
 function useService(key: ResourceKey, instanceQuery: URLSearchParams) {
   const filter = useInstanceFilter(instanceQuery);
@@ -67,10 +78,12 @@ function Summary({
   counts,
   delivery,
   threshold,
+  isDown,
 }: {
   counts: Counts;
   delivery: Delivery;
   threshold: number;
+  isDown: boolean;
 }) {
   const unhealthy = counts.all - counts.healthy;
   const behind = delivery.clients - delivery.haveNewest;
@@ -85,7 +98,7 @@ function Summary({
           </>
         }
         hint={t.availableHint}
-        tone={statusOf(counts).tone === "danger" ? "danger" : undefined}
+        tone={isDown || statusOf(counts).tone === "danger" ? "danger" : undefined}
       />
       <Stat
         label={t.unhealthy}
@@ -122,10 +135,13 @@ export function ServicePage({ namespace, params, query }: PageProps) {
   const sourcesTab = sources?.link && (
     <ServiceSourcesTab name={key.name} sources={sources} query={query} />
   );
+  const outage = useOutages().of(key);
+  const timeline = <ServiceTimeline service={key} query={query} />;
+  const list = listUrl(namespace, "services");
   const crumbs = [
-    { label: t.services, href: listUrl(namespace, "services") },
     { label: me.namespaceTitle(namespace) },
-    { label: key.group },
+    { label: t.services, href: list },
+    { label: key.group, href: `${list}?${new URLSearchParams({ group: key.group })}` },
   ];
   const explain = (
     <Button icon={Stethoscope} href={explainUrl("naming", key)}>
@@ -133,20 +149,39 @@ export function ServicePage({ namespace, params, query }: PageProps) {
     </Button>
   );
   const isShared = Boolean(sources?.dependentCount);
-  if (sourcesTab && error instanceof ApiError && error.isNotFound)
+  const isMissing = error instanceof ApiError && error.isNotFound;
+  if (sourcesTab && isMissing)
     return (
       <Page
         title={key.name}
         crumbs={crumbs}
-        badges={<SharingBadges sources={sources} />}
+        badges={
+          <>
+            <DownBadge service={key} />
+            <SharingBadges sources={sources} />
+          </>
+        }
         actions={explain}
       >
         <Alert>{sharingTexts.onlyLinked}</Alert>
         {sourcesTab}
+        {(outage || tab === "timeline") && timeline}
       </Page>
     );
+  if (isMissing)
+    return (
+      <Page title={key.name} crumbs={crumbs} badges={<DownBadge service={key} />} actions={explain}>
+        {outage ? (
+          <Alert tone="danger" title={outageTexts.since(formatTime(outage.since))} />
+        ) : (
+          <Alert title={outageTexts.notRegistered}>{outageTexts.notRegisteredHint}</Alert>
+        )}
+        {timeline}
+      </Page>
+    );
+  const tabLabels = { ...t, sources: sharingTexts.sources, timeline: outageTexts.timeline };
   const tabItem = (id: (typeof TABS)[number], count?: number) => ({
-    label: id === "sources" ? sharingTexts.sources : t[id],
+    label: tabLabels[id],
     count,
     active: id === tab,
     href: serviceUrl(key) + (id === "instances" ? "" : `?tab=${id}`),
@@ -158,7 +193,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
       badges={
         data && (
           <>
-            <ServiceStatus counts={data.instances.counts} />
+            <ServiceStatus service={key} counts={data.instances.counts} />
             <PartialBadge nodes={[...data.instances.silent, ...data.delivery.silent]} />
             {!data.service.ephemeral && <Badge>{t.persistent}</Badge>}
             <SharingBadges sources={sources} />
@@ -189,11 +224,13 @@ export function ServicePage({ namespace, params, query }: PageProps) {
               counts={instances.counts}
               delivery={delivery}
               threshold={service.protectThreshold}
+              isDown={outage !== undefined && instances.counts.available === 0}
             />
             <Tabs
               label={t.service}
               items={[
                 tabItem("instances", instances.counts.all),
+                tabItem("timeline"),
                 Boolean(sourcesTab) && tabItem("sources"),
                 // The total omits those that subscribe through links.
                 tabItem("subscribers", isShared ? undefined : delivery.total),
@@ -212,6 +249,9 @@ export function ServicePage({ namespace, params, query }: PageProps) {
                 canWrite={canWrite}
               />
             )}
+            {(tab === "timeline" ||
+              (tab === "instances" && outage && instances.counts.all === 0)) &&
+              timeline}
             {tab === "sources" && sourcesTab}
             {tab === "subscribers" && (delivery.total > 0 || !isShared) && (
               <SubscribersTab service={key} delivery={delivery} query={query} />

@@ -1,10 +1,11 @@
+import { useEffect } from "preact/hooks";
 import Pencil from "~icons/pencil";
 import Plus from "~icons/plus";
 import Server from "~icons/server";
 import Trash from "~icons/trash";
 import Workflow from "~icons/workflow";
 import { formatNumber } from "@/lib/format";
-import { useQuery } from "@/lib/query";
+import { pausedSince, useQuery } from "@/lib/query";
 import { navigate, type PageProps, serviceUrl, setQuery, usePaging } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
@@ -27,6 +28,7 @@ import {
 import { problemsUrl, useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
 import { LinkedPreview } from "../sharing/LinkedPage";
+import { useOutages, useWithoutOutages } from "../timeline/outages/store";
 import { countsOf, listServices, type ServiceSummary } from "./api";
 import { createService, deleteService, editService } from "./serviceActions";
 import { ServiceStatus } from "./status";
@@ -52,13 +54,15 @@ function Availability({ service }: { service: ServiceSummary }) {
   );
 }
 
-/** A service that has only subscribers needs attention too, but is not in the list. */
+/** A service that never had a provider needs attention too, but is not in the list. */
 function NamespaceProblems(filter: { namespaceId: string }) {
-  return <ProblemsPreview query={useProblems(filter)} href={problemsUrl(filter)} />;
+  const problems = useWithoutOutages(useProblems(filter));
+  return <ProblemsPreview query={problems} href={problemsUrl(filter)} />;
 }
 
 export function ServicesPage({ namespace, query }: PageProps) {
   const me = useMe();
+  const outages = useOutages();
   const { page, pageSize } = usePaging(query);
   const [name, group] = [query.get("name") ?? "", query.get("group") ?? ""];
   const [unhealthy, hideEmpty] = [query.has("unhealthy"), query.has("hideEmpty")];
@@ -79,6 +83,10 @@ export function ServicesPage({ namespace, query }: PageProps) {
     [namespace, name, group, unhealthy, hideEmpty, page, pageSize],
     { live: true },
   );
+  const { reload } = services;
+  useEffect(() => {
+    if (outages.rows.length > 0 && pausedSince.get() === null) reload();
+  }, [outages, reload]);
   const filter = (changes: Parameters<typeof setQuery>[0]) =>
     setQuery({ ...changes, page: null }, { replace: true });
   const keyOf = (service: ServiceSummary) => ({
@@ -100,8 +108,8 @@ export function ServicesPage({ namespace, query }: PageProps) {
     { header: common.group, width: "18%", cell: (service) => <Name>{service.groupName}</Name> },
     {
       header: common.status,
-      width: "140px",
-      cell: (service) => <ServiceStatus counts={countsOf(service)} />,
+      width: "190px",
+      cell: (service) => <ServiceStatus service={keyOf(service)} counts={countsOf(service)} />,
     },
     {
       header: t.availableInstances,
@@ -184,6 +192,9 @@ export function ServicesPage({ namespace, query }: PageProps) {
                 columns={columns}
                 rows={pageItems}
                 rowKey={(service) => `${service.groupName}@@${service.name}`}
+                rowClass={(service) =>
+                  service.availableInstanceCount === 0 && outages.of(keyOf(service)) && "outage-row"
+                }
                 empty={empty}
               />
               <Pagination total={totalCount} query={query} />

@@ -5,6 +5,7 @@ import type * as messages from "@/lib/messages";
 import { WATCH_TIMEOUT_MS } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { currentUser } from "@/lib/session";
+import { hasOutages } from "../timeline/outages/store";
 
 export type Metadata = Record<string, string>;
 
@@ -91,9 +92,10 @@ export const addressOf = ({ ip, port }: { ip: string; port: number }) =>
 
 export const instanceKey = (instance: Instance) => `${addressOf(instance)} ${instance.clusterName}`;
 
+/** Nacos' list is cheaper, but needs the whole namespace, and drops services that are down. */
 export const listServices = (namespace: string, query: Values, signal: AbortSignal) =>
   api.get<Paged<ServiceSummary>>(
-    currentUser.get()?.readsPartly(namespace, "services")
+    currentUser.get()?.readsPartly(namespace, "services") || hasOutages(namespace)
       ? "console/nacre/services"
       : `${SERVICE_PATH}/list`,
     { namespaceId: namespace, ignoreCase: true, ...query },

@@ -1,5 +1,8 @@
 import { formatDuration } from "@/lib/format";
+import type { ResourceKey } from "@/lib/router";
 import { Alert, Badge, type Tone } from "@/ui";
+import { DownBadge } from "../timeline/outages/DownBadge";
+import { useOutages } from "../timeline/outages/store";
 import type { Counts, Instance } from "./api";
 import { t } from "./texts";
 
@@ -16,12 +19,18 @@ export function statusOf({ all, healthy, disabled, available }: Counts): {
   return { tone: "success", label: t.healthy };
 }
 
-export function ServiceStatus({ counts }: { counts: Counts }) {
+export function ServiceStatus({ service, counts }: { service: ResourceKey; counts: Counts }) {
   const { tone, label } = statusOf(counts);
+  const isDown = useOutages().of(service) !== undefined && counts.available === 0;
   return (
-    <Badge dot tone={tone}>
-      {label}
-    </Badge>
+    <span class="naming-status">
+      {isDown && <DownBadge service={service} />}
+      {(!isDown || counts.all > 0) && (
+        <Badge dot tone={tone}>
+          {label}
+        </Badge>
+      )}
+    </span>
   );
 }
 

@@ -1,14 +1,20 @@
+import { useState } from "preact/hooks";
 import CircleCheck from "~icons/circle-check";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Badge, Card, Empty, Name, Table } from "@/ui";
+import { Alert, Badge, Button, Card, Empty, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
+import { DownBadge } from "../timeline/outages/DownBadge";
+import { t as outageTexts } from "../timeline/outages/texts";
+import { serviceTimelineUrl } from "../timeline/urls";
+import { type AttentionRow, useAttentionRows } from "./attentionRows";
 import type { Overview, Trouble } from "./data";
 import { t } from "./texts";
 
 const SHOWN = 8;
+const MORE = 100;
 
 function TroubleBadge({ trouble, healthy, instances }: Trouble) {
   const counted = instances === 0 ? t.noProviders : t.healthy(healthy, instances);
@@ -25,25 +31,44 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
   );
 }
 
+function Service({ service, outage }: AttentionRow) {
+  const me = useMe();
+  const others = (outage?.services.length ?? 1) - 1;
+  const details = [
+    outage && me.namespaceName(service.namespace),
+    service.group,
+    outage?.subscribers.length && t.affected(outage.subscribers.join(", ")),
+  ];
+  return (
+    <>
+      <a href={outage ? serviceTimelineUrl(service) : serviceUrl(service)}>
+        <Name>{service.name}</Name>
+      </a>{" "}
+      {others > 0 && <span class="muted">{outageTexts.otherServices(others)}</span>}
+      <div class="muted small">{details.filter(Boolean).join(" · ")}</div>
+    </>
+  );
+}
+
 export function Attention({
-  data: { troubles, nodes },
+  data,
   namespace,
   isHealthy,
   hasProblems,
 }: {
-  data: Overview;
+  data?: Overview;
   namespace: string;
   isHealthy: boolean;
   hasProblems: boolean;
 }) {
   const me = useMe();
-  const down = nodes?.filter((node) => !node.isUp) ?? [];
-  const { count = 0, rows = [], silent = [], elsewhere = {} } = troubles ?? {};
+  const down = data?.nodes?.filter((node) => !node.isUp) ?? [];
+  const silent = data?.troubles?.silent ?? [];
+  const { outages, others, otherCount, elsewhere } = useAttentionRows(namespace, data?.troubles);
+  const [outagesShown, setOutagesShown] = useState(SHOWN);
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
   const isListed = (id: string) => me.namespaces.some((each) => each.namespace === id);
-  const url = (row: Trouble) =>
-    serviceUrl({ namespace, group: row.groupName, name: row.serviceName });
-  const total = count + down.length;
+  const total = outages.length + otherCount + down.length;
   const title = (
     <>
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
@@ -58,7 +83,11 @@ export function Attention({
     <Card
       flush
       title={title}
-      actions={count > SHOWN && <a href={unhealthyUrl(namespace)}>{t.viewAll}</a>}
+      actions={
+        otherCount > Math.min(others.length, SHOWN) && (
+          <a href={unhealthyUrl(namespace)}>{t.viewAll}</a>
+        )
+      }
     >
       {down.map(({ address }) => (
         <Alert key={address} tone="danger">
@@ -68,30 +97,31 @@ export function Attention({
       {silent.length > 0 && <Alert tone="warning">{t.silentNodes(silent.join(", "))}</Alert>}
       <Table
         label={t.needsAttention}
-        rows={rows.slice(0, SHOWN)}
-        rowKey={url}
+        rows={[...outages.slice(0, outagesShown), ...others.slice(0, SHOWN)]}
+        rowKey={(row) => serviceUrl(row.service)}
+        rowClass={(row) => row.outage && "outage-row"}
         empty={<>{allWell}</>}
         columns={[
+          { header: t.service, kind: "name", cell: (row) => <Service {...row} /> },
           {
-            header: t.service,
-            kind: "name",
-            cell: (row) => (
-              <>
-                <a href={url(row)}>
-                  <Name>{row.serviceName}</Name>
-                </a>
-                <div class="muted small">{row.groupName}</div>
-              </>
-            ),
+            header: common.status,
+            cell: ({ service, trouble }) =>
+              trouble ? <TroubleBadge {...trouble} /> : <DownBadge service={service} />,
           },
-          { header: common.status, cell: (row) => <TroubleBadge {...row} /> },
           { header: t.subscribers, kind: "number", cell: (row) => formatNumber(row.subscribers) },
         ]}
       />
-      {Object.keys(elsewhere).length > 0 && (
+      {outages.length > outagesShown && (
+        <div class="overview-elsewhere">
+          <Button small onClick={() => setOutagesShown(outagesShown + MORE)}>
+            {t.moreOutages(outages.length - outagesShown)}
+          </Button>
+        </div>
+      )}
+      {elsewhere.length > 0 && (
         <div class="overview-elsewhere row">
           <span class="muted">{t.elsewhere}</span>
-          {Object.entries(elsewhere).map(([id, number]) => (
+          {elsewhere.map(([id, number]) => (
             <a key={id} href={isListed(id) ? unhealthyUrl(id) : problemsUrl({ namespaceId: id })}>
               {me.isMissingNamespace(id) ? common.missingNamespace(id) : me.namespaceName(id)} (
               {formatNumber(number)})

@@ -12,6 +12,7 @@ import { FindingText } from "../reasons/onDemand";
 import { WaitingChanges } from "../changes/WaitingChanges";
 import { useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
+import { useOutages, useWithoutOutages } from "../timeline/outages/store";
 import { Attention } from "./Attention";
 import { Charts } from "./Charts";
 import { type Overview, loadOverview } from "./data";
@@ -102,33 +103,38 @@ export function OverviewPage({ namespace }: PageProps) {
     live: true,
   });
   // Of all namespaces: a client that uses the wrong one is not in the selected one.
-  const problems = useProblems();
+  const problems = useWithoutOutages(useProblems());
+  const hasOutages = useOutages().rows.length > 0;
   const health = useQuery(
     (signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }),
     [],
     { live: true },
   );
   const hasWarnings = health.data?.findings.some(isWebhookWarning) ?? false;
+  const attention = (
+    <Attention
+      data={query.data}
+      namespace={namespace}
+      isHealthy={!health.error && health.data?.verdict === "yes"}
+      hasProblems={Boolean(problems.data?.total) || hasWarnings}
+    />
+  );
   return (
     <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
+      {hasOutages && attention}
       <Findings query={health} />
       <ProblemsPreview query={problems} href="#/problems" />
       <Async query={query}>
         {(data) => (
           <>
             <Summary data={data} namespace={namespace} />
-            {data.services === 0 && data.configs === 0 && <GettingStarted namespace={namespace} />}
+            {!hasOutages && data.services === 0 && data.configs === 0 && (
+              <GettingStarted namespace={namespace} />
+            )}
             {me.isEnabled("configs") && <WaitingChanges />}
             <Charts />
             <div class="overview-lists">
-              {(data.troubles || data.nodes) && (
-                <Attention
-                  data={data}
-                  namespace={namespace}
-                  isHealthy={!health.error && health.data?.verdict === "yes"}
-                  hasProblems={Boolean(problems.data?.total) || hasWarnings}
-                />
-              )}
+              {!hasOutages && (data.troubles || data.nodes) && attention}
               {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
             </div>
           </>

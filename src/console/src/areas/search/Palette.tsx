@@ -7,12 +7,13 @@ import Plug from "~icons/plug";
 import Search from "~icons/search";
 import TextSearch from "~icons/text-search";
 import { useQuery } from "@/lib/query";
-import { navigate } from "@/lib/router";
+import { type ResourceKey, navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
+import { DownBadge } from "../timeline/outages/DownBadge";
 import { type Hit, clientsUrl, find, findUrl, hostOf, rankedHits } from "./find";
 import { t } from "./texts";
 import "./search.css";
@@ -25,6 +26,7 @@ interface Option {
   url: string;
   icon: Icon;
   name: string;
+  service?: ResourceKey;
   detail?: string;
 }
 
@@ -55,6 +57,7 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
     url: hit.url,
     icon: hit.kind === "config" ? FileCog : Boxes,
     name: hit.name,
+    service: hit.kind === "service" ? hit : undefined,
     detail: `${t[hit.kind]} · ${me.namespaceName(hit.namespace)} · ${hit.group}`,
   }));
   if (hits.length > SHOWN)
@@ -130,7 +133,8 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
           >
             <option.icon size={16} />
             <span class="grow">
-              <Name>{option.name}</Name> <span class="muted small">{option.detail}</span>
+              <Name>{option.name}</Name> <span class="muted small">{option.detail}</span>{" "}
+              {option.service && <DownBadge service={option.service} />}
             </span>
           </a>
         ))}

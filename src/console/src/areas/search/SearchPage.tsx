@@ -25,6 +25,7 @@ import {
 } from "@/ui";
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
+import { DownBadge } from "../timeline/outages/DownBadge";
 import { Excerpt } from "./Excerpt";
 import { type Found, clientsUrl, configHit, find, findUrl, hostOf, rankedHits } from "./find";
 import { t } from "./texts";
@@ -50,7 +51,7 @@ function NameResults({ text }: { text: string }) {
                 kind: "name",
                 cell: (hit) => (
                   <a href={hit.url}>
-                    <Name>{hit.name}</Name>
+                    <Name>{hit.name}</Name> {hit.kind === "service" && <DownBadge service={hit} />}
                   </a>
                 ),
               },

@@ -2,6 +2,9 @@ import Server from "~icons/server";
 import { useQuery } from "@/lib/query";
 import { listUrl, type PageProps, type ResourceKey, serviceUrl, setQuery } from "@/lib/router";
 import { Async, Card, Empty, Name, NoResults, Page, SearchField, Toolbar } from "@/ui";
+import { formatSpan, serverNow } from "../../timeline/clock";
+import { useOutages } from "../../timeline/outages/store";
+import { t as outageTexts } from "../../timeline/outages/texts";
 import { countsOf, listServices } from "../api";
 import { statusOf } from "../status";
 import { t } from "../texts";
@@ -11,6 +14,7 @@ import { shortName } from "./Diagram";
 const LISTED_SERVICES = 50;
 
 export function DependenciesPage({ namespace, query }: PageProps) {
+  const outages = useOutages();
   const filter = query.get("name") ?? "";
   const services = useQuery(
     (signal) =>
@@ -49,7 +53,13 @@ export function DependenciesPage({ namespace, query }: PageProps) {
                 <nav class="graph-picker" aria-label={t.services}>
                   {pageItems.map((service) => {
                     const key = { namespace, group: service.groupName, name: service.name };
-                    const status = statusOf(countsOf(service));
+                    const outage = outages.of(key);
+                    const status = outage
+                      ? {
+                          tone: "danger",
+                          label: outageTexts.downFor(formatSpan(serverNow() - outage.since)),
+                        }
+                      : statusOf(countsOf(service));
                     return (
                       <a
                         key={urlOf(key)}

@@ -4,6 +4,9 @@ import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { clientUrl, type ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
+import { formatSpan, useNow } from "../../timeline/clock";
+import { useOutages } from "../../timeline/outages/store";
+import { t as outageTexts } from "../../timeline/outages/texts";
 import { t } from "../texts";
 import type { Graph, Neighbour } from "./model";
 
@@ -28,7 +31,7 @@ interface Node {
   title: string;
   detail?: string;
   href?: string;
-  kind: "service" | "client" | "center" | "note";
+  kind: "service" | "client" | "center" | "note" | "down";
 }
 
 interface Layout {
@@ -164,6 +167,13 @@ export function Diagram({
   const { element, width } = useWidth();
   const place = ({ namespace, group }: ResourceKey) =>
     namespace === service.namespace ? group : `${me.namespaceName(namespace)} / ${group}`;
+  const outages = useOutages();
+  const now = useNow();
+  function ifDown(key?: ResourceKey): Partial<Node> {
+    const outage = key && outages.of(key);
+    if (!outage) return {};
+    return { kind: "down", detail: outageTexts.downFor(formatSpan(now - outage.since)) };
+  }
   function nodesOf(neighbours: Neighbour[], none: string): Node[] {
     if (neighbours.length === 0) return [{ title: none, kind: "note" }];
     const shown = neighbours.length > MAX_NODES ? neighbours.slice(0, MAX_NODES - 1) : neighbours;
@@ -172,6 +182,7 @@ export function Diagram({
       detail: `${t.clientCount(each.clientIds.length)} · ${each.service ? place(each.service) : t.notRegistered}`,
       href: neighbourUrl(each, urlOf),
       kind: each.service ? "service" : "client",
+      ...ifDown(each.service),
     }));
     const rest = neighbours.length - shown.length;
     return rest > 0 ? [...nodes, { title: t.moreBelow(rest), kind: "note" }] : nodes;
@@ -236,6 +247,7 @@ export function Diagram({
               title: service.name,
               detail: t.instanceCount(graph.instances.total),
               kind: "center",
+              ...ifDown(service),
             }}
             box={layout.center}
           />
