@@ -41,6 +41,8 @@ import { t as diagnosisTexts } from "../diagnosis/texts";
 import { drain } from "../drains/api";
 import { addressOf } from "../naming/api";
 import { t as namingTexts } from "../naming/texts";
+import { AddressEvents } from "../timeline";
+import { DownBadge } from "../timeline/outages/DownBadge";
 import { type Client, getClient, type ServiceRef, setClientEnabled } from "./api";
 import { ClientStatus } from "./ClientsPage";
 import { t } from "./texts";
@@ -128,10 +130,13 @@ function Resources({ client, query }: { client: Client; query: URLSearchParams }
     {
       header: tab === "configs" ? "Data ID" : t.service,
       kind: "name",
-      cell: ({ name, href }) => (
-        <a href={href}>
-          <Name>{name}</Name>
-        </a>
+      cell: (row) => (
+        <>
+          <a href={row.href}>
+            <Name>{row.name}</Name>
+          </a>{" "}
+          {tab !== "configs" && <DownBadge service={row} />}
+        </>
       ),
     },
     { header: common.group, cell: ({ group }) => group },
@@ -246,6 +251,9 @@ export function ClientPage({ params, query }: PageProps) {
             </>
           )}
         </Async>
+      )}
+      {!loaded.loading && (
+        <AddressEvents address={data?.publishes[0]?.ip ?? data?.ip ?? id.split("_")[1]} />
       )}
     </Page>
   );

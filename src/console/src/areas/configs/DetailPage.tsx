@@ -37,6 +37,7 @@ import { ConfigSourcesCard } from "../sharing/Sources";
 import { getConfigSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
+import { ConfigEvents } from "../timeline";
 import { confirmDelete } from "./DeleteDialog";
 import { GrayReleases, unreachedNames } from "./GrayReleases";
 import { DeliveryBadge, Listeners } from "./Listeners";
@@ -323,6 +324,7 @@ export function DetailPage(props: PageProps) {
               delivery={delivery}
               exists={Boolean(config || sources?.content) || grays.length > 0}
             />
+            <ConfigEvents config={key} />
           </>
         )}
       </Async>
