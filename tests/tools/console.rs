@@ -88,6 +88,11 @@ fn console_manages_services() {
 }
 
 #[test]
+fn console_shows_the_timeline_and_outages() {
+    run_browser_tests("timeline");
+}
+
+#[test]
 fn console_manages_sharing() {
     run_browser_tests("sharing");
 }

@@ -1,0 +1,283 @@
+// The timeline, and services that are down.
+
+const assert = require("node:assert/strict");
+
+const NAMESPACE = "prod";
+const SERVICES = `#/ns/${NAMESPACE}/services`;
+const ORDERS = `${SERVICES}/DEFAULT_GROUP/orders`;
+
+const rows = (page, hasText) => page.locator(".timeline-table tbody tr", { hasText });
+const queryOf = (page) => new URLSearchParams(new URL(page.url()).hash.split("?")[1]);
+
+const publish = (server, dataId, content, tenant = NAMESPACE) =>
+  server.publish({ tenant, dataId, content });
+
+async function startProvider(server, ip, names = ["orders"]) {
+  const client = await server.client({ namespace: NAMESPACE, app: names[0], ip });
+  for (const name of names) await client.register(name, { ip });
+  return client;
+}
+
+/** Waits until the server has stored `count` events that match. */
+const stored = ({ server, until }, filter, count = 1) =>
+  until(async () => {
+    const page = await server.json("GET", "v3/console/nacre/timeline", filter);
+    return page.rows.length >= count;
+  });
+
+async function logInAsReader({ server, logIn }) {
+  await server.addNamespace(NAMESPACE, "Production");
+  await server.addUser("oncall", { [NAMESPACE]: "r" });
+  await logIn("oncall");
+}
+
+/** Two providers with two subscribers get a new config. Returns the function that kills them. */
+async function prepareOutage(tab, names = ["orders"]) {
+  const { server, until } = tab;
+  await logInAsReader(tab);
+  await publish(server, "redis.yml", "port: 6379");
+
+  const providers = [];
+  for (const ip of ["127.0.0.11", "127.0.0.12"]) {
+    providers.push(await startProvider(server, ip, names));
+    await providers.at(-1).listen("redis.yml");
+  }
+  for (const app of ["cart", "gateway"]) {
+    const consumer = await server.client({ namespace: NAMESPACE, app });
+    for (const name of names) await consumer.subscribe(name);
+  }
+  await stored(tab, { kind: "instance-registered", address: "127.0.0.12" });
+
+  await publish(server, "redis.yml", "port: 6397");
+  await until(() => providers.every(({ contents }) => contents["redis.yml"] === "port: 6397"));
+  await publish(server, "unrelated.yml", "a: 1");
+  await stored(tab, { dataId: "unrelated.yml" });
+  return () => providers.forEach((provider) => provider.close());
+}
+
+async function checkPage({ shot, settled, checkAccessibility, checkPhone }, name) {
+  await settled();
+  await shot(name);
+  await checkAccessibility();
+  await checkPhone();
+}
+
+module.exports = {
+  "a reader follows an outage from any page to the change before it": {
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      const kill = await prepareOutage(tab);
+      const banner = page.getByRole("region", { name: "Current outages" });
+
+      await open(`#/ns/${NAMESPACE}/configs`);
+      const pointedAt = page.getByRole("link", { name: "redis.yml", exact: true });
+      await pointedAt.hover();
+      const { y } = await pointedAt.boundingBox();
+      kill();
+      await banner.getByText(/Production \/ orders for \d/).waitFor();
+      assert.equal((await pointedAt.boundingBox()).y, y);
+
+      await click("Investigate", "link");
+      await page.locator(".page-header").getByText("Down for").waitFor();
+      const sequence = page.locator(".timeline-sequence");
+      const order = /redis\.yml +· by nacos.*connection closed.*cart, gateway/;
+      await sequence.filter({ hasText: order }).waitFor();
+      assert.doesNotMatch(await sequence.innerText(), /unrelated/);
+      await see("It does not prove a cause.");
+      await page.locator(".timechart-outage").first().waitFor();
+      await page.locator(".timechart-mark").first().waitFor();
+      await checkPage(tab, "outage");
+
+      await publish(server, "redis.yml", "port: 6380");
+      await sequence.getByRole("button", { name: "View diff" }).last().click();
+      await page.locator("main", { hasText: /6379.*6397/ }).waitFor();
+      assert.doesNotMatch(await page.locator("main").innerText(), /port: 6380/);
+
+      await open(`#/ns/${NAMESPACE}/configs/DEFAULT_GROUP/redis.yml`);
+      await page.locator(".timeline-list li", { hasText: "2 listeners" }).waitFor();
+      await click("Open in the timeline", "link");
+      await rows(page, "redis.yml").nth(2).waitFor();
+      assert.equal(await rows(page).count(), 3);
+
+      const provider = await startProvider(server, "127.0.0.11");
+      await banner.waitFor({ state: "detached" });
+      await open("#/timeline?since=15m");
+      await rows(page, /Service recovered.*after \d/).waitFor();
+      await rows(page, "Service down").getByText("Before the outage").click();
+      await sequence.filter({ hasText: order }).waitFor();
+      await checkPage(tab, "timeline");
+
+      await open(`#/clients/${encodeURIComponent(provider.id)}`);
+      await see("Recent events of 127.0.0.11");
+      await see("connection closed");
+    },
+  },
+
+  "a dead service stays visible after its removal, as one row of the overview": {
+    settings: {
+      "nacos.naming.clean.empty-service.interval": 1000,
+      "nacos.naming.clean.empty-service.expired-time": 1000,
+    },
+    async run(tab) {
+      const { page, server, open, see, until, logIn } = tab;
+      const kill = await prepareOutage(tab, ["orders", "providers:shop.OrderService::"]);
+      kill();
+      const service = { namespaceId: NAMESPACE, serviceName: "orders" };
+      await until(async () => !(await server.request("GET", "v3/console/ns/service", service)).ok);
+
+      await open("#/");
+      await page.getByRole("row", { name: /orders and 1 more service.*Down for/ }).waitFor();
+      assert.equal(await page.getByRole("row", { name: /order/i }).count(), 1);
+      await checkPage(tab, "outage-overview");
+
+      for (const route of [SERVICES, `${SERVICES}?unhealthy=true`, "#/find?text=orders"]) {
+        await open(route);
+        await page.getByRole("row", { name: /^orders .*Down for/ }).waitFor();
+      }
+      await open(ORDERS);
+      await see("No available instance since");
+      await rows(page, "Service down").waitFor();
+      await checkPage(tab, "outage-removed");
+
+      await server.addUser("stranger", { public: "r" });
+      await logIn("stranger");
+      await open("#/timeline");
+      await rows(page, "Node started").waitFor();
+      assert.doesNotMatch(await page.locator("body").innerText(), /orders|redis/);
+    },
+  },
+
+  "periods and filters are in the URL": {
+    async run(tab) {
+      const { page, server, open, see, click, fill, until, settled } = tab;
+      await logInAsReader(tab);
+      await publish(server, "app.yml", "a: 1");
+      await startProvider(server, "127.0.0.11");
+      await stored(tab, { kind: "instance,config" }, 2);
+      const showsOnly = (text) =>
+        until(async () => (await rows(page).count()) === 1 && rows(page, text).count());
+      const minutes = () => (queryOf(page).get("until") - queryOf(page).get("since")) / 60_000;
+
+      await open("#/timeline?since=1h");
+      const filters = [
+        ["Service", "orders", "Registered"],
+        ["Data ID", "app.yml", "Config published"],
+        ["Address", "127.0.0.11", "Registered"],
+      ];
+      for (const [label, value, expected] of filters) {
+        await fill(label, value);
+        await showsOnly(expected);
+        await click("Clear filters");
+        await rows(page, "Node started").waitFor();
+      }
+      await click("Configurations", "checkbox");
+      await fill("User", "nacos");
+      await until(() => queryOf(page).get("user") === "nacos");
+      await page.reload();
+      await showsOnly("app.yml");
+      await page.getByText("Show as a table").click();
+      await page.getByRole("cell", { name: "Configurations: 1 event" }).waitFor();
+
+      const chart = page.getByRole("slider", { name: "Events over time" });
+      const { x, y, width } = await chart.boundingBox();
+      await page.mouse.move(x + width / 2, y + 10);
+      await page.mouse.down();
+      await page.mouse.move(x + width / 4, y + 10);
+      await page.mouse.up();
+      await see("No events in this period");
+      assert.ok(minutes() >= 15 && minutes() <= 16, page.url());
+
+      await page.goBack();
+      await showsOnly("app.yml");
+      await settled();
+      for (const key of ["End", "Shift+PageDown", "Shift+ArrowLeft", "Enter"])
+        await chart.press(key);
+      await until(() => minutes() === 6);
+      await click("Zoom out");
+      await until(() => minutes() === 18);
+
+      await click("Set times");
+      await fill("From", "2020-01-02T03:00");
+      await fill("To", "2020-01-02T02:00");
+      await see("The end must be after the start.");
+      await fill("To", "2020-01-02T03:30");
+      await click("Apply");
+      await until(() => minutes() === 30);
+      await see("Nothing is recorded before");
+
+      await open("#/timeline?since=yesterday");
+      await see("The time range in the URL is invalid.");
+    },
+  },
+
+  "a deployment is one row, a crash loop is marked, and long lists continue": {
+    async run(tab) {
+      const { page, server, open, click, until } = tab;
+      await logInAsReader(tab);
+      const old = [];
+      for (const ip of ["127.0.0.11", "127.0.0.12"]) old.push(await startProvider(server, ip));
+      for (let count = 1; count <= 3; count++) {
+        const provider = await startProvider(server, "127.0.0.31", ["search"]);
+        await stored(tab, { kind: "instance-registered", serviceName: "search" }, count);
+        provider.close();
+        await stored(tab, { kind: "instance-removed", serviceName: "search" }, count);
+      }
+
+      const since = Date.now();
+      for (const [index, provider] of old.entries()) {
+        await startProvider(server, `127.0.0.2${index}`);
+        await provider.succeed("InstanceRequest", {
+          namespace: NAMESPACE,
+          groupName: "DEFAULT_GROUP",
+          serviceName: "orders",
+          type: "deregisterInstance",
+          instance: { ip: provider.ip, port: 8080, ephemeral: true },
+        });
+      }
+      await open(`${ORDERS}?tab=timeline&since=${since}`);
+      await rows(page, "2 instances added and 2 removed").getByText("4 steps").click();
+      await page.locator("li", { hasText: "127.0.0.12:8080 · deregistered" }).waitFor();
+      assert.equal(await rows(page).count(), 1);
+      await checkPage(tab, "deployment");
+
+      await open("#/timeline?address=127.0.0.31");
+      assert.equal(await rows(page, "Lost repeatedly").count(), 3);
+
+      for (let count = 0; count < 120; count++) await publish(server, "busy.yml", `a: ${count}`);
+      await stored(tab, { dataId: "busy.yml", pageSize: 200 }, 120);
+      await open("#/timeline?dataId=busy.yml");
+      await click("Load more");
+      await until(async () => (await rows(page).count()) === 120);
+    },
+  },
+
+  "in Chinese, with a wrong clock and a missing node": {
+    cluster: true,
+    locale: "zh-CN",
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      await page.clock.setSystemTime(Date.now() + 3 * 3_600_000);
+      const kill = await prepareOutage(tab);
+      kill();
+      await open("#/timeline?since=15m");
+      await see(/已持续 \d+ (秒|分)/);
+      await rows(page, /实例移除.*连接断开/).waitFor();
+      await checkPage(tab, "timeline-zh");
+
+      await click("排查", "link");
+      await see("不代表因果关系");
+      await checkPage(tab, "outage-zh");
+
+      await server.nodes[2].kill();
+      await see(`缺少节点 ${server.nodes[2].host}`);
+    },
+  },
+
+  "the page says so if the timeline is turned off": {
+    settings: { "nacre.timeline.enabled": false },
+    async run({ open, see }) {
+      await open("#/timeline");
+      await see("The timeline is turned off");
+    },
+  },
+};
