@@ -1,0 +1,218 @@
+"""Hosts on a private bridge, with nodes and applications. Files go to the working directory."""
+
+import json
+import os
+import queue
+import secrets
+import subprocess
+import threading
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+ROOT = Path(__file__).resolve().parents[2]
+BINARY = str(Path(os.environ.get("NACRE_BIN", ROOT / "target/debug/nacre")).resolve())
+SDKS = Path(os.environ.get("NACRE_SDK_OUT", ROOT / "target/sdk")).resolve()
+
+# This network exists only in the run's network namespace.
+NETWORK = "192.0.2"
+MEMBERS = [f"{NETWORK}.{number}:8848" for number in (1, 2, 3)]
+GROUP = "DEFAULT_GROUP"
+WAIT_SECONDS = 120
+
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+PROCESSES: list[subprocess.Popen[str]] = []
+
+
+def until(what: str, condition: Callable[[], Any]) -> Any:
+    deadline = time.monotonic() + WAIT_SECONDS
+    while not (value := condition()):
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.5)
+    return value
+
+
+def spawn(command: list[str], **options: Any) -> subprocess.Popen[str]:
+    PROCESSES.append(subprocess.Popen(command, text=True, **options))
+    return PROCESSES[-1]
+
+
+def kill(*processes: subprocess.Popen[str]) -> None:
+    for process in processes:
+        process.kill()
+    for process in processes:
+        process.wait()
+
+
+def ip(*commands: str, prefix: tuple[str, ...] = ()) -> None:
+    subprocess.run([*prefix, "ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
+
+
+def password_of(user: str) -> str:
+    return f"password-of-{user}"
+
+
+class Host:
+    """A network namespace with one address."""
+
+    def __init__(self, number: int) -> None:
+        self.ip = f"{NETWORK}.{number}"
+        self.port = f"host{number}"
+
+        # The namespace lasts until this program's end closes the pipe.
+        command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
+        holder = spawn(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        holder.stdout.readline()
+        self.enter = ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
+
+        ip(f"link add {self.port} type veth peer name eth0 netns {holder.pid}")
+        ip(f"link set {self.port} master lan up")
+        self.configure(f"address add {self.ip}/24 dev eth0", "link set eth0 up", "link set lo up")
+
+    def configure(self, *commands: str) -> None:
+        ip(*commands, prefix=self.enter)
+
+    def unplug(self) -> None:
+        ip(f"link set {self.port} nomaster")
+
+    def block(self, other: "Host") -> None:
+        """Loses the packets in both directions, by sending them to an unused hardware address."""
+        for sender, receiver in ((self, other), (other, self)):
+            sender.configure(f"neigh replace {receiver.ip} lladdr 02:00:00:00:00:01 dev eth0")
+
+    def unblock(self, other: "Host") -> None:
+        for sender, receiver in ((self, other), (other, self)):
+            sender.configure(f"neigh delete {receiver.ip} dev eth0")
+
+
+class Node:
+    def __init__(self, number: int) -> None:
+        self.name = f"node{number}"
+        self.host = Host(number)
+        self.address = MEMBERS[number - 1]
+
+    def start(self) -> None:
+        settings = [
+            f"nacos.member.list={','.join(MEMBERS)}",
+            f"nacre.cluster.secret.file={Path.cwd()}/secret",
+            "nacre.cluster.bootstrap=all",
+            "nacos.core.auth.enabled=true",
+            "nacre.shards=2",
+        ]
+        command = [*self.host.enter, BINARY, "--host", self.host.ip, "--data", self.name]
+        command += [f"-D{setting}" for setting in settings]
+        environment = {**os.environ, "NACRE_AUTH_ADMIN_PASSWORD": password_of("nacos")}
+        with open(f"{self.name}.log", "a") as log:
+            self.process = spawn(command, env=environment, stdout=log, stderr=log)
+
+    def request(self, method: str, path: str, token: str = "", **values: object) -> str:
+        url = f"http://{self.address}/nacos/{path}?{urllib.parse.urlencode(values)}"
+        headers = {"accessToken": token} if token else {}
+        request = urllib.request.Request(url, method=method, headers=headers)
+        with HTTP.open(request, timeout=WAIT_SECONDS) as response:
+            return response.read().decode()
+
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, f"{self.name} has exited"
+        try:
+            return bool(self.request("GET", "v1/console/health/readiness"))
+        except OSError:
+            return False
+
+    def log_in(self, user: str) -> str:
+        response = self.request("POST", "v1/auth/login", username=user, password=password_of(user))
+        return json.loads(response)["accessToken"]
+
+
+class Cluster:
+    def __init__(self) -> None:
+        ip(
+            "link add lan address 02:00:00:00:00:fe type bridge",
+            "link set lan up",
+            "link set lo up",
+        )
+        ip(f"address add {NETWORK}.254/24 dev lan")
+        self.nodes = [Node(number) for number in (1, 2, 3)]
+
+        secret = Path("secret")
+        if not secret.exists():
+            secret.touch(0o600)
+            secret.write_text(secrets.token_hex(32))
+
+    def start(self) -> None:
+        for node in self.nodes:
+            node.start()
+        self.wait_until_ready()
+
+    def wait_until_ready(self) -> None:
+        until("the cluster", lambda: all(node.is_ready() for node in self.nodes))
+
+    def stop(self) -> None:
+        for node in self.nodes:
+            node.process.terminate()
+        for node in self.nodes:
+            assert node.process.wait(WAIT_SECONDS) == 0, f"{node.name} did not stop cleanly"
+
+
+class Application:
+    """An SDK behind the driver protocol of tests/sdk. It logs in as the user `apps`."""
+
+    def __init__(self, sdk: str, host: Host, name: str, port: int = 8080) -> None:
+        self.sdk = sdk
+        self.host = host
+        self.name = name
+        self.port = port
+        self.address = f"{host.ip}:{port}"
+
+    def start(self) -> "Application":
+        self.responses: queue.Queue[dict[str, Any]] = queue.Queue()
+        self.configs: dict[str, str] = {}
+
+        home = Path(f"{self.name}-{self.host.ip}")
+        home.mkdir(exist_ok=True)
+        command = [*self.host.enter, str(SDKS / self.sdk / "run")]
+        environment = {
+            "PATH": os.environ["PATH"],
+            "JAVA_TOOL_OPTIONS": f"-Dproject.name={self.name}",
+        }
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        with open(f"{home}.log", "a") as log:
+            self.process = spawn(command, cwd=home, env=environment, stderr=log, **pipes)
+        threading.Thread(target=self.read, daemon=True).start()
+
+        self.connect("connect")
+        return self
+
+    def read(self) -> None:
+        for message in map(json.loads, self.process.stdout):
+            if "id" in message:
+                self.responses.put(message)
+            elif message["event"] == "config":
+                self.configs[message["data_id"]] = message["content"]
+
+    def call(self, operation: str, **fields: object) -> Any:
+        request = {"id": 1, "op": operation, "group": GROUP, **fields}
+        print(json.dumps(request), file=self.process.stdin, flush=True)
+        response = self.responses.get(timeout=WAIT_SECONDS)
+        assert response["ok"], f"{self.name}: {operation}: {response}"
+        return response.get("result")
+
+    def connect(self, operation: str) -> None:
+        self.call(
+            operation, server=",".join(MEMBERS), username="apps", password=password_of("apps")
+        )
+
+    def register(self) -> "Application":
+        self.call("register", service=self.name, ip=self.host.ip, port=self.port)
+        return self
+
+    def listen(self, data_id: str) -> None:
+        self.connect("connect_config")
+        self.call("listen", data_id=data_id)
+
+    def shut_down(self) -> None:
+        self.call("deregister", service=self.name, ip=self.host.ip, port=self.port)
+        kill(self.process)
