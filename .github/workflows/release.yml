@@ -7,6 +7,9 @@ on:
 permissions:
   contents: read
 
+env:
+  REGISTRY: ${{ vars.REGISTRY }}
+
 jobs:
   version:
     runs-on: ubuntu-24.04
@@ -15,6 +18,8 @@ jobs:
       - uses: actions/checkout@v4
       - name: Check that the tag names the version in Cargo.toml
         run: grep -xF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Check that the repository variable REGISTRY is set
+        run: test -n "$REGISTRY"
 
   first-tier:
     needs: version
@@ -62,8 +67,8 @@ jobs:
         run: |
           {
             echo "VERSION=${GITHUB_REF_NAME#v}"
-            echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}"
-            echo "CHARTS=oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+            echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}"
+            echo "CHARTS=oci://$REGISTRY/${GITHUB_REPOSITORY_OWNER,,}/charts"
           } >>"$GITHUB_ENV"
 
       - name: Package the chart, with the published image as its default
@@ -83,13 +88,13 @@ jobs:
           TOKEN: ${{ github.token }}
           REGISTRY_AUTH_FILE: ${{ runner.temp }}/registry.json
         run: |
-          skopeo login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          skopeo login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           for variant in "" -compat; do
             skopeo copy --all "oci-archive:release/nacre-$VERSION-multiarch$variant.oci.tar" \
               "docker://$IMAGE:$VERSION$variant"
           done
 
-          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm registry login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           helm push "release/nacre-$VERSION.tgz" "$CHARTS"
 
       # This comes last, so that a new release names only what has been pushed.
