@@ -22,6 +22,10 @@ const EXPIRY_MS: u64 = 86_400_000;
 /// A service that fails within this many delays of its recovery is in a slow crash loop.
 const RELAPSE_DELAYS: u64 = 5;
 
+/// An improvement must last half as long as the failure before it, up to this many delays.
+/// Kubernetes restarts a crashing container every five minutes, and it may then run for a while.
+const RECOVERY_DELAYS_MAX: u64 = 3;
+
 /// A service's key, which nodes exchange as namespace, group and name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name(pub ServiceKey);
@@ -127,6 +131,8 @@ struct History {
     has_recovered: bool,
     /// How long the service was up before it failed again, despite a reported recovery.
     relapse_ms: u64,
+    /// How much longer than the delay an improvement must last, given the preceding status.
+    probation_ms: u64,
 }
 
 impl History {
@@ -138,6 +144,7 @@ impl History {
             loss_ms: 0,
             has_recovered: false,
             relapse_ms: 0,
+            probation_ms: 0,
         }
     }
 
@@ -153,6 +160,8 @@ impl History {
             if std::mem::take(&mut self.has_recovered) {
                 self.relapse_ms = self.status_age_ms();
             }
+            let required_ms = (self.status_age_ms() / 2).min(RECOVERY_DELAYS_MAX * delay_ms);
+            self.probation_ms = required_ms.saturating_sub(delay_ms);
             self.status = status;
             self.since_ms = now_ms;
         }
@@ -167,7 +176,7 @@ impl History {
     fn change_age_ms(&self, reported: Status) -> u64 {
         match self.status > reported {
             true => self.loss_ms,
-            false => self.status_age_ms().saturating_sub(self.relapse_ms),
+            false => self.status_age_ms().saturating_sub(self.relapse_ms.max(self.probation_ms)),
         }
     }
 

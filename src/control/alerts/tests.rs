@@ -87,14 +87,16 @@ fn a_crash_loop_is_one_outage() {
         ([(15, 0), (10, 4)], "1 service.down"),
         ([(200, 0), (50, 4)], "1 service.down"),
         ([(40, 1), (10, 4)], "1 service.degraded"),
-        // The first long run cannot be told from a recovery.
-        ([(300, 0), (75, 4)], "1 service.down, 1 service.recovered, 1 service.down"),
+        ([(300, 0), (75, 4)], "1 service.down"),
+        ([(300, 0), (145, 4)], "1 service.down"),
+        // The first run of this length cannot be told from a recovery.
+        ([(300, 0), (200, 4)], "1 service.down, 1 service.recovered, 1 service.down"),
     ] {
         let mut simulation = Simulation::new(50);
         simulation.run(5, &[4]);
 
         assert_eq!(simulation.run_loop(phases), expected, "{phases:?}");
-        assert_eq!(simulation.run(70, &[4]), "1 service.recovered", "{phases:?}");
+        assert_eq!(simulation.run(80, &[4]), "1 service.recovered", "{phases:?}");
     }
 }
 
