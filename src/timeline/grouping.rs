@@ -1,0 +1,210 @@
+//! Groups records into rows: first a process's services, then a service's processes, and then the
+//! steps of a deployment.
+
+use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Name, Record};
+use ahash::{AHashMap, AHashSet};
+use std::collections::BTreeSet;
+
+/// The longest pause between the records of one process, such as Dubbo's registrations.
+pub const PROCESS_PAUSE_MS: u64 = 15_000;
+
+/// The longest pause between the instances in one row.
+const BURST_PAUSE_MS: u64 = 5_000;
+
+/// The longest pause between the steps of a deployment.
+const DEPLOYMENT_PAUSE_MS: u64 = 300_000;
+
+/// The longest time between two nodes' records of one change.
+const WITNESS_DELAY_MS: u64 = 300_000;
+
+/// The records of one event about several services or configs, oldest first. Never empty.
+pub type Step<'a> = Vec<&'a Record>;
+
+/// The steps of one row, oldest first. Never empty.
+pub struct Group<'a> {
+    pub steps: Vec<Step<'a>>,
+    pub is_deployment: bool,
+}
+
+impl<'a> Group<'a> {
+    fn new(step: Step<'a>) -> Self {
+        Self { steps: vec![step], is_deployment: false }
+    }
+
+    pub fn first(&self) -> &'a Record {
+        self.steps[0][0]
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = &'a Record> {
+        self.steps.iter().flatten().copied()
+    }
+
+    fn last_ms(&self) -> u64 {
+        self.steps[self.steps.len() - 1][0].time
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = &'a str> {
+        self.steps.iter().map(|step| step[0].address.as_str())
+    }
+
+    fn is_removal(&self) -> bool {
+        self.first().kind == Kind::Removed
+    }
+
+    fn removes_all(&self) -> bool {
+        let totals = || self.records().filter_map(|it| it.details.total);
+        totals().min() <= Some(1) || totals().max() <= Some(self.steps.len() as u64)
+    }
+}
+
+/// Groups records that are sorted by position. The result has no order.
+pub fn group(records: &[Record]) -> Vec<Group<'_>> {
+    let mut groups = Vec::new();
+    let mut by_services = AHashMap::<BTreeSet<&Name>, Vec<Step<'_>>>::new();
+    for step in join_names(without_duplicates(records)) {
+        if step[0].kind.category() == Category::Instance {
+            by_services.entry(step.iter().map(|it| &it.name).collect()).or_default().push(step);
+        } else {
+            groups.push(Group::new(step));
+        }
+    }
+
+    for steps in by_services.into_values() {
+        let (candidates, others): (Vec<_>, Vec<_>) =
+            join_bursts(steps).into_iter().partition(|burst| may_deploy(burst.first()));
+        groups.extend(others);
+
+        for round in split_rounds(candidates) {
+            if is_deployment(&round) {
+                let steps = round.into_iter().flat_map(|burst| burst.steps).collect();
+                groups.push(Group { steps, is_deployment: true });
+            } else {
+                groups.extend(round);
+            }
+        }
+    }
+    groups
+}
+
+/// Around a partition, both the leader and a client's own node may record that it came or went.
+fn without_duplicates(records: &[Record]) -> impl Iterator<Item = &Record> {
+    let mut latest = AHashMap::new();
+    records.iter().filter(move |record| {
+        if !matches!(record.kind, Kind::Registered | Kind::Removed) {
+            return true;
+        }
+
+        let previous = latest.insert((&record.name, &record.address), *record);
+        previous.is_none_or(|it: &Record| {
+            it.kind != record.kind
+                || it.is_shared == record.is_shared
+                || record.time - it.time > WITNESS_DELAY_MS
+        })
+    })
+}
+
+/// Joins records that differ only in their service or config.
+fn join_names<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Step<'a>> {
+    let mut steps: Vec<Step<'a>> = Vec::new();
+    let mut latest = AHashMap::new();
+    let mut members = AHashSet::new();
+
+    for record in records {
+        let Record { kind, scope, name, address, user, details, .. } = record;
+        let texts = [&details.cause, &details.operation, &details.object, &details.text];
+        let key =
+            (kind, scope, &name[0], address, user, texts, details.change_id, details.providers);
+        let is_of_process = !address.is_empty() || details.providers != 0;
+        let pause_ms = if is_of_process { PROCESS_PAUSE_MS } else { 0 };
+
+        let open = latest.get(&key).copied().filter(|(at, last_ms)| {
+            record.time - last_ms <= pause_ms && !members.contains(&(*at, name))
+        });
+        let at = open.map_or(steps.len(), |(at, _)| at);
+        steps.extend(open.is_none().then(Vec::new));
+
+        steps[at].push(record);
+        members.insert((at, name));
+        latest.insert(key, (at, record.time));
+    }
+    steps
+}
+
+/// Joins consecutive steps that differ only in their address.
+fn join_bursts(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
+    let mut bursts: Vec<Group<'_>> = Vec::new();
+    let mut addresses = AHashSet::new();
+
+    for step in steps {
+        let record = step[0];
+        let open = bursts.last_mut().filter(|burst| {
+            let first = burst.first();
+            first.kind == record.kind
+                && first.details.cause == record.details.cause
+                && first.details.text == record.details.text
+                && record.time - burst.last_ms() <= BURST_PAUSE_MS
+                && !addresses.contains(&record.address)
+        });
+
+        if let Some(burst) = open {
+            burst.steps.push(step);
+        } else {
+            bursts.push(Group::new(step));
+            addresses.clear();
+        }
+        addresses.insert(&record.address);
+    }
+    bursts
+}
+
+fn may_deploy(record: &Record) -> bool {
+    let is_exit = [DEREGISTERED, CONNECTION_CLOSED].contains(&record.details.cause.as_str());
+    record.kind == Kind::Registered || record.kind == Kind::Removed && is_exit
+}
+
+/// Splits at long pauses, and where an instance leaves that the round itself has added.
+fn split_rounds(bursts: Vec<Group<'_>>) -> Vec<Vec<Group<'_>>> {
+    let mut rounds = Vec::new();
+    let mut round: Vec<Group<'_>> = Vec::new();
+    let mut added = AHashSet::new();
+
+    for burst in bursts {
+        let pause_ms = round.last().map_or(0, |last| burst.first().time - last.last_ms());
+        let removed = AHashSet::from_iter(burst.addresses().filter(|_| burst.is_removal()));
+        if pause_ms > DEPLOYMENT_PAUSE_MS || !removed.is_disjoint(&added) {
+            // An instance may be stopped because the preceding step has started its replacement.
+            let is_planned = burst.first().details.cause == DEREGISTERED;
+            let may_move = is_planned && pause_ms <= DEPLOYMENT_PAUSE_MS && !is_deployment(&round);
+            let replacement = round.pop_if(|last| {
+                may_move && !last.is_removal() && last.addresses().all(|it| !removed.contains(it))
+            });
+
+            added = replacement.iter().flat_map(Group::addresses).collect();
+            rounds.push(std::mem::replace(&mut round, Vec::from_iter(replacement)));
+        }
+
+        added.extend(burst.addresses().filter(|_| !burst.is_removal()));
+        round.push(burst);
+    }
+    rounds.push(round);
+    rounds
+}
+
+/// Whether instances were replaced in a way that looks planned. If in doubt, they were not.
+fn is_deployment(round: &[Group<'_>]) -> bool {
+    let (removals, additions): (Vec<_>, Vec<_>) = round.iter().partition(|it| it.is_removal());
+    let removed = AHashSet::from_iter(removals.iter().flat_map(|it| it.addresses()));
+    let added = AHashSet::from_iter(additions.iter().flat_map(|it| it.addresses()));
+
+    let is_balanced = added.len().max(removed.len()) <= 2 * added.len().min(removed.len());
+    if removed.is_empty() || !is_balanced || removals.iter().any(|it| it.removes_all()) {
+        return false;
+    }
+
+    let has_new_addresses = removed.is_disjoint(&added);
+    if removals.iter().all(|it| it.first().details.cause == DEREGISTERED) {
+        has_new_addresses || removed.len() > 1
+    } else {
+        has_new_addresses && removals.len() > 1 && additions.len() > 1
+    }
+}

@@ -1,0 +1,141 @@
+use super::*;
+use crate::charts::{Buckets, Levels};
+use crate::page::to_rows;
+use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, host_of};
+use crate::snapshot::Window;
+
+/// Plays steps, 20 s apart, on a service with the instances 1 to 3. `+45` registers two instances,
+/// `-1` deregisters one, and `!1` closes its connection.
+fn kinds_after(steps: &str) -> String {
+    let mut records = Vec::new();
+    let mut total = 3;
+    for (number, step) in (0..).zip(steps.split(' ')) {
+        let (kind, cause) = match &step[..1] {
+            "+" => (Kind::Registered, ""),
+            "-" => (Kind::Removed, DEREGISTERED),
+            _ => (Kind::Removed, CONNECTION_CLOSED),
+        };
+
+        for host in step[1..].bytes().map(u64::from) {
+            let mut record = instance(number * 20_000 + host, kind, "orders", host);
+            total += u64::from(kind == Kind::Registered);
+            record.details.total = Some(total);
+            total -= u64::from(kind == Kind::Removed);
+            record.details.cause = cause.to_owned();
+            records.push(record);
+        }
+    }
+    Vec::from_iter(to_rows(records).iter().map(|it| it.kind.replace("instance-", ""))).join(" ")
+}
+
+#[test]
+fn a_deployment_is_one_row_and_hides_no_failure() {
+    for (steps, expected) in [
+        ("+4 -1 +5 -2 +6 -3", "deployment"),
+        ("+4 !1 +5 !2 +6 !3", "deployment"),
+        ("-1 +1 -2 +2 -3 +3", "deployment"),
+        ("+45 +6 -4 +7 -5", "registered deployment"),
+        ("-1 +4 -2 +5 -4 +6 -5 +7", "deployment deployment"),
+        ("+4 -1 +5 -2 !4", "deployment removed"),
+        ("-123 +456", "removed registered"),
+        ("!12 +45", "removed registered"),
+        ("!1 +1 !2 +2", "removed registered removed registered"),
+        ("-1 +1 -1 +1", "removed registered removed registered"),
+    ] {
+        assert_eq!(kinds_after(steps), expected, "{steps}");
+    }
+}
+
+#[test]
+fn a_process_is_one_row_with_only_the_readable_services() {
+    let process =
+        |host| (0..50).map(move |it| instance(it * 200, Kind::Removed, &format!("i{it}"), host));
+    let (store, _directory) = store_of(process(1).chain(process(2)));
+    let counts = |access: Access<'_>| {
+        let rows = all_pages(&[&store], oldest_first(), access);
+        Vec::from_iter(rows.iter().map(|it| (it.service_count, it.address_count)))
+    };
+
+    assert_eq!(counts(None), [(50, 2)]);
+    assert_eq!(counts(Some(&|_, [.., name]| name == "i7")), [(1, 2)]);
+}
+
+#[test]
+fn pages_have_every_event_once_in_both_orders() {
+    let (even, _even) = store_of(unrelated((0..5_600).step_by(2)));
+    let (odd, _odd) = store_of(unrelated((0..2_800).rev().map(|it| it * 2 + 1)));
+
+    let mut expected = Vec::from_iter((0..5_600).map(|it| it * 1_000));
+    for oldest_first in [true, false] {
+        let request = TimelineRequest { oldest_first, ..TimelineRequest::default() };
+        let rows = all_pages(&[&even, &odd], request, None);
+        assert_eq!(Vec::from_iter(rows.iter().map(|it| it.time)), expected);
+        expected.reverse();
+    }
+}
+
+#[test]
+fn copies_count_once_and_their_listeners_add_up() {
+    let seen_by_leader = Record { is_shared: true, ..instance(9_000, Kind::Removed, "orders", 1) };
+    let (one, _one) = store_of([config(1, "a.yml"), seen_by_leader]);
+    let (two, _two) = store_of([config(1, "a.yml"), instance(2, Kind::Removed, "orders", 1)]);
+    let rows = all_pages(&[&one, &two], oldest_first(), None);
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(|it| (it.time, it.count))),
+        [(1, Some(4)), (2, None)]
+    );
+
+    let filter = Filter::from_request(&oldest_first()).unwrap();
+    let count = |store: &Store| store.snapshot(0).count(&filter, Buckets::new(0, 10, 2), None);
+    let mut counts = count(&one);
+    counts.merge(&count(&two));
+    assert_eq!(counts.series(Category::Config), [1, 0]);
+}
+
+#[test]
+fn each_filter_selects_its_events_from_indexed_files() {
+    let started = Record::for_node(2, Kind::NodeStarted, "n1:8848");
+    let (store, directory) =
+        store_of(unrelated([1, 10].into_iter()).chain([config(1, "a"), started]));
+    store.close();
+    let store = Store::open(directory.path(), LIMITS, None, 0).unwrap();
+
+    for (request, expected) in [
+        (r#"{"since":2,"until":10000}"#, &[1_000, 2][..]),
+        (r#"{"namespaces":["test"]}"#, &[2]),
+        (r#"{"service":"service-1","config":"a"}"#, &[1_000, 1]),
+        (r#"{"service":"a"}"#, &[]),
+        (r#"{"address":"10.0.0.1"}"#, &[1_000]),
+        (r#"{"address":"10.0.0.10:80"}"#, &[10_000]),
+        (r#"{"user":"lead"}"#, &[1]),
+        (r#"{"kinds":["node","config-changed","deployment"]}"#, &[2, 1]),
+    ] {
+        let rows = all_pages(&[&store], serde_json::from_str(request).unwrap(), None);
+        assert_eq!(Vec::from_iter(rows.iter().map(|it| it.time)), expected, "{request}");
+    }
+
+    for (host, expected) in [(8, 0), (9, 1)] {
+        let filter = Filter {
+            listeners: Some(vec![host]),
+            ..Filter::from_request(&oldest_first()).unwrap()
+        };
+        assert_eq!(store.snapshot(0).select(&filter, Window::all(true), None, "").len(), expected);
+    }
+    assert_eq!([host_of(b"[::1]:80"), host_of(b"::1")], [b"::1"; 2]);
+}
+
+#[test]
+fn the_chart_shows_a_short_outage_and_nothing_unknown() {
+    let (store, _directory) = store_of([(21, 3, 0), (22, 0, 2)].map(|(time, previous, value)| {
+        let mut record = instance(time, Kind::Availability, "orders", 0);
+        record.details.previous = Some(previous);
+        record.details.total = Some(value);
+        record
+    }));
+
+    let buckets = Buckets::new(0, 50, 5);
+    let levels = store.snapshot(0).levels(&Filter::default(), buckets, None);
+    let (lowest, last) = Levels::merge(&[levels], buckets, Some(2), 35);
+    assert_eq!(lowest, [None, Some(3), Some(0), Some(2), None]);
+    assert_eq!(last, [None, Some(3), Some(2), Some(2), None]);
+}
