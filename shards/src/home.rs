@@ -19,6 +19,7 @@ pub mod env;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod fuzzy;
+mod history;
 pub mod latency;
 mod origins;
 pub(crate) mod oversized;
@@ -79,6 +80,7 @@ pub struct HomeState {
     client_queries: PendingMetricsQueries,
     pub(crate) origins: origins::Origins,
     pub(crate) signals: signals::Signals,
+    pub(crate) history: history::ClientHistory,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
@@ -112,6 +114,7 @@ impl HomeState {
             client_queries: PendingMetricsQueries::default(),
             origins: origins::Origins::default(),
             signals: signals::Signals::default(),
+            history: history::ClientHistory::default(),
             ids: IdGenerator::new(core),
             hasher,
         }
@@ -248,6 +251,7 @@ impl HomeState {
             CoreReply::ConfigChangeNotice { changes } => {
                 self.recheck_permissions();
                 self.listeners.start_poll_receipts(&changes, turn);
+                self.history.notified_ms = turn.now.unix_ms;
                 self.on_configs_changed(&changes);
             }
             CoreReply::TablesChanged => unreachable!("handled by `Shard`"),
@@ -392,6 +396,7 @@ impl HomeState {
     /// Handles a closed transport: withdraws the connection's publications and subscriptions.
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+        self.history.record_departure(&self.cx, conn, false);
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
         self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
         self.release_connection(conn, turn);
@@ -402,6 +407,7 @@ impl HomeState {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
         }
+        self.history.record_departure(&self.cx, conn, reason == CloseReason::Ejected);
         self.release_connection(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
     }
@@ -498,6 +504,7 @@ impl HomeState {
         }
         for change in changes {
             if change.notifies {
+                self.history.record_audience(&self.cx, &self.listeners, &change.key);
                 self.listeners.notify_change(&mut self.cx, &change.key);
             }
             if let Some(presence) = change.presence {

@@ -8,6 +8,7 @@ pub mod clients;
 pub(crate) mod diagnosis;
 mod drain;
 mod health;
+pub(crate) mod history;
 pub(crate) mod rollout;
 mod visible_clients;
 

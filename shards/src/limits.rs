@@ -380,6 +380,27 @@ pub const SIGNAL_MS: u64 = 15_000;
 /// Maximum records visited per response to an inspection query, whether they match or not.
 pub const INSPECTION_VISITS_MAX: usize = 2_048;
 
+/// Changes of instances, and of configs, that a core buffers for the timeline. Further ones are
+/// dropped, and show as a gap.
+pub const HISTORY_PENDING_MAX: usize = 65_536;
+
+/// Changes that a core records in a burst, and per millisecond after that.
+pub const HISTORY_BURST_MAX: u64 = 200_000;
+pub const HISTORY_PER_MS: u64 = 2;
+
+/// Changes of one instance that are recorded per window. No crash loop is that fast.
+pub const HISTORY_REPEATS_MAX: u8 = 60;
+pub const HISTORY_WINDOW_MS: u64 = 60_000;
+
+/// Instances that a core counts for the timeline in one turn.
+pub const HISTORY_LEVEL_VISITS_MAX: usize = 4_096;
+
+/// Listeners of one change whose hosts a core notes. Further ones are only counted.
+pub const HISTORY_LISTENERS_MAX: usize = 2_048;
+
+/// Hosts of listeners, and of departing providers, that a core buffers for the timeline.
+pub const HISTORY_CLIENTS_MAX: usize = 16_384;
+
 /// Maximum records visited in one search for a client by ID or address, which takes about 0.1 ms.
 pub const CLIENT_SEARCH_VISITS_MAX: usize = 32_768;
 

@@ -5,6 +5,7 @@ pub(crate) mod cores;
 pub mod detail;
 pub mod digits;
 pub mod fuzzy;
+pub mod history;
 pub mod host;
 pub mod labels;
 pub mod linked;

@@ -37,6 +37,7 @@ pub mod forwarding;
 mod health;
 pub mod heartbeat;
 mod heartbeats;
+mod history;
 pub mod journal;
 mod list_readers;
 mod listing;
@@ -59,6 +60,7 @@ use crate::key::{Core, CoreMap, ServiceKey};
 use crate::limits::TIMERS_PER_TURN_MAX;
 use crate::message::checked_call::CheckedCall;
 use crate::message::effect::{Effect, Effects};
+use crate::message::inspection::history::{CoreChanges, Origin};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, ResponseEncoder};
@@ -74,6 +76,7 @@ use crate::owner::events::EventRecorder;
 use crate::owner::health::{HealthChecks, opt_in_checks};
 use crate::owner::heartbeat::{HeartbeatRow, HeartbeatTable};
 use crate::owner::heartbeats::Heartbeats;
+use crate::owner::history::HistoryRecorder;
 use crate::owner::list_readers::ServiceListPolls;
 use crate::owner::poller::Pollers;
 use crate::owner::proposals::ProposalQueue;
@@ -172,7 +175,9 @@ impl OwnerState {
 
     /// Applies the changes of the replicated state since the last call.
     pub fn sync_replicated_state(&mut self, now: Now) {
+        let is_replayed = self.env.tables.is_ready();
         self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
+        self.history().set_replayed(is_replayed);
     }
 
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
@@ -191,7 +196,10 @@ impl OwnerState {
                 CoreReply::Confirmed
             }
             CoreRequest::Release { waiter, service, address } => {
-                self.retention.drop_retained_and_notify_peers(cx, &service, &address.0, address.1);
+                let (ip, port) = *address;
+                cx.with_removal_origin(Origin::Request, |cx| {
+                    self.retention.drop_retained_and_notify_peers(cx, &service, &ip, port);
+                });
                 success_reply(waiter, response::naming::deregister_response)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
@@ -299,7 +307,7 @@ impl OwnerState {
                 retention.set_departed(peer, is_departed);
                 Reply::Done
             }
-            Request::Purge { peer, from, scope } => retention.purge_batch(cx, peer, from, scope),
+            Request::Purge { peer, from, scope } => retention.purge_lost(cx, peer, from, scope),
             Request::Link(request) => Reply::Link(match &mut self.distro {
                 Some(distro) => {
                     distro.on_link_request(cx, heartbeats, retention, (from, waiter), request)?
@@ -367,7 +375,8 @@ impl OwnerState {
         self.services.tick(now);
         self.services.tick_revisions(now, &self.env);
         self.heartbeats.expire_tombstones(now.tick_ms);
-        self.retention.expire_retained(&mut context!(self, now));
+        context!(self, now)
+            .with_removal_origin(Origin::LostNode, |cx| self.retention.expire_retained(cx));
         self.services.event_recorder().drop_unused_journal(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
         self.env.apply_switches();
@@ -490,6 +499,14 @@ impl OwnerState {
 
     pub(crate) fn events(&mut self) -> &mut EventRecorder {
         self.services.event_recorder()
+    }
+
+    pub(crate) fn history(&mut self) -> &mut HistoryRecorder {
+        self.services.history()
+    }
+
+    pub(crate) fn take_history(&mut self, with_levels: bool) -> CoreChanges {
+        self.services.take_history(with_levels)
     }
 
     pub(crate) fn heartbeats(&self) -> &HeartbeatTable {

@@ -37,6 +37,8 @@ pub struct Settings {
     pub configs_may_lag: bool,
     /// Whether the server announces the AI registry's capabilities to clients.
     pub has_ai: bool,
+    /// Whether changes are buffered for the timeline.
+    pub records_history: bool,
     pub naming: NamingSettings,
     pub config: config::rules::ConfigSettings,
     /// Overrides [`QueueLimits::for_cores`]. The simulation uses small inter-core queues.
@@ -93,6 +95,7 @@ impl Default for Settings {
             has_peers: false,
             configs_may_lag: false,
             has_ai: false,
+            records_history: false,
             naming: NamingSettings::default(),
             config: config::rules::ConfigSettings::default(),
             queues: None,

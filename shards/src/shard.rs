@@ -15,7 +15,7 @@ use crate::home::HomeState;
 use crate::home::config::links::LinkNotifier;
 use crate::home::latency::AckedPush;
 use crate::home::turn::{Phase, Turn};
-use crate::inspect::{UnixTimeConverter, clients};
+use crate::inspect::{UnixTimeConverter, clients, rollout};
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
 use crate::limits::{FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, RETAINED_CAPACITY, STALL_WINDOW_MS};
 use crate::message::effect::{Effect, Effects};
@@ -71,6 +71,7 @@ impl Shard {
     /// An empty shard. `seed` keys its hash tables: random in the server, fixed in the simulation.
     pub fn new(core: Core, map: CoreMap, settings: Settings, seed: u64) -> Self {
         let mut owner = OwnerState::new(core, map, seed, settings.naming.clone());
+        owner.history().is_enabled = settings.records_history;
         if settings.has_peers {
             owner.enable_replication();
         }
@@ -132,12 +133,8 @@ impl Shard {
                 self.notifier.queue_config_changes(&changes, epoch);
                 self.notifier.queue_service_changes(self.home.cx.env.map, self.core, &slots);
                 self.owner.sync_replicated_state(now);
-                self.owner.events().record_config_changes(
-                    now,
-                    &self.home.cx.env.tables,
-                    &changes,
-                    &removals,
-                );
+                self.owner.events().record_config_changes(now, tables, &changes, &removals);
+                self.owner.history().record_configs(now, tables, &changes, &removals);
                 self.blocked_at = None;
             }
             Message::ProposalDone { to, waiter, purpose, outcome } => {
@@ -210,6 +207,10 @@ impl Shard {
         }
         let pushes = limits.pushes.min(PUSHES_PER_TURN_MAX);
         self.with_context(now, effects, |home, _, turn| home.drain(pushes, turn));
+
+        if self.owner.history().has_changes() || self.home.history.has_notes() {
+            self.home.cx.env.tables.changed_cores().insert(self.core);
+        }
     }
 
     /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call this at
@@ -478,32 +479,36 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
 
 /// Replies to an inspection query. Returns `None` if the owner side will reply later.
 fn handle_inspection(
-    home: &HomeState,
+    home: &mut HomeState,
     owner: &mut OwnerState,
     clock: (Now, u64),
     (from, waiter): (Core, Waiter),
     inspection: Inspection,
 ) -> Option<CoreReply> {
-    match inspection {
+    let (now, run_time_ms) = clock;
+    let reply = match inspection {
         Inspection::Events(_) | Inspection::CancelEvents => {
-            owner.events().on_read(clock.0, (from, waiter), inspection)
+            return owner.events().on_read(now, (from, waiter), inspection);
         }
         Inspection::ListChange { .. } | Inspection::CancelListChange => {
-            owner.list_readers.handle(clock.0, (from, waiter), &inspection)
+            return owner.list_readers.handle(now, (from, waiter), &inspection);
         }
-        inspection => Some(inspect(home, owner, clock, waiter, &inspection)),
-    }
+        Inspection::History(query) => {
+            InspectionReply::History(crate::inspect::history::respond(home, owner, query))
+        }
+        inspection => inspect(home, owner, UnixTimeConverter { now, run_time_ms }, &inspection),
+    };
+    Some(CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) })
 }
 
 fn inspect(
     home: &HomeState,
     owner: &OwnerState,
-    (now, run_time_ms): (Now, u64),
-    waiter: Waiter,
+    clock: UnixTimeConverter,
     inspection: &Inspection,
-) -> CoreReply {
-    let clock = UnixTimeConverter { now, run_time_ms };
-    let reply = match inspection {
+) -> InspectionReply {
+    let UnixTimeConverter { now, run_time_ms } = clock;
+    match inspection {
         Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
         Inspection::Service { service } => owner.inspect_service(service),
         Inspection::Services { from, filter } => owner.inspect_services(*from, filter),
@@ -558,15 +563,13 @@ fn inspect(
         Inspection::Diagnosis(query) => {
             InspectionReply::Diagnosis(crate::inspect::diagnosis::respond(home, owner, query))
         }
-        Inspection::Rollout(query) => {
-            InspectionReply::Rollout(crate::inspect::rollout::respond(home, owner, query))
-        }
+        Inspection::Rollout(it) => InspectionReply::Rollout(rollout::respond(home, owner, it)),
         Inspection::Events(_)
+        | Inspection::History(_)
         | Inspection::CancelEvents
         | Inspection::ListChange { .. }
         | Inspection::CancelListChange => unreachable!("handled by the caller"),
-    };
-    CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) }
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ pub mod clients;
 pub mod diagnosis;
 pub mod drain;
 pub mod health;
+pub mod history;
 pub mod rollout;
 
 use crate::auth::Subject;
@@ -138,6 +139,7 @@ pub enum Inspection {
     },
     Rollout(rollout::RolloutQuery),
     Diagnosis(diagnosis::DiagnosisQuery),
+    History(history::HistoryQuery),
     /// Requests this core's service changes, waiting up to [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventsRequest),
     /// Cancels the pending [`Inspection::Events`] request that has the same `Waiter`.
@@ -224,6 +226,7 @@ pub enum InspectionReply {
     Acknowledgements(drain::Acknowledgements),
     Rollout(rollout::RolloutReply),
     Diagnosis(diagnosis::DiagnosisReply),
+    History(history::HistoryReply),
     Events(EventPage),
     ListChange(u64),
     SubscriberTrace(Box<TopicTrace>),

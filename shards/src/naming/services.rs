@@ -5,6 +5,7 @@ use crate::containers::index::RecordIndex;
 use crate::key::ServiceKey;
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
+use crate::naming::history::ServiceHistory;
 use crate::naming::host::{Edit, Host};
 use crate::naming::linked::SourceSelection;
 use crate::naming::maintenance::MaintenanceTable;
@@ -129,6 +130,7 @@ pub struct Service {
     pub maintenance: Option<Arc<MaintenanceTable>>,
     /// The monotonic time at which a core last lost all its subscribers; 0 if none has.
     pub unsubscribed_ms: u64,
+    pub history: ServiceHistory,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -173,6 +175,7 @@ impl Service {
             has_copy: false,
             maintenance,
             unsubscribed_ms: 0,
+            history: ServiceHistory::default(),
         }
     }
 

@@ -5,6 +5,7 @@
 
 use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
+use crate::message::inspection::history::Origin;
 use crate::naming::host::Publication;
 use crate::naming::services::ServiceId;
 use crate::owner::environment::OwnerEnv;
@@ -67,6 +68,18 @@ impl<'a> Context<'a> {
         if !checked.is_empty() {
             self.update_health_checks(id, publisher, &checked);
         }
+    }
+
+    /// Runs `remove`, whose removals with [`Cause::Node`] the client's own node has not recorded.
+    pub fn with_removal_origin<T>(
+        &mut self,
+        origin: Origin,
+        remove: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        self.services.history().removal_origin = Some(origin);
+        let result = remove(self);
+        self.services.history().removal_origin = None;
+        result
     }
 
     fn update_health_checks(

@@ -11,6 +11,7 @@ use crate::key::{ClientKey, ServiceKey};
 use crate::limits::MEMBER_TIMEOUT_MS;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
+use crate::message::inspection::history::Origin;
 use crate::message::result::{CallError, CallResult};
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::replicated::{Entry, Override};
@@ -219,7 +220,9 @@ impl Heartbeats {
         // Another node may have taken the client over, and its update may not have arrived yet.
         if let Some(distro) = cx.services.distro_mut() {
             distro.send_tombstone(key, &address.ip, address.port, end);
-            self.apply_tombstone(cx, key, (&address.ip, address.port), end);
+            cx.with_removal_origin(Origin::Request, |cx| {
+                self.apply_tombstone(cx, key, (&address.ip, address.port), end);
+            });
         }
     }
 

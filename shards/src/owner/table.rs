@@ -23,6 +23,7 @@ use crate::limits::CHANGES_PER_TURN_MAX;
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
+use crate::message::inspection::history::CoreChanges;
 use crate::naming::host::Publication;
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::publishers::PutOutcome;
@@ -34,6 +35,7 @@ use crate::owner::drains::DrainTracker;
 use crate::owner::environment::OwnerEnv;
 use crate::owner::events::EventRecorder;
 use crate::owner::exchange::DistroExchange;
+use crate::owner::history::HistoryRecorder;
 use crate::owner::list_readers::ServiceListPolls;
 use crate::owner::listing::ListingTracker;
 use crate::owner::unsaved::UnsavedPublications;
@@ -98,6 +100,7 @@ struct ChangeQueues {
     /// The latest applied snapshot of the cross-namespace sharing rules and shared service copies.
     sharing: Arc<Sharing>,
     exports: exports::ServiceExporter,
+    history: HistoryRecorder,
 }
 
 impl ChangeQueues {
@@ -114,6 +117,7 @@ impl ChangeQueues {
         service: &mut Service,
     ) {
         service.changed_ms = now.tick_ms;
+        self.history.mark_changed(now, id, service);
         service.update_linked_sources(now.tick_ms);
         if service.has_copy || exports::needs_export_copy(&self.sharing, service) {
             self.exports.queue_service(&service.key);
@@ -164,6 +168,7 @@ impl ServiceTable {
                 namespaces: Arc::default(),
                 sharing: Arc::default(),
                 exports: exports::ServiceExporter::default(),
+                history: HistoryRecorder::new(env.hasher.clone()),
             },
             listing: ListingTracker::new(env.map, &env.rules),
             links: links::LinkedServices::default(),
@@ -205,6 +210,14 @@ impl ServiceTable {
 
     pub fn event_recorder(&mut self) -> &mut EventRecorder {
         &mut self.events
+    }
+
+    pub fn history(&mut self) -> &mut HistoryRecorder {
+        &mut self.changes.history
+    }
+
+    pub fn take_history(&mut self, with_levels: bool) -> CoreChanges {
+        self.changes.history.take(&mut self.services, with_levels)
     }
 
     /// Returns a service to update its caches, subscriptions or queue flags, never its instances.
@@ -285,6 +298,7 @@ impl ServiceTable {
         let instances = publication.hosts().len();
 
         let earlier = self.events.copy_hosts(service, publisher);
+        self.changes.history.copy_publication(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
         let old_footprint = service.publishers.footprint(key);
         self.drains.on_leaving(service, publisher, now.tick_ms);
@@ -321,9 +335,10 @@ impl ServiceTable {
             }
             _ => self.changes.record_change(now, id, service),
         }
+        let is_remote = matches!(publisher, ClientKey::Remote { .. });
+        let cause = if is_remote { Cause::Node } else { Cause::Request };
+        self.changes.history.record_publication(now, (service, publisher), cause);
         if let Some(earlier) = earlier {
-            let is_remote = matches!(publisher, ClientKey::Remote { .. });
-            let cause = if is_remote { Cause::Node } else { Cause::Request };
             self.events.record_publication_change(now, (service, publisher), &earlier, cause);
         }
         Ok((id, true))
@@ -361,6 +376,7 @@ impl ServiceTable {
         };
         let old_footprint = service.publishers.footprint(&service.key);
         let earlier = self.events.copy_hosts(service, publisher);
+        self.changes.history.copy_publication(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, publication);
 
         match cause {
@@ -389,6 +405,7 @@ impl ServiceTable {
             self.listing.queue_name_update(id, service);
             self.listing.queue_cleanup(id, service);
         }
+        self.changes.history.record_publication(now, (service, publisher), cause);
         if let Some(earlier) = earlier {
             self.events.record_publication_change(now, (service, publisher), &earlier, cause);
         }
@@ -404,6 +421,7 @@ impl ServiceTable {
     ) {
         let Some(service) = self.services.get_mut(id) else { return };
         let earlier = self.events.copy_hosts(service, publisher);
+        self.changes.history.copy_publication(service, publisher);
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
@@ -415,6 +433,7 @@ impl ServiceTable {
             }
             self.unsaved.record_change(&service.key, publisher);
             self.changes.record_change(now, id, service);
+            self.changes.history.record_publication(now, (service, publisher), cause);
             if let Some(earlier) = earlier {
                 self.events.record_publication_change(now, (service, publisher), &earlier, cause);
             }
@@ -473,6 +492,7 @@ impl ServiceTable {
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
         let before = (service.listed, service.has_instances());
         let earlier = self.events.snapshot_service(service);
+        let replaced = self.changes.history.copy_replicated(service, entry.as_deref());
         let part = service.replicated.get_or_insert_default();
         let old = std::mem::replace(&mut part.entry, entry.clone());
         let count =
@@ -510,6 +530,7 @@ impl ServiceTable {
         }
 
         self.changes.record_change(now, id, service);
+        self.changes.history.record_replicated(now, service, &replaced, old.as_deref());
         if let Some(earlier) = earlier {
             self.events.record_replicated(now, service, &earlier);
         }
@@ -629,6 +650,7 @@ impl ServiceTable {
 
     pub fn tick(&mut self, now: Now) {
         self.ledger.flush();
+        self.changes.history.tick(now);
         self.drop_unread_bodies(now);
         self.sweep_linked_services(now);
         self.push_completed_lists(now);

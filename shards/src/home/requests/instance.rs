@@ -87,6 +87,7 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
 }
 
 fn signal_deregistration(home: &mut HomeState, waiter: Waiter, turn: &Turn<'_>) {
+    home.history.record_departure(&home.cx, waiter.conn, false);
     if home.cx.env.tables.changes().has_rollouts()
         && let Some(connection) = home.cx.conns.get(waiter.conn)
     {

@@ -24,9 +24,11 @@ impl ServiceTable {
             };
             let is_changed = service.registered_hosts().any(differs);
             let earlier = is_changed.then(|| self.events.snapshot_service(service)).flatten();
+            let before = is_changed.then(|| self.changes.history.copy_replicated(service, None));
 
             service.maintenance = shared.cloned();
-            if is_changed {
+            if let Some(before) = before {
+                self.changes.history.record_replicated(now, service, &before, None);
                 self.changes.record_change(now, id, service);
             }
             if let Some(earlier) = earlier {
