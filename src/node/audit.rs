@@ -5,6 +5,7 @@
 //! when a command is submitted to a store (`reactor::audit`), so handlers need no audit code.
 
 mod command;
+pub mod observer;
 mod rate_limit;
 
 pub use rate_limit::metrics;
@@ -16,6 +17,7 @@ use nacre_shards::config::change::{self, ChangeEvent};
 use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::validate::read;
+use observer::{Action, OBSERVER};
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -130,6 +132,7 @@ impl Request {
 
     /// Audits a state transition of a config change. Returns the audit request for its writes.
     pub fn record_transition(change: &change::Change, event: &ChangeEvent) -> Rc<Self> {
+        OBSERVER.get().inspect(|observer| observer.on_transition(change, event));
         let request = Self::for_server_component("change");
         request.user.replace(event.user.clone());
         request.set_params(format!("change=\"{}\"", change.id));
@@ -182,6 +185,18 @@ impl Request {
 
     fn write_log_record(&self, change: &AuditedChange, outcome: &Outcome<'_>) {
         let RequestSource { api, route, peer, from, client_ip } = &self.source;
+        // The server's own components have no address.
+        if let Some(observer) =
+            OBSERVER.get().filter(|_| outcome.result == "ok" && !from.is_empty())
+        {
+            let AuditedChange { operation, object, detail } = change;
+            let user = &self.user.borrow();
+            observer.on_action(Action { user, from, route, operation, object, detail });
+        }
+        if !is_enabled() {
+            return;
+        }
+
         tracing::info!(
             target: "nacre::audit",
             user = self.user.borrow().as_str(),
@@ -272,10 +287,11 @@ pub struct CommandSubmission {
 }
 
 impl CommandSubmission {
-    /// Starts auditing a command. Returns `None` if the audit log is disabled or the command is
+    /// Starts auditing a command. Returns `None` if nothing records it or the command is
     /// housekeeping. A command without a request is attributed to the server.
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
-        let changes = is_enabled()
+        let is_observed = request.as_ref().is_some_and(|it| !it.source.from.is_empty());
+        let changes = (is_enabled() || is_observed)
             .then(|| AuditedChange::from_command(command))
             .filter(|it| !it.is_empty())?;
         let request = request.unwrap_or_else(|| Request::for_server_component("internal"));

@@ -20,6 +20,16 @@ fn audit_effect(route: &Route, method: &Method) -> AuditEffect {
     route.operation.effect.unwrap_or(if is_read { AuditEffect::Read } else { AuditEffect::Durable })
 }
 
+/// Whether a request may be an operator's action. Registrations and heartbeats are not.
+fn is_for_timeline(route: &Route, input: &Input<'_>) -> bool {
+    let is_action = match audit_effect(route, &input.method) {
+        AuditEffect::Durable => true,
+        AuditEffect::MaybeDurable => input.method == Method::DELETE && !input.is_from_sdk(),
+        _ => false,
+    };
+    is_action && audit::observer::is_installed()
+}
+
 /// Starts the audit record of a request after authorization; `None` if it is not audited.
 pub(super) fn start_audit_record(
     api: &Api,
@@ -27,7 +37,8 @@ pub(super) fn start_audit_record(
     peer: IpAddr,
     denial: Option<Denial>,
 ) -> Option<Rc<Request>> {
-    let effect = audit::is_enabled().then(|| audit_effect(route, &input.method))?;
+    let is_needed = audit::is_enabled() || denial.is_none() && is_for_timeline(route, input);
+    let effect = is_needed.then(|| audit_effect(route, &input.method))?;
     if effect == AuditEffect::Read || effect == AuditEffect::Heartbeat && denial.is_none() {
         return None;
     }
@@ -41,7 +52,9 @@ pub(super) fn start_audit_record(
         (None, None) => String::new(),
     };
     let request = Request::new(source, effect == AuditEffect::Durable);
-    request.set_params(audit::format_params(input.form.iter()));
+    if audit::is_enabled() {
+        request.set_params(audit::format_params(input.form.iter()));
+    }
     request.set_authorization(&user, &permissions::target_resource(route, input), denial);
     Some(request)
 }

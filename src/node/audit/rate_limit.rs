@@ -19,6 +19,10 @@ static LIMITER: LazyLock<Arc<AuditRateLimiter>> =
     LazyLock::new(|| Arc::new(AuditRateLimiter::new()));
 
 pub fn admit_audit_record(address: &str) -> bool {
+    if !super::is_enabled() {
+        return false;
+    }
+
     let window = (executor::now() - LIMITER.started).as_secs() / WINDOW_SECONDS;
     LIMITER.admit(address, window as u32)
 }

@@ -15,7 +15,7 @@ use std::rc::Rc;
 /// A pending SDK call is forgotten after this time: if its connection closes, it gets no response.
 const CALL_EXPIRY_MS: u64 = 60_000;
 
-/// The audited calls of one core. Empty while the audit log is disabled.
+/// The audited calls of one core. While the audit log is disabled, only those of operators.
 #[derive(Debug, Default)]
 pub struct AuditTrail {
     /// Pending shard calls made by tasks, keyed by ticket.
