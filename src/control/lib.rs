@@ -31,4 +31,5 @@ pub mod query;
 pub mod query_table;
 pub mod rollout;
 pub mod site_replication;
+pub mod timeline;
 pub mod watchers;

@@ -14,6 +14,8 @@ use crate::problems::ProblemsQuery;
 use crate::problems::presence::{LoginsQuery, PresenceQuery};
 use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
+use crate::timeline::queries::TimelineQuery;
+use crate::timeline::sync::SyncQuery;
 
 /// The queries of this crate to which a node responds.
 pub static QUERIES: &[QueryHandler<Context>] = &[
@@ -30,5 +32,7 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<ProblemsQuery>(),
     QueryHandler::new::<SitesQuery>(),
     QueryHandler::new::<SurveyQuery>(),
+    QueryHandler::new::<SyncQuery>(),
+    QueryHandler::new::<TimelineQuery>(),
     QueryHandler::new::<UsageQuery>(),
 ];
