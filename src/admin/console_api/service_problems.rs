@@ -9,6 +9,7 @@ use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::query::{self, NodeQuery};
+use nacre_control::timeline::state::Timeline;
 use nacre_messages::overview::{TroubledService, TroubledServices};
 use nacre_node::memory;
 use nacre_node::reactor::scan;
@@ -17,6 +18,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::inspection::{Inspection, RowFilter, ServiceRow};
 use nacre_shards::message::result::CallError;
+use nacre_shards::naming::fuzzy::MatchableName as _;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -201,6 +203,7 @@ async fn local_problem_report(api: &Api) -> Result<ProblemReport, CallError> {
 
 async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     let mut problems = Vec::new();
+    let outages = control(api).state::<Timeline>().outages();
     let filter = RowFilter { limit: usize::MAX, degraded: true, ..RowFilter::default() };
     let mut pages = api.core_query.scan(scan::Services { filter });
     while let Some(rows) = pages.next_page().await? {
@@ -210,7 +213,9 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
         let services = || rows.iter().map(|row| row.service.clone()).collect();
         let query = || Inspection::SubscriberCounts { services: services() };
         let counts = api.core_query.sum_counters(rows.len(), query).await?;
-        problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
+        problems.extend(rows.into_iter().zip(counts).filter_map(|(mut row, count)| {
+            // A dead service is still down after the cleanup of empty services.
+            row.listed |= outages.find(row.service.parts()).is_some();
             let subscribers = count + u64::from(row.pollers);
             // A service without instances is no problem if only DNS, xDS or consoles watch it.
             let kind =

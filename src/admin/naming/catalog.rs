@@ -2,6 +2,7 @@
 //!
 //! The directory core returns a page of names; the owner cores are then queried in parallel.
 
+use super::dead_services;
 use super::service_pattern::{self, ServicePattern};
 use crate::top_k::TopK;
 use nacre_api::http_api::config::reader::ReadAccess;
@@ -26,6 +27,7 @@ use nacre_shards::message::inspection::RowFilter;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::{Filter, HostState, View};
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
     let namespace = input.get("namespaceId").unwrap_or_default();
@@ -82,6 +84,11 @@ async fn find_services(
         true => list_services_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
         false => service_pattern::fetch_substring_matches(api, &name, case).await?,
     };
+    let shows_dead = input.path.ends_with("/nacre/services") && !by_health;
+    let dead = if shows_dead { dead_services::search(api, &name, case) } else { BTreeSet::new() };
+    let candidates =
+        dead.iter().cloned().chain(candidates.into_iter().filter(|it| !dead.contains(it)));
+
     let mut listed = Vec::new();
     for_each(candidates, |service| {
         let is_hidden = hidden.as_ref().is_some_and(|hidden| hidden.has_service(&service));
@@ -119,7 +126,7 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
 }
 
 /// Returns the count and one page of the non-empty services that match `name`, in search order.
-/// With `unhealthy`, lists only services with an unhealthy instance or no available one,
+/// With `unhealthy`, lists only dead services and those with an unhealthy instance,
 /// unavailable ones first. Queries all owner cores, because the directory has no instance data.
 async fn list_services_by_health(
     api: &Api,
@@ -138,10 +145,17 @@ async fn list_services_by_health(
         degraded: unhealthy,
         congested: false,
     };
+    let dead = if unhealthy { dead_services::search(api, name, case) } else { BTreeSet::new() };
+    count += dead.len();
+    for service in &dead {
+        top.push((false, NameOrderedService(service.clone())));
+    }
+
     let mut pages = api.core_query.scan(scan::Services { filter });
     while let Some(rows) = pages.next_page().await? {
         let matches = rows.into_iter().filter(|row| {
-            row.instances > 0
+            (row.instances > 0 || unhealthy && row.listed)
+                && !dead.contains(&row.service)
                 && case.contains(row.service.group(), &name.group)
                 && case.contains(row.service.service(), &name.service)
         });
@@ -189,14 +203,18 @@ async fn encode_services(
         };
         // Send all requests before awaiting any reply, so that they run concurrently.
         let pending: Vec<_> = services.iter().map(send).collect();
-        for call in pending {
+        for (call, key) in pending.into_iter().zip(services) {
             match call.await {
                 Ok(CallResult::Service(mut service)) => {
                     hide_passwords(api, input, &mut service);
                     items.push_encoded(&form.encode(&service)).await?;
                 }
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
-                _ => {}
+                _ => {
+                    if let Some(service) = dead_services::detail(api, key) {
+                        items.push_encoded(&form.encode(&service)).await?;
+                    }
+                }
             }
         }
     }
