@@ -43,6 +43,7 @@ mod plugins;
 mod proxies;
 pub mod source;
 pub mod text;
+mod timeline;
 mod tls;
 pub mod unread;
 mod unsupported;
@@ -122,6 +123,8 @@ pub struct Settings {
     #[cfg(feature = "kubernetes")]
     pub kubernetes: Option<nacre_kubernetes::SyncSettings>,
     pub backup: Option<nacre_admin::commands::schedule::BackupSettings>,
+    /// `None` if the timeline is disabled.
+    pub timeline: Option<nacre_control::timeline::writer::Limits>,
     pub proxy_protocol: proxies::ProxyProtocolSettings,
     /// How long a cluster node keeps serving after it was told to stop.
     pub stop_delay_ms: u32,
@@ -459,6 +462,7 @@ impl<'a> Reader<'a> {
             #[cfg(feature = "kubernetes")]
             kubernetes: None,
             backup: backup::read(self),
+            timeline: timeline::read(self),
             proxy_protocol: proxies::read_proxy_protocol(self),
             stop_delay_ms: self.integer(&keys::STOP_DELAY) as u32,
             drain_ms: self.integer(&keys::DRAIN) as u32,

@@ -44,5 +44,6 @@ mod serve;
 mod shared;
 mod shortages;
 mod sites;
+mod timeline;
 pub mod token_key;
 pub mod version;

@@ -30,6 +30,7 @@ pub mod node_queries;
 mod sharing;
 mod site_routes;
 pub mod table;
+mod timeline_routes;
 mod top_k;
 
 pub use config::v1_console::run_console_operation;

@@ -5,7 +5,7 @@ mod tests;
 
 use crate::{
     auth, change_routes, cluster, config, console_api, drain_routes, namespace, naming,
-    naming_clients, sharing, site_routes,
+    naming_clients, sharing, site_routes, timeline_routes,
 };
 use nacre_api::http_api::route::Route;
 use nacre_api::http_api::table::OWN_ROUTES;
@@ -25,6 +25,7 @@ static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         namespace::OPERATIONS,
         sharing::OPERATIONS,
         site_routes::OPERATIONS,
+        timeline_routes::OPERATIONS,
         cluster::members::OPERATIONS,
         cluster::maintenance::OPERATIONS,
         cluster::loader::OPERATIONS,

@@ -27,6 +27,8 @@ pub enum Request {
     Backup,
     Trace(TraceTarget),
     Events(EventSelection),
+    /// Requests a page of the stored events of all nodes.
+    Timeline(Box<crate::timeline::TimelineRequest>),
     /// Sends a test event to the node's webhook with this number, or else to all of them.
     TestWebhooks {
         number: Option<u8>,

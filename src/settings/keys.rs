@@ -140,6 +140,14 @@ keys! {
         "Time between scheduled backups.";
     BACKUP_KEEP = "nacre.backup.keep", [], count(1, 10_000), "24",
         "Number of scheduled backups that each node keeps.";
+    TIMELINE = "nacre.timeline.enabled", [], ValueType::Flag, "true",
+        "Store a timeline of events, and track and log the outages of services.";
+    TIMELINE_RETENTION = "nacre.timeline.retention-hours", [],
+        ValueType::Integer { min: 1, max: 366 * 24, unit: "hours" }, "168",
+        "How long the timeline keeps events.";
+    TIMELINE_BYTES = "nacre.timeline.max-bytes", [],
+        ValueType::Integer { min: 1 << 20, max: 2 << 30, unit: "bytes" }, "1073741824",
+        "Disk space of each node's timeline.";
     CORES = "nacre.cores", [],
         ValueType::Text("CPU numbers such as 0,1 or 0-3"), "",
         "CPUs to run on. Defaults to all CPUs available to the process.";

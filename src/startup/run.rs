@@ -15,7 +15,9 @@ use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::sites::Sites;
 use crate::startup::token_key::{self, TokenKeyFiles};
-use crate::startup::{ai, backups, banner, clock_file, common_settings, passwords, ports};
+use crate::startup::{
+    ai, backups, banner, clock_file, common_settings, passwords, ports, timeline,
+};
 use nacre_admin::commands::socket;
 use nacre_admin::run_console_operation;
 use nacre_admin::table::all_routes;
@@ -27,6 +29,8 @@ use nacre_auth::{AuthPolicy, worker};
 use nacre_control::alerts::ServiceAvailability;
 use nacre_control::context::SharedStates;
 use nacre_control::health::HealthState;
+use nacre_control::timeline::state::Timeline;
+use nacre_control::timeline::writer::WriterThread;
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::LeaderTransferSlot;
 use nacre_node::problems::ProblemMetrics;
@@ -113,7 +117,9 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         halt: HaltSignal::default(),
         core_links,
         sites,
+        was_killed: data.was_killed(),
     };
+    let timeline = timeline::start(&shared, &key)?;
     let disk = durable::start_store_threads(&settings, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
     let (mut socket, (started, starts)) = (open_admin_socket(&settings.data), sync_channel(count));
@@ -129,15 +135,26 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     });
     let threads = threads.collect::<Result<Vec<_>, _>>().map_err(spawn_error)?;
     drop(started);
-    let start_error = await_start(&shared, (&starts, &signals), || {
-        banner::announce_ready(&shared, data.path(), has_console)
-    });
-    let reason = stop.supervise(&signals, || shared.announce_stop()).map_err(signal_error)?;
+    let announce = || banner::announce_ready(&shared, data.path(), has_console);
+    let start_error = await_start(&shared, (&starts, &signals), announce);
+    let reason = wait_for_stop(&shared, &signals, timeline.as_ref())?;
     let ended = join_cores(threads);
-    webhook.stop();
-    socket::remove_socket_file(&settings.data);
-    drop((time, key, reserved, data));
+    stop_helpers(webhook, &settings.data);
+    drop((timeline, time, key, reserved, data));
     shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
+}
+
+fn wait_for_stop(
+    shared: &NodeContext,
+    signals: &Signals,
+    timeline: Option<&WriterThread>,
+) -> Result<StopReason, FatalError> {
+    shared.stop.supervise(signals, || shared.announce_stop(timeline)).map_err(signal_error)
+}
+
+fn stop_helpers(webhook: WebhookThreads, data: &Path) {
+    webhook.stop();
+    socket::remove_socket_file(data);
 }
 
 fn auth_policy(settings: &Settings, key: &DataKey) -> AuthPolicy {
@@ -192,6 +209,7 @@ fn start_metrics(
     let states = Arc::<SharedStates>::default();
     let config = config
         .with_source(states.get::<HealthState>())
+        .with_source(states.get::<Timeline>())
         .with_source(states.get::<ServiceAvailability>());
 
     let readiness = config.readiness.clone();

@@ -24,6 +24,7 @@ use nacre_control::context::Context;
 use nacre_control::health::monitor::monitor_health;
 use nacre_control::node_checks::NodeChecks;
 use nacre_control::rollout::controller::drive_rollouts;
+use nacre_control::timeline::collector::record_timeline;
 use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::ReplicaHandle;
@@ -88,10 +89,10 @@ pub(super) async fn run_core(
     if let Some(datagrams) = &reactor_state.core_state.datagrams {
         executor::spawn(datagrams.ack_receiver_task(shard_client.clone())?).detach();
     }
-    let (replica, peer_client) = (reactor_state.replica.clone(), shard_client.clone());
+    let (replica, peer_client) = (reactor_state.replica.clone(), shard_client);
     let raft_core = replica.clone().zip(reactor_state.locks.clone());
     if let (Some(socket), Some(raft_core)) = (socket, raft_core) {
-        serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
+        serve_admin_socket(socket, &shared, core, control(&api), raft_core, &kubernetes);
     }
     spawn_lock_monitor(&reactor_state, &shared);
     let server = Server::with_connection_limit(shared.settings.http_api.connections_max as usize)
@@ -173,6 +174,8 @@ fn spawn_leader_tasks(cx: &Context, shared: &NodeContext, replica: Rc<ReplicaHan
     };
     let webhooks = shared.webhooks.clone();
     executor::spawn(watch_services(cx.clone(), webhooks, Box::new(leader_term.clone()))).detach();
+    let timeline = record_timeline(cx.clone(), shared.was_killed, Box::new(leader_term.clone()));
+    executor::spawn(timeline).detach();
     executor::spawn(drive_rollouts(cx.clone(), Box::new(leader_term))).detach();
 }
 
@@ -348,7 +351,7 @@ fn serve_admin_socket(
     socket: UnixListener,
     shared: &NodeContext,
     core: usize,
-    shard_client: ShardClient,
+    cx: &Context,
     (replica, locks): (Rc<ReplicaHandle>, Rc<LockService>),
     kubernetes: &Kubernetes,
 ) {
@@ -368,14 +371,15 @@ fn serve_admin_socket(
     };
     let parts = handler::AdminContext {
         settings: configured,
-        checks: node_checks(shared, &replica, &shard_client),
+        checks: node_checks(shared, &replica, &cx.shard_client),
+        control: cx.clone(),
         health: shared.states.get(),
         readiness: shared.readiness.clone(),
         members: shared.info.members.clone(),
         metrics: Arc::clone(&shared.metrics),
         core_metrics: shared.metrics.handle(core),
         node: Arc::clone(&shared.node),
-        shard_client,
+        shard_client: cx.shard_client.clone(),
         replica,
         locks,
         confirm_deletions: kubernetes.deletion_confirmation(),

@@ -6,6 +6,7 @@ use crate::startup::sites::Sites;
 use nacre_api::http_api::NodeInfo;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_control::context::SharedStates;
+use nacre_control::timeline::writer::WriterThread;
 use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Webhooks;
 use nacre_node::reactor::node::NodeState;
@@ -47,6 +48,8 @@ pub(super) struct NodeContext {
     pub halt: HaltSignal,
     pub core_links: CoreLinks,
     pub sites: Sites,
+    /// Whether the previous run did not shut down cleanly.
+    pub was_killed: bool,
 }
 
 impl NodeContext {
@@ -56,8 +59,9 @@ impl NodeContext {
     }
 
     /// Fails the node's health checks, and returns how long it keeps serving before it stops.
-    pub fn announce_stop(&self) -> Duration {
+    pub fn announce_stop(&self, timeline: Option<&WriterThread>) -> Duration {
         self.readiness.announce_stop();
+        timeline.inspect(|writer| writer.announce_stop());
 
         let delay_ms = self.settings.cluster.as_ref().map_or(0, |_| self.settings.stop_delay_ms);
         if delay_ms > 0 {

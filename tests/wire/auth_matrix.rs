@@ -189,7 +189,7 @@ fn is_route_without_namespace(path: &str) -> bool {
 
 /// Whether a route is open to every logged-in user, because the console needs it.
 fn needs_only_login(path: &str) -> bool {
-    const CONSOLE_PATHS: [&str; 14] = [
+    const CONSOLE_PATHS: [&str; 17] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
@@ -201,6 +201,9 @@ fn needs_only_login(path: &str) -> bool {
         "nacre/me",
         "nacre/services",
         "nacre/troubles",
+        "nacre/timeline",
+        "nacre/timeline/histogram",
+        "nacre/timeline/outages",
         "nacre/problems",
         "nacre/locks",
         "nacre/clients",

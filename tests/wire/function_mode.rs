@@ -37,6 +37,8 @@ fn routes_without_module_prefix(disabled: &str) -> &'static [&'static str] {
             "/v3/console/nacre/health",
             "/v3/console/nacre/changes",
             "/v3/console/nacre/troubles",
+            "/v3/console/nacre/timeline/availability",
+            "/v3/console/nacre/timeline/changes",
             "/v3/console/nacre/instances",
             "/v3/console/nacre/services",
         ],

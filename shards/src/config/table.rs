@@ -18,6 +18,7 @@ use crate::config::function_mode::{ClusterFunctionModes, FunctionMode};
 use crate::config::names::NameIndex;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
+use crate::naming::history::ChangedCores;
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
@@ -89,6 +90,7 @@ pub struct Tables {
     modules: ClusterFunctionModes,
     problems: Box<Problems>,
     proxies: Proxies,
+    changed_cores: ChangedCores,
     /// The Unix time by which the clients that had to leave this node have subscribed again.
     resubscribed_unix_ms: AtomicU64,
 }
@@ -122,6 +124,7 @@ impl Tables {
             modules: ClusterFunctionModes::default(),
             problems: Box::default(),
             proxies: Proxies::default(),
+            changed_cores: ChangedCores::default(),
             resubscribed_unix_ms: AtomicU64::new(0),
         }
     }
@@ -134,6 +137,10 @@ impl Tables {
     #[must_use]
     pub fn with_controlled_namespaces(self, namespaces: &[String]) -> Self {
         Self { sharing: SharingTable::new(namespaces), ..self }
+    }
+
+    pub fn changed_cores(&self) -> &ChangedCores {
+        &self.changed_cores
     }
 
     pub fn modules(&self) -> &ClusterFunctionModes {

@@ -18,6 +18,7 @@ use crate::limits::{
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
+use crate::message::inspection::history::Origin as ChangeOrigin;
 use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
@@ -425,7 +426,18 @@ impl Retention {
         true
     }
 
-    pub(super) fn purge_batch(
+    /// Removes a page of a departed peer's publications.
+    pub(super) fn purge_lost(
+        &mut self,
+        cx: &mut Context<'_>,
+        peer: PeerId,
+        from: u32,
+        scope: PurgeScope,
+    ) -> Reply {
+        cx.with_removal_origin(ChangeOrigin::LostNode, |cx| self.purge_batch(cx, peer, from, scope))
+    }
+
+    fn purge_batch(
         &mut self,
         cx: &mut Context<'_>,
         peer: PeerId,

@@ -34,8 +34,12 @@ fn describe(request: &Request) -> (&'static str, String, bool) {
         Request::Users => read("user"),
         Request::Backup => read("backup"),
         Request::Trace(_) => read("trace"),
-        Request::Events(_) => read("events"),
+        Request::Events(_) | Request::Timeline(_) => read("events"),
     }
+}
+
+fn is_recorded() -> bool {
+    audit::is_enabled() || audit::observer::is_installed()
 }
 
 fn new_record(source: RequestSource, user: &str, object: &str) -> Rc<AuditRequest> {
@@ -55,7 +59,7 @@ pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<R
         ..RequestSource::default()
     };
     let user = format!("uid:{}", peer.uid.as_raw());
-    (audit::is_enabled() && is_change).then(|| new_record(source, &user, &object))
+    (is_recorded() && is_change).then(|| new_record(source, &user, &object))
 }
 
 /// Starts the audit record of a request over HTTP. Returns `None` for a read, which is recorded at
@@ -64,7 +68,7 @@ pub(super) fn start_remote_record(
     request: &Request,
     caller: AdminCaller,
 ) -> Option<Rc<AuditRequest>> {
-    let (command, object, is_change) = describe(audit::is_enabled().then_some(request)?);
+    let (command, object, is_change) = describe(is_recorded().then_some(request)?);
     let source = RequestSource { route: format!("nacre {command}"), ..caller.source };
     let audited = new_record(source, &caller.user, &object);
     if is_change {

@@ -6,10 +6,14 @@ use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWr
 use super::{audit, backup, events, lists, staleness, status, trace, users, webhooks};
 use nacre_auth::AuthPolicy;
 use nacre_auth::known_passwords::KnownPasswords;
+use nacre_control::context::Context;
 use nacre_control::health::HealthState;
 use nacre_control::node_checks::NodeChecks;
 use nacre_control::site_replication::SiteReplication;
+use nacre_control::timeline::queries::fetch_page;
+use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
+use nacre_messages::timeline::TimelineRequest;
 use nacre_messages::to_json;
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
@@ -47,6 +51,7 @@ pub struct StatusSettings {
 pub struct AdminContext {
     pub settings: StatusSettings,
     pub checks: NodeChecks,
+    pub control: Context,
     pub health: Arc<HealthState>,
     pub readiness: Readiness,
     pub members: Members,
@@ -130,6 +135,7 @@ impl AdminHandler {
                 let NodeChecks { webhooks, members, expiries, .. } = &self.context.checks;
                 webhooks::test(webhooks, members, number, expiries.epoch.unix_ms()).await
             }
+            Request::Timeline(request) => read_timeline(&self.context.control, &request).await,
             Request::Events(filter) => events::stream_events(self, &filter, out).await,
         }
     }
@@ -162,6 +168,11 @@ impl From<MissingCoreError> for CommandError {
 
 fn confirmation(done: String) -> CommandResult {
     Ok(to_json(&Confirmation { done, user: None }))
+}
+
+async fn read_timeline(cx: &Context, request: &TimelineRequest) -> CommandResult {
+    let page = fetch_page(cx, &Reader::administrator(), request).await;
+    page.map(|page| to_json(&page)).map_err(|error| CommandError::rejected(error.text))
 }
 
 async fn unblock_locks(context: &AdminContext) -> CommandResult {

@@ -54,7 +54,7 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         }
         Request::TestWebhooks { .. } => only_running("testing a webhook requires a running node"),
         Request::Trace(_) => only_running("tracing requires a running node"),
-        Request::Events(_) => only_running("events require a running node"),
+        Request::Events(_) | Request::Timeline(_) => only_running("events require a running node"),
         Request::Configs(listing) => with_read_only_store(data, async |group| {
             let tables = group.with_machine(|replica| replica.state().tables().clone());
             lists::list_configs(&tables, None, listing, &mut SinkWriter(sink)).await

@@ -1,0 +1,172 @@
+//! The routes under `/v3/console/nacre/timeline`.
+
+use crate::controllers::control;
+use nacre_api::denial::missing_permission;
+use nacre_api::http_api::Api;
+use nacre_api::http_api::config::reader::ReadAccess;
+use nacre_api::http_api::input::Input;
+use nacre_api::http_api::operation::prelude::*;
+use nacre_api::http_api::typed_reply::Json;
+use nacre_control::timeline::queries::{self, run_off_core};
+use nacre_control::timeline::reader::Reader;
+use nacre_control::timeline::state::Timeline;
+use nacre_messages::timeline::{
+    AvailabilityHistory, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
+    TimelineRequest,
+};
+use nacre_runtime::executor::run_blocking;
+use nacre_shards::auth::resource::for_service;
+use nacre_shards::auth::{Action, ResourceKind};
+use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
+use nacre_shards::message::result::CallError;
+use std::ops::Range;
+
+const FILTER: &str = "namespaceId groupName serviceName dataId address user kind";
+const PERIOD: &str = "since!:i until:i";
+const DEFAULT_BUCKETS: u64 = 60;
+
+pub static OPERATIONS: &[Operation] = &[
+    handler!(list_events)
+        .authenticated()
+        .exceeds_target()
+        .takes(&["since:i until:i", FILTER, "oldestFirst:b pageSize:i cursor"])
+        .route(Get, "/v3/console/nacre/timeline", READ_CONSOLE),
+    handler!(get_histogram)
+        .authenticated()
+        .exceeds_target()
+        .takes(&[PERIOD, FILTER, "buckets:i"])
+        .route(Get, "/v3/console/nacre/timeline/histogram", READ_CONSOLE),
+    naming!(get_availability).exceeds_target().takes(&[SERVICE, PERIOD, "buckets:i"]).route(
+        Get,
+        "/v3/console/nacre/timeline/availability",
+        READ_CONSOLE,
+    ),
+    naming!(list_related_changes).exceeds_target().takes(&[SERVICE, PERIOD]).route(
+        Get,
+        "/v3/console/nacre/timeline/changes",
+        READ_CONSOLE,
+    ),
+    handler!(list_outages).authenticated().exceeds_target().takes(&["namespaceId"]).route(
+        Get,
+        "/v3/console/nacre/timeline/outages",
+        READ_CONSOLE,
+    ),
+];
+
+fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
+    let identities = api.tables.identities().load();
+    let roles = match &input.claims {
+        Some(claims) => identities.roles_of(&claims.user).map(str::to_owned).collect(),
+        None => Reader::administrator().roles,
+    };
+    Reader { roles, denied_namespaces: input.namespace_access.unreadable_namespaces() }
+}
+
+fn number(input: &Input<'_>, name: &str) -> Result<Option<u64>, CallError> {
+    let invalid = |_| CallError::invalid(format!("invalid {name}: expected a whole number from 0"));
+    input.get(name).map(|text| text.trim().parse::<u64>().map_err(invalid)).transpose()
+}
+
+fn read_request(input: &Input<'_>) -> Result<TimelineRequest, CallError> {
+    let text = |name| input.get(name).unwrap_or_default().trim().to_owned();
+    let list = |text: Option<&str>| {
+        let items = text.unwrap_or_default().split(',').map(str::trim);
+        items.filter(|it| !it.is_empty()).map(str::to_owned).collect()
+    };
+
+    Ok(TimelineRequest {
+        since: number(input, "since")?.unwrap_or(0),
+        until: number(input, "until")?,
+        namespaces: list(input.get("namespaceId")),
+        group: text("groupName"),
+        service: text("serviceName"),
+        config: text("dataId"),
+        address: text("address"),
+        user: text("user"),
+        kinds: list(input.get("kind")),
+        ..TimelineRequest::default()
+    })
+}
+
+fn read_period(api: &Api, input: &Input<'_>) -> Result<Range<u64>, CallError> {
+    input.required("since")?;
+    let since = number(input, "since")?.unwrap_or(0);
+    let until = number(input, "until")?.unwrap_or_else(|| control(api).epoch.unix_ms() + 1);
+
+    let invalid =
+        || CallError::invalid("invalid period: expected `until` to be later than `since`");
+    (since < until).then_some(since..until).ok_or_else(invalid)
+}
+
+fn readable_service(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
+    let namespace = input.get("namespaceId").unwrap_or(PUBLIC);
+    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
+    let service = ServiceKey::new(namespace, group, input.required("serviceName")?)?;
+
+    if !api.is_allowed(input, Action::Read, &for_service(&service)) {
+        return Err(missing_permission(Action::Read, &for_service(&service)));
+    }
+    Ok(service)
+}
+
+async fn list_events(api: &Api, input: &Input<'_>) -> Result<Json<TimelinePage>, CallError> {
+    let request = TimelineRequest {
+        oldest_first: input.flag("oldestFirst")?.unwrap_or(false),
+        limit: number(input, "pageSize")?.map(|size| size as usize),
+        cursor: input.string("cursor"),
+        ..read_request(input)?
+    };
+
+    let page = queries::fetch_page(control(api), &reader_of(api, input), &request).await?;
+    run_off_core(control(api), move || Json::new(&page)).await
+}
+
+async fn get_histogram(api: &Api, input: &Input<'_>) -> Result<Json<TimelineHistogram>, CallError> {
+    let until = Some(read_period(api, input)?.end);
+    let request = TimelineRequest { until, ..read_request(input)? };
+    let buckets = number(input, "buckets")?.unwrap_or(DEFAULT_BUCKETS);
+
+    let reader = reader_of(api, input);
+    Ok(Json::new(&queries::fetch_histogram(control(api), &reader, &request, buckets).await?))
+}
+
+async fn get_availability(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<AvailabilityHistory>, CallError> {
+    let service = readable_service(api, input)?;
+    let period = read_period(api, input)?;
+    let buckets = number(input, "buckets")?.unwrap_or(DEFAULT_BUCKETS);
+
+    let reader = reader_of(api, input);
+    Ok(Json::new(
+        &queries::fetch_availability(control(api), &reader, &service, period, buckets).await?,
+    ))
+}
+
+async fn list_related_changes(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<RelatedChanges>, CallError> {
+    let service = readable_service(api, input)?;
+    let period = read_period(api, input)?;
+
+    let reader = reader_of(api, input);
+    Ok(Json::new(&queries::fetch_related_changes(control(api), &reader, &service, period).await?))
+}
+
+async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>, CallError> {
+    let timeline = control(api).state::<Timeline>();
+    let now = control(api).epoch.unix_ms();
+    let namespace = input.string("namespaceId");
+    let reader = ReadAccess::new(api, input);
+
+    let list = move || {
+        let rows = timeline.outages().to_rows(&|name| {
+            (namespace.is_empty() || namespace == name[0])
+                && reader.may_read(ResourceKind::Naming, name)
+        });
+        Json::new(&OpenOutages { enabled: timeline.is_enabled(), now, rows })
+    };
+    Ok(run_blocking(list).await)
+}
