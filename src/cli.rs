@@ -16,4 +16,5 @@ mod ownership;
 mod prompt;
 mod remote;
 mod scale;
+mod timeline;
 mod webhook;

@@ -205,7 +205,7 @@ pub enum NodeCommand {
         #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
-    /// Stream instance and config changes until interrupted
+    /// Stream instance and config changes, or print past events with --since
     Events {
         /// Only this namespace; may be repeated
         #[arg(long = "namespace", short = 'n', value_name = "NAMESPACE")]
@@ -214,8 +214,10 @@ pub enum NodeCommand {
         #[arg(long = "kind", value_name = "KIND")]
         kinds: Vec<String>,
         /// Resume after this `resume` value from earlier --json output, at most a minute old
-        #[arg(long, value_name = "RESUME", default_value = "")]
+        #[arg(long, value_name = "RESUME", default_value = "", conflicts_with = "period")]
         after: String,
+        #[command(flatten)]
+        stored: Box<nacre_remote::timeline::TimelineArgs>,
         /// Print JSON, one event per line
         #[arg(long)]
         json: bool,

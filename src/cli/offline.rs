@@ -7,7 +7,9 @@ use crate::cli::command::{
     PasswordSource, Tool, TraceAction, UserAction,
 };
 use crate::cli::ownership::LockedDirectory;
-use crate::cli::{check_config, context, help, load, manual, prompt, remote, scale, webhook};
+use crate::cli::{
+    check_config, context, help, load, manual, prompt, remote, scale, timeline, webhook,
+};
 use crate::settings::keys;
 use crate::settings::source::Origin;
 use crate::startup::saved_instances::carry_over;
@@ -26,6 +28,7 @@ use nacre_auth::password::{self, Password};
 use nacre_messages::admin::Confirmation;
 use nacre_messages::health::ROLLING_CHANGE_CHECK;
 use nacre_messages::lists::{ListedConfig, ListedService};
+use nacre_messages::timeline::{TimelinePage, TimelineRequest};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_node::kms::Kms;
@@ -278,6 +281,20 @@ impl Target<'_> {
             Self::Cluster(cluster) => cluster.send(request, sink),
         }
     }
+
+    /// On a cluster, this uses the console's route, which every user may call.
+    fn fetch_timeline(
+        &self,
+        request: &TimelineRequest,
+    ) -> Result<TimelinePage, nacre_remote::Error> {
+        if let Self::Cluster(Cluster(client)) = self {
+            return nacre_remote::timeline::fetch_page(client, request);
+        }
+
+        let page = self.send(&Request::Timeline(Box::new(request.clone())), &mut Vec::new());
+        page.and_then(|page| decode(&page))
+            .map_err(|error| nacre_remote::Error::Request(error.text))
+    }
 }
 
 /// Runs a command on the node in `path`. `kms` loads `nacre.data.kms` lazily, because most commands
@@ -377,6 +394,10 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
         }
         NodeCommand::Trace { action, json, .. } => {
             show_trace(target, &Request::Trace(trace_target(action, namespace)), *json)
+        }
+        NodeCommand::Events { namespaces, kinds, stored, json, .. } if stored.has_period() => {
+            let request = stored.to_request(split_list_flags(namespaces), split_list_flags(kinds));
+            timeline::run(request, *json, &|request| target.fetch_timeline(request))
         }
         NodeCommand::Events { namespaces, kinds, after, json, .. } => {
             let (namespaces, kinds) = (split_list_flags(namespaces), kinds.clone());

@@ -28,6 +28,7 @@ mod sharing;
 mod site;
 mod status;
 mod sync;
+pub mod timeline;
 pub mod variable;
 mod watch;
 

@@ -1,0 +1,151 @@
+//! `nacre events --since`: prints the stored timeline.
+
+mod period;
+mod text;
+
+use crate::client::Client;
+use crate::error::Error;
+use crate::output::{Output, note};
+use chrono::{DateTime, Local, TimeZone};
+use clap::{ArgGroup, Args};
+use nacre_messages::timeline::{TimelinePage, TimelineRequest};
+use nacre_messages::to_json;
+use nacre_messages::verdict::Verdict;
+use nacre_runtime::clock::wall_ms;
+use nacre_runtime::escape::one_line;
+use period::TimeSpec;
+use std::collections::BTreeSet;
+
+const PAGE_ROWS: usize = 500;
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+#[command(group = ArgGroup::new("period").args(["since", "until"]).multiple(true))]
+pub struct TimelineArgs {
+    /// Print stored events from this time: 2h (ago), 03:00 or '2026-05-17 03:00' in local time, or
+    /// with a zone such as Z or +08:00
+    #[arg(long, value_name = "TIME", value_parser = TimeSpec::parse)]
+    since: Option<TimeSpec>,
+    /// Print stored events before this time
+    #[arg(long, value_name = "TIME", value_parser = TimeSpec::parse)]
+    until: Option<TimeSpec>,
+    /// Only stored events of this service
+    #[arg(long, value_name = "NAME", requires = "period")]
+    service: Option<String>,
+    /// Only stored events of this config
+    #[arg(long, value_name = "DATA_ID", requires = "period")]
+    data_id: Option<String>,
+    /// Only stored events in this group
+    #[arg(long, short, value_name = "GROUP", requires = "period")]
+    group: Option<String>,
+    /// Only stored events of this instance, client or node
+    #[arg(long, value_name = "HOST[:PORT]", requires = "period")]
+    address: Option<String>,
+    /// Only stored events that this user has caused
+    #[arg(long, value_name = "USER", requires = "period")]
+    by: Option<String>,
+}
+
+impl TimelineArgs {
+    /// Whether stored events are requested, instead of the stream of new ones.
+    pub fn has_period(&self) -> bool {
+        self.since.is_some() || self.until.is_some()
+    }
+
+    pub fn to_request(
+        &self,
+        namespaces: Vec<String>,
+        kinds: Vec<String>,
+    ) -> Result<TimelineRequest, Error> {
+        let (since, until) = period::resolve(self.since, self.until, &local_time(wall_ms()))
+            .map_err(Error::Input)?;
+        let text = |option: &Option<String>| option.clone().unwrap_or_default();
+
+        Ok(TimelineRequest {
+            since,
+            until,
+            namespaces,
+            group: text(&self.group),
+            service: text(&self.service),
+            config: text(&self.data_id),
+            address: text(&self.address),
+            user: text(&self.by),
+            kinds,
+            oldest_first: true,
+            limit: Some(PAGE_ROWS),
+            cursor: String::new(),
+        })
+    }
+}
+
+fn local_time(unix_ms: u64) -> DateTime<Local> {
+    Local.timestamp_millis_opt(unix_ms as i64).single().unwrap_or_default()
+}
+
+/// Fetches one page over HTTP, with the permissions of the client's user.
+pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<TimelinePage, Error> {
+    let values = [
+        ("since", request.since.to_string()),
+        ("until", request.until.map(|it| it.to_string()).unwrap_or_default()),
+        ("namespaceId", request.namespaces.join(",")),
+        ("groupName", request.group.clone()),
+        ("serviceName", request.service.clone()),
+        ("dataId", request.config.clone()),
+        ("address", request.address.clone()),
+        ("user", request.user.clone()),
+        ("kind", request.kinds.join(",")),
+        ("oldestFirst", request.oldest_first.to_string()),
+        ("pageSize", request.limit.unwrap_or(PAGE_ROWS).to_string()),
+        ("cursor", request.cursor.clone()),
+    ];
+    let pairs = values.iter().map(|(name, value)| (*name, value.as_str()));
+    let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
+
+    let page = client.get_if_supported("/v3/console/nacre/timeline", &pairs)?;
+    page.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
+}
+
+/// Prints all pages. Returns the exit code, which says unknown if a node's events are missing.
+pub fn print_events(
+    mut request: TimelineRequest,
+    output: Output,
+    fetch: &dyn Fn(&TimelineRequest) -> Result<TimelinePage, Error>,
+) -> Result<u8, Error> {
+    let is_today = local_time(request.since).date_naive() == local_time(wall_ms()).date_naive();
+    let time_format = if is_today { "%T" } else { "%F %T" };
+    let with_namespace = request.namespaces.len() != 1;
+    let mut silent = BTreeSet::new();
+    let mut count = 0;
+
+    let recorded_since = loop {
+        let page = fetch(&request)?;
+        for row in &page.rows {
+            output.print(&to_json(row), || {
+                let time = local_time(row.time).format(time_format);
+                format!("{time}  {}\n", one_line(&text::describe(row, with_namespace)))
+            })?;
+        }
+        count += page.rows.len();
+        silent.extend(page.silent);
+
+        let Some(next) = page.next else { break page.recorded_since };
+        request.cursor = next;
+    };
+
+    if !output.json {
+        note(&summarize(&request, count, recorded_since));
+    }
+    for node in &silent {
+        note(&format!("node {node} does not respond or has no timeline: its events are missing"));
+    }
+    Ok(if silent.is_empty() { Verdict::Yes } else { Verdict::Unknown }.exit_code())
+}
+
+/// States the period with its time zone, because the server's log is in UTC.
+fn summarize(request: &TimelineRequest, count: usize, recorded_since: u64) -> String {
+    let events = crate::output::pluralize(count, "event");
+    let start = local_time(request.since.max(recorded_since)).format("%F %T %:z");
+    match request.since < recorded_since {
+        true => format!("{events}; the timeline begins at {start}"),
+        false => format!("{events} since {start}"),
+    }
+}

@@ -1,0 +1,91 @@
+//! Describes a row of the timeline in one line.
+
+use crate::output::pluralize;
+use nacre_messages::timeline::{TimelineEvent, TimelineName};
+use nacre_shards::key::DEFAULT_GROUP;
+
+/// The names and addresses in a line; `--json` has more.
+const LISTED_MAX: usize = 3;
+
+/// Returns the text after the time. The caller escapes it.
+pub fn describe(row: &TimelineEvent, with_namespace: bool) -> String {
+    let label = match row.kind.replace('-', " ") {
+        label if row.address_count > 1 => label.replace("instance", "instances"),
+        label => label,
+    };
+    let has_namespace = with_namespace && !row.namespace_id.is_empty();
+    let namespace = if has_namespace { format!("[{}] ", row.namespace_id) } else { String::new() };
+    format!("{label:<17}  {namespace}{}", details(row)).trim_end().to_owned()
+}
+
+fn details(row: &TimelineEvent) -> String {
+    let names = row.services.iter().chain(&row.configs).map(qualified_name);
+    let subject = list(names, row.service_count + row.config_count) + &row.object;
+    let addresses = list(row.addresses.iter().cloned(), row.address_count);
+    let cause = prefixed(", ", &row.cause.replace('-', " "));
+    let user = prefixed(" by ", &row.user);
+    let length = duration(row.duration_ms.unwrap_or(row.end_time.saturating_sub(row.time)));
+    let count = |noun| row.count.map(|it| pluralize(it as usize, noun)).unwrap_or_default();
+    let TimelineEvent { operation, detail, node, added, removed, .. } = row;
+
+    match row.kind.as_str() {
+        "deployment" => format!("{subject}: {added} added, {removed} removed, in {length}"),
+        "service-down" if row.subscribers.is_empty() => {
+            format!("{subject}; {}", count("subscriber"))
+        }
+        "service-down" => format!("{subject}; subscribers: {}", row.subscribers.join(", ")),
+        "service-recovered" => format!("{subject}, after {length}"),
+        "service-retired" => format!("{subject}: no subscribers any more, down for {length}"),
+        "config-published" | "config-removed" => {
+            format!("{subject}{}{user}; {}", prefixed(", gray release ", detail), count("listener"))
+        }
+        "rollout-step" => {
+            let [change, stage] = [row.change_id, row.stage].map(Option::unwrap_or_default);
+            let reason = if row.cause == "user" { user } else { user + &cause };
+            format!(
+                "{subject}: change {change}, stage {stage}: {}{reason}",
+                operation.replace('-', " ")
+            )
+        }
+        "operator-action" => format!("{operation} {subject}{user}{}", prefixed("; ", detail)),
+        "node-started" => {
+            let crash = if row.cause.is_empty() { "" } else { ", after a crash" };
+            format!("{node} version {detail}{crash}").trim_start().to_owned()
+        }
+        "gap" => {
+            let place = prefixed(" of ", &subject)
+                + &prefixed(" at ", &addresses)
+                + &prefixed(" on ", node);
+            format!("events{place} are missing for {length}{cause}{}", prefixed(": ", detail))
+        }
+        kind if kind.starts_with("instance-") => {
+            let share = format!("{} of {}", row.address_count, row.total.unwrap_or(0));
+            format!("{subject}: {share}{}{cause}; {addresses}", prefixed(" to ", detail))
+        }
+        _ => format!("{subject}{node}"),
+    }
+}
+
+fn qualified_name(TimelineName { group_name, name }: &TimelineName) -> String {
+    if group_name == DEFAULT_GROUP { name.clone() } else { format!("{group_name}/{name}") }
+}
+
+fn list(items: impl Iterator<Item = String>, count: usize) -> String {
+    let listed = Vec::from_iter(items.take(LISTED_MAX)).join(", ");
+    match count.saturating_sub(LISTED_MAX) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
+fn prefixed(prefix: &str, text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
+}
+
+fn duration(milliseconds: u64) -> String {
+    match milliseconds.saturating_add(500) / 1_000 {
+        seconds @ ..60 => format!("{seconds} s"),
+        seconds @ 60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        seconds => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
+    }
+}
