@@ -13,7 +13,7 @@ const CHANGE = "v3/console/cs/change";
 const ENGLISH = /(?<![\w./:-])[A-Za-z][a-z]+ [a-z]{2,}(?![\w/:=-]|\.\w)|^[A-Z][a-z]+$/;
 
 /** Commands, and terms that Chinese texts keep. */
-const KEPT = /nacre( [a-z-]+)+|\b(Leader|Follower|Agent|Prompt|Skill|Dubbo|Ctrl)\b/g;
+const KEPT = /nacre( [a-z-]+)+|\b(Leader|Follower|Agent|Prompt|Skill|Dubbo|Ctrl|English)\b/g;
 
 /** The visible texts and the labels of a page, except for code. */
 function readTexts() {
@@ -66,6 +66,16 @@ async function addConfigs(server) {
   const reverted = await create("new", "");
   for (const action of ["publish", "revert"]) await act(reverted, action);
 
+  const stale = await create("taken", "");
+  const ann = { authorization: `Bearer ${await server.tokenOf("ann")}` };
+  await server.api(
+    "POST",
+    `${CHANGE}/action`,
+    { namespaceId, id: stale.id, digest: stale.digest, action: "approve" },
+    ann,
+  );
+  await server.publish(config("taken"));
+
   const { md5 } = await server.json("GET", "v3/console/cs/config", {
     namespaceId,
     groupName,
@@ -94,6 +104,15 @@ async function addClients(server) {
     },
     lockOperationEnum: "ACQUIRE",
   });
+  await server.api("PUT", "v3/console/nacre/limits", {
+    pointName: "ConfigPublish",
+    maxCount: 1000,
+  });
+  await server.api("POST", "v3/console/ai/prompt/draft", {
+    namespaceId,
+    promptKey: "greeting",
+    template: "你好",
+  });
   return client;
 }
 
@@ -109,7 +128,11 @@ async function addBrokenMirror(server, until) {
       { namespaceId: "public", name: "all" },
       { consumers: [], roles: ["site"] },
     );
-    const { token } = await origin.json("POST", "v3/auth/token", { name: "site", role: "site", ttlSeconds: 3600 });
+    const { token } = await origin.json("POST", "v3/auth/token", {
+      name: "site",
+      role: "site",
+      ttlSeconds: 3600,
+    });
 
     await server.sendJson(
       "PUT",
@@ -146,6 +169,9 @@ async function run({ page, server, open, see, settled, until, shot }) {
   await addConfigs(server);
   const client = await addClients(server);
   await addBrokenMirror(server, until);
+  await server.addNamespace("test", "测试");
+  await server.api("PUT", "v3/auth/enforcement", { namespaceId: "test", enforced: true });
+  await server.sendJson("PUT", "v3/console/cs/policy", { namespaceId: "test" }, { name: "review" });
   await server.nodes[2].kill();
 
   const base = `#/ns/${namespaceId}`;
@@ -153,10 +179,15 @@ async function run({ page, server, open, see, settled, until, shot }) {
   const expected = {
     "#/": ["有成员无法访问", "有镜像未同步", "无法投递到", "未匹配任何命名空间"],
     "#/enforcement": ["只观察了", `${NAME}（ID：${namespaceId}）`],
+    "#/ns/test/policies": ["review"],
     "#/sites": ["未向角色 site 开放", "无法连接"],
     [`${base}/sharing`]: ["未向角色 site 开放"],
     [`${base}/changes/2`]: ["还原变更单 1"],
-    [`${base}/changes/3`]: ["观察的监听者"],
+    [`${base}/changes/3`]: ["已被其他写入方"],
+    [`${base}/changes/4`]: ["观察的监听者"],
+    [`${base}/configs/${groupName}/new/versions`]: ["变更单 1"],
+    [`${config}/explain`]: ["127.0.0.22"],
+    [`${base}/services/${groupName}/order/explain`]: ["orders"],
     [config]: ["接收方"],
     [`${config}/versions`]: ["开始灰度"],
     [`${config}/edit?gray=beta`]: ["监听者的地址"],
@@ -193,6 +224,7 @@ module.exports = {
     settings: {
       "nacos.core.auth.enabled": false,
       "nacre.auth.observe": true,
+      "nacos.plugin.control.manager.type": "nacos",
       "nacre.webhook.1.url": "http://127.0.0.1:0/hook",
       "nacre.webhook.1.namespaces": `${namespaceId},shop`,
     },

@@ -2,6 +2,7 @@
 
 import { defineTexts } from "@/lib/i18n";
 import type { Change, ChangeEvent, Finding } from "@/lib/messages";
+import { translateStored } from "../reasons/stored";
 import { t } from "./texts";
 
 /** By code. `{0}` is the first argument. The server's own text is the English one. */
@@ -43,29 +44,13 @@ const ADVICE = defineTexts<Record<string, string>>(
 );
 const ADVICE_ARGUMENT: Record<string, number> = { "listeners-lost": 2, failures: 3 };
 
-/** Why a condition has no data. Stored events have these phrases as an argument. */
-const NO_DATA = defineTexts<[RegExp, string][]>(
-  [],
-  [
-    [/^no result yet$/, "尚无查询结果"],
-    [/^the result is empty$/, "查询结果为空"],
-    [/^the result for (.*) is empty$/, "$1 的查询结果为空"],
-    [/^(.*)$/s, "Prometheus 查询失败（$1）"],
-  ],
-);
-
-function translateArgument(code: string, index: number, value = ""): string {
-  const phrase = code === "no-metrics" && index === 1 && NO_DATA.find(([it]) => it.test(value));
-  return phrase ? value.replace(...phrase) : value;
-}
-
 export function describe({ code, arguments: values, text }: Finding): string {
   const template = FINDINGS[code];
   if (!template) return text;
 
   const hasAdvice = values.length > (ADVICE_ARGUMENT[code] ?? Infinity);
   const filled = template.replaceAll(/\{(\d)\}/g, (_, at: string) =>
-    translateArgument(code, Number(at), values[Number(at)]),
+    translateStored(values[Number(at)] ?? ""),
   );
   return hasAdvice ? filled + (ADVICE.jobs ?? "") : filled;
 }
@@ -77,8 +62,7 @@ export const reasonOf = ({ reason }: ChangeEvent): string =>
   reason === "user" ? "" : (t.reasons[reason] ?? reason);
 
 export const detailOf = ({ finding, text }: ChangeEvent): string =>
-  finding ? describe(finding) : text;
+  finding ? describe(finding) : translateStored(text);
 
 /** The server writes the comment of a revert that has none. */
-export const commentOf = ({ comment, reverts }: Change): string =>
-  reverts && comment === `Revert change ${reverts}` ? t.revertOf(reverts) : comment;
+export const commentOf = ({ comment }: Change): string => translateStored(comment);

@@ -38,6 +38,7 @@ import { getConfigSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
 import { ConfigEvents } from "../timeline";
+import { translateStored } from "../reasons/stored";
 import { confirmDelete } from "./DeleteDialog";
 import { GrayReleases, unreachedNames } from "./GrayReleases";
 import { DeliveryBadge, Listeners } from "./Listeners";
@@ -152,7 +153,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
             </span>,
           ],
           change?.comment
-            ? [t.comment, <span class="config-comment">{change.comment}</span>]
+            ? [t.comment, <span class="config-comment">{translateStored(change.comment)}</span>]
             : undefined,
         ]}
       />

@@ -18,6 +18,7 @@ import {
   Tabs,
   toast,
 } from "@/ui";
+import { translateStored } from "../reasons/stored";
 import { ContentDiff, FieldChanges, changedDetails } from "./Diff";
 import {
   type Config,
@@ -106,7 +107,7 @@ function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
       ) : (
         <div class="card-body stack">
           <p class="muted">{t.changedBy(change.srcUser, change.srcIp)}</p>
-          {change.comment && <p class="config-comment">{change.comment}</p>}
+          {change.comment && <p class="config-comment">{translateStored(change.comment)}</p>}
           {!isGray && after && <FieldChanges changes={changedDetails(before, after)} />}
           <ContentDiff
             key={tab}
@@ -165,7 +166,9 @@ export function HistoryPage(props: PageProps) {
           >
             {formatTime(row.modifyTime)}
           </a>
-          {row.comment && <div class="config-comment-line muted small">{row.comment}</div>}
+          {row.comment && (
+            <div class="config-comment-line muted small">{translateStored(row.comment)}</div>
+          )}
         </>
       ),
     },

@@ -26,6 +26,7 @@ import {
   openDialog,
   toast,
 } from "@/ui";
+import { translateStored } from "../reasons/stored";
 import { t } from "./texts";
 
 const PATH = "console/core/namespace";
@@ -227,7 +228,9 @@ export function NamespacesPage({ query }: PageProps) {
                 {
                   header: common.description,
                   secondary: true,
-                  cell: (each) => <span class="muted name">{each.namespaceDesc}</span>,
+                  cell: (each) => (
+                    <span class="muted name">{translateStored(each.namespaceDesc ?? "")}</span>
+                  ),
                 },
                 me.isEnabled("configs") && {
                   header: t.configs,

@@ -8,6 +8,7 @@ import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, type Column, Empty, Page, Table } from "@/ui";
 import { ReasonText } from "../reasons/onDemand";
+import { translateStored } from "../reasons/stored";
 import { type Rule, getSharing, isPattern } from "./api";
 import { Pattern, deleteExport, deleteLink, editExport, editLink } from "./dialogs";
 import { useSourceName } from "./parts";
@@ -23,7 +24,7 @@ const ruleColumns: Column<Rule>[] = [
     cell: ({ name, comment }) => (
       <>
         {name}
-        <div class="config-comment-line muted small">{comment}</div>
+        <div class="config-comment-line muted small">{translateStored(comment)}</div>
       </>
     ),
   },
