@@ -2,6 +2,7 @@ import { useState } from "preact/hooks";
 import { api } from "@/lib/api";
 import type { DrainDelivery, DrainedInstance, DrainReport } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
+import { useMe } from "@/lib/session";
 import {
   Alert,
   Async,
@@ -16,6 +17,7 @@ import {
 import { ReasonList } from "../reasons/ReasonText";
 import { addressOf } from "../naming/api";
 import { t as namingTexts } from "../naming/texts";
+import { joinQualified } from "../reasons/qualified";
 import { type Address, PATH, useDrains } from "./api";
 import { t } from "./texts";
 
@@ -75,6 +77,7 @@ function Delivery({
   codedUnknown,
   unconfirmed,
 }: DrainDelivery) {
+  const me = useMe();
   return (
     <>
       {verdict !== "yes" && (
@@ -85,7 +88,8 @@ function Delivery({
       <p>{t.acknowledged(acknowledged, subscriptions)}</p>
       {unconfirmed.map(({ kind, name, seconds }) => (
         <p key={kind + name}>
-          {t.kinds[kind]} <Name>{name}</Name> {seconds !== null && t.mayNeed(seconds)}
+          {t.kinds[kind]} <Name>{kind === "watcher" ? joinQualified([name], me) : name}</Name>{" "}
+          {seconds !== null && t.mayNeed(seconds)}
         </p>
       ))}
       <p class="muted">{t.caches}</p>
@@ -103,6 +107,7 @@ function Restriction({ restriction }: Pick<DrainReport, "restriction">) {
 }
 
 function DrainDialog({ addresses, close }: Props) {
+  const me = useMe();
   const [maintenance, setMaintenance] = useState(false);
   const { name, scope, field } = useScope(addresses, maintenance ? "required" : "offered");
   const [forcedName, setForcedName] = useState("");
@@ -154,11 +159,13 @@ function DrainDialog({ addresses, close }: Props) {
           <>
             <p>{t.reach}</p>
             <Instances instances={instances} />
-            {denied.length > 0 && <Alert tone="warning">{t.denied(denied.join(", "))}</Alert>}
+            {denied.length > 0 && (
+              <Alert tone="warning">{t.denied(joinQualified(denied, me))}</Alert>
+            )}
             {emptied.length > 0 && (
               <>
                 <Alert tone="danger" title={namingTexts.noneRemaining}>
-                  {emptied.join(", ")}
+                  {joinQualified(emptied, me)}
                 </Alert>
                 <Checkbox
                   label={t.force}
@@ -182,6 +189,7 @@ function DrainDialog({ addresses, close }: Props) {
 }
 
 function UndrainDialog({ addresses, close }: Props) {
+  const me = useMe();
   const drains = useDrains().data;
   const hosts = (drains?.hosts ?? []).filter(({ ip }) => ip === addresses[0]?.ip);
   const isWholeHost = hosts.some(({ port }) => port === null);
@@ -192,7 +200,7 @@ function UndrainDialog({ addresses, close }: Props) {
 
   async function submit() {
     const { denied } = await api.delete<DrainReport>(PATH, { ...scope });
-    if (denied.length > 0) toast.error(new Error(t.denied(denied.join(", "))));
+    if (denied.length > 0) toast.error(new Error(t.denied(joinQualified(denied, me))));
     else toast.success(t.ended);
     refreshAll();
   }

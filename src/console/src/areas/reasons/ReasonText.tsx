@@ -1,6 +1,6 @@
 import type { Reason } from "@/lib/messages";
 import { type Me, useMe } from "@/lib/session";
-import { linkTitle } from "./links";
+import { joinQualified } from "./qualified";
 import { t } from "./texts";
 
 function formatArgument(name: string, value: string, me: Me): string {
@@ -12,12 +12,7 @@ function formatArgument(name: string, value: string, me: Me): string {
       return me.namespaceName(value);
     case "link":
     case "links":
-      return (
-        value
-          .split(", ")
-          .map((link) => linkTitle(link, me))
-          .join(", ") || "—"
-      );
+      return joinQualified(value.split(", "), me) || "—";
     case "roles":
       return value || "—";
     case "node":

@@ -15,7 +15,7 @@ import {
   openDialog,
   toast,
 } from "@/ui";
-import { linkTitle } from "../reasons/links";
+import { joinQualified } from "../reasons/qualified";
 import { allows } from "../sharing/api";
 import { useConsumers } from "../sharing/dialogs";
 import { sendEdit } from "../sharing/risk";
@@ -310,7 +310,7 @@ export function removeSite({ name }: Site, mirrors: Mirror[]): void {
 
 function AffectedLinks({ links }: Pick<Mirror, "links">) {
   const me = useMe();
-  const names = links.map((link) => linkTitle(link, me)).join(", ");
+  const names = joinQualified(links, me);
   return <Alert tone="warning">{t.linksLoseMirror(names)}</Alert>;
 }
 
