@@ -3,7 +3,7 @@ import FileCog from "~icons/file-cog";
 import Layers from "~icons/layers";
 import Server from "~icons/server";
 import { api } from "@/lib/api";
-import type { ClusterHealth } from "@/lib/messages";
+import type { ClusterHealth, HealthFinding } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -80,16 +80,20 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
 /** Shows the server's findings, also if the rest of the page fails to load. */
 function Findings({ query }: { query: Query<ClusterHealth> }) {
   if (query.error) return <Alert tone="warning" title={t.healthUnknown} />;
-  const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes");
+  const findings = query.data?.findings.filter(({ verdict }) => verdict !== "yes") ?? [];
+  const titleOf = ({ verdict, check }: HealthFinding) =>
+    verdict === "no" ? t.alert(check) : t.healthUnknown;
   return (
     <>
-      {findings?.map((finding, index) => (
-        <Alert
-          key={index}
-          tone="warning"
-          title={finding.verdict === "no" ? t.alert(finding.check) : t.healthUnknown}
-        >
-          <FindingText {...finding} />
+      {[...new Set(findings.map(titleOf))].map((title) => (
+        <Alert key={title} tone="warning" title={title}>
+          {findings
+            .filter((finding) => titleOf(finding) === title)
+            .map((finding, index) => (
+              <div key={index}>
+                <FindingText {...finding} />
+              </div>
+            ))}
         </Alert>
       ))}
       <WebhookWarnings findings={query.data?.findings ?? []} />
