@@ -37,6 +37,9 @@ export const ME_URL = "v3/console/nacre/me";
 /** When the server stopped responding; `null` while it responds. */
 export const unreachableSince = new Store<number | null>(null);
 
+/** Counts the requests that were denied for a missing permission, which may just have been revoked. */
+export const denials = new Store(0);
+
 let logInAgain: (() => Promise<void>) | null = null;
 
 /** Sets the function that asks for a login and resolves after it. */
@@ -131,7 +134,10 @@ async function call<T>(method: string, url: string, request: Request): Promise<T
     const current = sessionStorage.getItem(TOKEN_KEY);
     const isReplaced = current !== null && current !== token;
     if (!isReplaced) {
-      if (!hasEnded) throw error;
+      if (!hasEnded) {
+        denials.set(denials.get() + 1);
+        throw error;
+      }
       await logInAgain();
     }
     return send<T>(method, url, request);

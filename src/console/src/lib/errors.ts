@@ -102,4 +102,30 @@ export class ApiError extends Error {
 export const toError = (thrown: unknown): Error =>
   thrown instanceof Error ? thrown : new Error(String(thrown));
 
-export const detailOf = (error: Error): string => (error instanceof ApiError ? error.detail : "");
+const MISSING_PERMISSION = /Missing permission: (?:(administrator|on-call)|(read|write) on (.+))$/;
+
+/** The error that the server would send to a user who may not read `resource`. */
+export const readDenial = (resource: string) =>
+  new ApiError(403, 0, `Missing permission: read on ${resource}`);
+
+/** Translates the end of a denial. */
+function missingPermission(detail: string): string | undefined {
+  const [, role, action, resource] = MISSING_PERMISSION.exec(detail) ?? [];
+  if (role === "administrator")
+    return translate(["Missing permission: administrator.", "缺少权限：管理员。"]);
+  if (role)
+    return translate([
+      "Missing permission: on-call. An administrator can grant it.",
+      "缺少权限：值班。请联系管理员授权。",
+    ]);
+  if (!action || !resource) return undefined;
+  return translate([
+    `Missing permission: ${action} on ${resource}. An administrator can grant it.`,
+    `缺少权限：${resource} 的${action === "read" ? "读" : "写"}权限。请联系管理员授权。`,
+  ]);
+}
+
+export function detailOf(error: Error): string {
+  if (!(error instanceof ApiError)) return "";
+  return (error.isForbidden && missingPermission(error.detail)) || error.detail;
+}

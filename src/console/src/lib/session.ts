@@ -1,7 +1,7 @@
 // The current user and their permissions. They only decide what is displayed: the server
 // authorizes every request.
 
-import { ME_URL, api, orIfForbidden, send } from "./api";
+import { ApiError, ME_URL, api, orIfForbidden, send } from "./api";
 import type * as messages from "./messages";
 import { matchesPattern } from "./pattern";
 import type { ResourceKey } from "./router";
@@ -15,7 +15,9 @@ export type Module = (typeof MODULES)[number];
 export type NamespaceAccess = messages.NamespaceAccess;
 type MeResponse = messages.UserSession;
 
-const RESOURCE_KINDS = { services: "naming", configs: "config", ai: "ai" };
+export const RESOURCE_KINDS = { services: "naming", configs: "config", ai: "ai", locks: "lock" };
+
+export type ResourceKind = keyof typeof RESOURCE_KINDS;
 
 /** The patterns for the group and for `kind/name`, if a permission has all three parts. */
 const partsOf = (resource: string) => /^[^:]*:([^:]*):(.*)$/.exec(resource)?.slice(1) ?? [];
@@ -28,7 +30,7 @@ function covers(resource: string, { namespace, group, name }: ResourceKey, kind:
     : matchesPattern(groups, group) && matchesPattern(names, path);
 }
 
-function mayCoverKind(resource: string, kind: Module) {
+function mayCoverKind(resource: string, kind: ResourceKind) {
   const prefix = partsOf(resource)[1]?.split(/[*/]/)[0] ?? "";
   return RESOURCE_KINDS[kind].startsWith(prefix);
 }
@@ -56,8 +58,25 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
       access.some.some(({ resource, action }) => action.includes("w") && accepts(resource))
     );
   }
+  function readsAll(namespace: string, kind: ResourceKind) {
+    // The server reports no summary for locks. A permission for all types covers them.
+    const modules = kind === "locks" ? MODULES : [kind];
+    return me.administrator || modules.every((each) => find(namespace)?.[each].includes("r"));
+  }
+  const readableParts = (namespace: string, kind: ResourceKind) =>
+    (find(namespace)?.some ?? [])
+      .filter(({ resource, action }) => action.includes("r") && mayCoverKind(resource, kind))
+      .map(({ resource }) => resource);
   return {
     ...me,
+    // During an upgrade, a node of an earlier release may have responded.
+    onCall: me.administrator || me.onCall,
+    readsAll,
+    /** The resources of the read permissions for parts of a namespace. */
+    readableParts,
+    /** Whether the user may read anything of this kind in the namespace. */
+    canReadIn: (namespace: string, kind: ResourceKind) =>
+      readsAll(namespace, kind) || readableParts(namespace, kind).length > 0,
     isEnabled,
     mirrorOf,
     namespaceName: (id: string) => find(id)?.name || id,
@@ -69,10 +88,8 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
     },
     isMissingNamespace: isMissing,
     /** Whether the user may read only some groups or names of a namespace. */
-    readsPartly(namespace: string, kind: Module): boolean {
-      const access = find(namespace);
-      return !me.administrator && !!access && !access[kind].includes("r") && access.some.length > 0;
-    },
+    readsPartly: (namespace: string, kind: Module) =>
+      !readsAll(namespace, kind) && readableParts(namespace, kind).length > 0,
     isProtected: (namespace: string) => find(namespace)?.protected ?? false,
     canRead(key: ResourceKey, kind: Module): boolean {
       const access = find(key.namespace);
@@ -116,7 +133,11 @@ export async function probeMe(): Promise<void> {
 export async function reloadMe(username = viewingAs.get()): Promise<void> {
   const before = viewingAs.get();
   const [me, listed] = await Promise.all([
-    api.get<MeResponse>("console/nacre/me", { username }),
+    api.get<MeResponse>("console/nacre/me", { username }).catch((error: unknown) => {
+      // Only an administrator can go on viewing as someone else.
+      if (error instanceof ApiError && error.isForbidden) viewingAs.set(null);
+      throw error;
+    }),
     api.get<ListedNamespace[]>("console/core/namespace/list").catch(orIfForbidden([])),
   ]);
   if (viewingAs.get() !== before) return;

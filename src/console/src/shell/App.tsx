@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { OutageBanner } from "@/areas/timeline/outages/OutageBanner";
 import { loadAlerts } from "@/lib/alerts";
-import { unreachableSince } from "@/lib/api";
+import { denials, unreachableSince } from "@/lib/api";
 import { toError } from "@/lib/errors";
 import { useQuery } from "@/lib/query";
 import { type Route, currentHash, matchPath, navigate, parseHash } from "@/lib/router";
@@ -15,6 +15,7 @@ import { loginRequired, startError } from "./auth";
 import { Banners } from "./Banners";
 import { bookmarkTarget } from "./bookmarks";
 import { Login } from "./Login";
+import { ScopeNotice, sectionDenial } from "./permissions";
 import { SECTIONS, isEnabled, sectionUrl } from "./sections";
 import { Sidebar } from "./Sidebar";
 import { Topbar } from "./Topbar";
@@ -77,9 +78,11 @@ function Console({ me }: { me: Me }) {
   const namespace = match?.params.namespace ?? selectedNamespace(me);
   const section = match?.route.section;
   const redirect = match ? null : (bookmarkTarget(path, query, namespace) ?? "#/");
+  const denial = sectionDenial(section, namespace, me);
   useHeartbeat();
   // Namespaces and permissions change while the console is open.
-  useQuery(() => reloadMe(), [path]);
+  const denialCount = useStore(denials);
+  useQuery(() => reloadMe(), [path, denialCount]);
   useLayoutEffect(() => sessionStorage.setItem(NAMESPACE_KEY, namespace), [namespace]);
   useEffect(() => {
     if (redirect) navigate(redirect, { replace: true });
@@ -110,7 +113,11 @@ function Console({ me }: { me: Me }) {
         <OutageBanner namespace={namespace} />
         <Banners namespace={match?.params.namespace} section={section} />
         <main ref={main} tabIndex={-1} data-url={match ? hash : undefined}>
-          {match && (
+          {denial && <ErrorState error={denial} />}
+          {section && !denial && !match.params.name && (
+            <ScopeNotice section={section} namespace={namespace} />
+          )}
+          {match && !denial && (
             <ErrorBoundary key={`${path} ${namespace}`}>
               <match.route.page namespace={namespace} params={match.params} query={query} />
             </ErrorBoundary>

@@ -18,15 +18,17 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
   const { writesRejected } = useStore(nodeAlerts);
   const viewed = useStore(viewingAs);
   const isOpen = useStore(serverState).auth_enabled === "false" && !isLoopback;
-  const unenforced = me.unenforced?.map((id) => (id === "*" ? t.anyNewNamespace : id)).join(", ");
+  const unenforced = me.unenforced
+    ?.map((id) => (id === "*" ? t.anyNewNamespace : me.namespaceName(id)))
+    .join(", ");
   const origin = namespace && me.mirrorOf(namespace);
-  const openSites = me.administrator && (
+  const openSites = me.onCall && (
     <Button small href="#/sites">
       {t.sections.sites}
     </Button>
   );
   return (
-    <div class="banners">
+    <div class="banners" role="region" aria-label={t.notices}>
       {since !== null && (
         <Alert tone="danger" title={t.unreachable(formatClock(since))}>
           {t.unreachableHint}

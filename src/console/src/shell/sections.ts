@@ -33,6 +33,7 @@ interface SectionInfo {
   url?: string;
   module?: Module;
   adminOnly?: boolean;
+  onCallOnly?: boolean;
 }
 
 export const SECTIONS: Record<Section, SectionInfo> = {
@@ -53,9 +54,9 @@ export const SECTIONS: Record<Section, SectionInfo> = {
   compare: { icon: GitCompare, module: "configs" },
   namespaces: { icon: Layers, url: "#/namespaces" },
   sharing: { icon: Share, adminOnly: true },
-  sites: { icon: Globe, url: "#/sites", adminOnly: true },
-  cluster: { icon: Server, url: "#/node", adminOnly: true },
-  limits: { icon: Gauge, url: "#/limits", adminOnly: true },
+  sites: { icon: Globe, url: "#/sites", onCallOnly: true },
+  cluster: { icon: Server, url: "#/node", onCallOnly: true },
+  limits: { icon: Gauge, url: "#/limits", onCallOnly: true },
   users: { icon: Users, url: "#/people", adminOnly: true },
   roles: { icon: ShieldCheck, url: "#/roles", adminOnly: true },
   tokens: { icon: KeyRound, url: "#/tokens", adminOnly: true },
@@ -97,4 +98,6 @@ export function isEnabled(section: Section | undefined, me: Me): boolean {
 export const isListed = (section: Section, me: Me) =>
   isEnabled(section, me) &&
   (me.administrator || !SECTIONS[section].adminOnly) &&
+  (me.onCall || !SECTIONS[section].onCallOnly) &&
+  (section !== "locks" || me.canReadIn("public", "locks")) &&
   (section !== "enforcement" || me.observeMode === true);

@@ -56,6 +56,13 @@ export const t = defineTexts(
     anyNewNamespace: "any new namespace",
     knownPasswords: (names: string) => `These users have a well-known password: ${names}.`,
     viewingAs: (name: string) => `Viewing as ${name}. Requests still use your own permissions.`,
+    notices: "Notices",
+    visibleClients:
+      "You see only the clients that use services or configurations that you may read.",
+    visibleServices: "You see only the services that you may read.",
+    visibleParts: (resources: string) => `You see only what you may read: ${resources}`,
+    nothingVisible: (name: string, resource: string) =>
+      `You may not read the services and configurations of ${name}. Missing permission: read on ${resource}`,
     stopViewing: "Stop viewing",
     otherLanguage: "中文",
     switchTheme: "Switch between light and dark theme",
@@ -151,6 +158,12 @@ export const t = defineTexts(
     anyNewNamespace: "任何新的命名空间",
     knownPasswords: (names) => `以下用户使用了公开的默认密码：${names}。`,
     viewingAs: (name) => `正在以 ${name} 的视角查看。请求仍使用您自己的权限。`,
+    notices: "提示",
+    visibleClients: "仅显示使用了你有权读取的服务或配置的客户端。",
+    visibleServices: "仅显示你有权读取的服务。",
+    visibleParts: (resources) => `仅显示你有权读取的内容：${resources}`,
+    nothingVisible: (name, resource) =>
+      `你无权读取 ${name} 的服务和配置。缺少权限：${resource} 的读权限`,
     stopViewing: "退出查看",
     otherLanguage: "English",
     switchTheme: "切换浅色或深色主题",

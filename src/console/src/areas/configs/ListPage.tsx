@@ -345,7 +345,7 @@ export function ListPage({ namespace, query }: PageProps) {
         <SilentNodes nodes={listeners.silent} />
       </Card>
       {/* Below the list, so that its rows do not move when this arrives. */}
-      {!list.error && !readsPartly && <Orphans namespace={namespace} />}
+      {!list.error && <Orphans namespace={namespace} />}
       {!list.error && (
         <LinkedPreview kind="config" namespace={namespace} search={query.get("name") ?? ""} />
       )}

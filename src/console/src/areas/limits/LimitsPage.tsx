@@ -4,6 +4,7 @@ import Trash from "~icons/trash";
 import { api } from "@/lib/api";
 import { formatNumber } from "@/lib/format";
 import { useQuery } from "@/lib/query";
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Alert,
@@ -31,9 +32,10 @@ import { t } from "./texts";
 const SETTING = "nacos.plugin.control.manager.type=nacos";
 
 function Rules({ limits }: { limits: Limits }) {
+  const { administrator } = useMe();
   const edit = (rule?: Rule) =>
     void openDialog((close) => <RuleDialog rule={rule} limits={limits} close={close} />);
-  const columns: Column<MergedRule>[] = [
+  const columns: (Column<MergedRule> | false)[] = [
     {
       header: t.requestType,
       kind: "name",
@@ -70,7 +72,7 @@ function Rules({ limits }: { limits: Limits }) {
       kind: "number",
       cell: ({ monitored }) => formatNumber(monitored),
     },
-    {
+    administrator && {
       header: "",
       kind: "actions",
       cell: (rule) => (
@@ -94,9 +96,11 @@ function Rules({ limits }: { limits: Limits }) {
       flush
       title={t.requests}
       actions={
-        <Button small variant="primary" icon={Plus} onClick={() => edit()}>
-          {t.addRule}
-        </Button>
+        administrator && (
+          <Button small variant="primary" icon={Plus} onClick={() => edit()}>
+            {t.addRule}
+          </Button>
+        )
       }
     >
       <Table
@@ -115,6 +119,7 @@ function Rules({ limits }: { limits: Limits }) {
 }
 
 function ConnectionLimits({ limits }: { limits: Limits }) {
+  const { administrator } = useMe();
   const opened = limits.nodes[0]?.connections;
   const edit = () =>
     opened &&
@@ -146,9 +151,11 @@ function ConnectionLimits({ limits }: { limits: Limits }) {
       flush
       title={t.connections}
       actions={
-        <Button small label={t.editConnections} onClick={edit}>
-          {common.edit}
-        </Button>
+        administrator && (
+          <Button small label={t.editConnections} onClick={edit}>
+            {common.edit}
+          </Button>
+        )
       }
     >
       <Table

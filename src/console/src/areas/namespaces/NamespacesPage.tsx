@@ -235,7 +235,12 @@ export function NamespacesPage({ query }: PageProps) {
                 me.isEnabled("configs") && {
                   header: t.configs,
                   kind: "number",
-                  cell: (each) => formatNumber(each.configCount),
+                  cell: (each) =>
+                    me.canReadIn(each.namespace, "configs") ? (
+                      formatNumber(each.configCount)
+                    ) : (
+                      <span class="muted">{common.noPermission}</span>
+                    ),
                 },
                 me.administrator && { header: common.actions, kind: "actions", cell: actions },
               ]}
