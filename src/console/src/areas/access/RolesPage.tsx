@@ -24,7 +24,8 @@ import {
   loadAccess,
   saveRole,
 } from "./model";
-import { Choices, PermissionEditor, PermissionList, memberName } from "./parts";
+import { Choices, PermissionList, memberName } from "./parts";
+import { PermissionEditor, checkPermissions } from "./PermissionEditor";
 import { t } from "./texts";
 
 const SHOWN_MEMBERS = 6;
@@ -47,6 +48,7 @@ function RoleDialog({
       throw new Error(t.roleNeedsMember);
     if (claimed.current !== name && (await loadAccess()).roles.some((other) => other.name === name))
       throw new Error(t.roleExists);
+    await checkPermissions(existing?.permissions ?? [], role.permissions);
     claimed.current = name;
     await saveRole(existing, { ...role, name }).finally(refreshAll);
     toast.success(t.roleSaved(name));

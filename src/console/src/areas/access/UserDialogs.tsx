@@ -12,7 +12,8 @@ import {
   rolesOf,
   saveGrants,
 } from "./model";
-import { Choices, PermissionEditor, PermissionList } from "./parts";
+import { Choices, PermissionList } from "./parts";
+import { PermissionEditor, checkPermissions } from "./PermissionEditor";
 import { t } from "./texts";
 
 /** Adds a user, or edits the roles and direct permissions of `existing`. */
@@ -39,6 +40,7 @@ export function UserDialog({
   const username = name.trim();
   const isTaken = !isCreated && access.users.includes(username);
   async function save() {
+    await checkPermissions(opened.permissions, grants.permissions);
     if (!isCreated) await api.post("auth/user", { username, password });
     setCreated(true);
     await saveGrants(username, opened, grants).finally(refreshAll);

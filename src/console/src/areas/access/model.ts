@@ -5,6 +5,9 @@ import { type Paged, api } from "@/lib/api";
 
 export const ADMIN_ROLE = "ROLE_ADMIN";
 
+/** The resource of the on-call permission. */
+export const ON_CALL = "console/on-call";
+
 /** The server's placeholder member of roles that an identity provider assigns. */
 export const PROVIDER_MEMBER = "OIDC_";
 

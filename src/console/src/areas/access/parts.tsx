@@ -2,20 +2,14 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import Plus from "~icons/plus";
-import X from "~icons/x";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Badge, Button, Checkbox, SearchField, SelectField, TextField } from "@/ui";
-import { type Action, PROVIDER_MEMBER, type Permission, distinct, permissionKey } from "./model";
+import { Badge, Checkbox, SearchField } from "@/ui";
+import { ON_CALL, PROVIDER_MEMBER, type Permission, distinct, permissionKey } from "./model";
 import { t } from "./texts";
 
 const MAX_CHOICES = 100;
 const FILTER_FROM = 12;
-
-const ACTIONS = (["r", "rw", "w"] as Action[]).map((value) => ({ value, label: t.actions[value] }));
-
-const wholeNamespace = (id: string) => `${id}:*:*`;
 
 export const memberName = (username: string) =>
   username === PROVIDER_MEMBER ? t.providerGroups : username;
@@ -24,8 +18,9 @@ export function PermissionList({ permissions }: { permissions: Permission[] }) {
   const me = useMe();
   if (permissions.length === 0) return <span class="muted">{t.noPermissions}</span>;
   const label = (resource: string) => {
-    const id = /^([^:*]*):\*:\*$/.exec(resource)?.[1];
-    return id === undefined ? resource : me.namespaceName(id || "public");
+    const [, id, rest = ""] = /^([^:*]*)(:.*)$/.exec(resource) ?? [];
+    if (id === undefined) return resource === ON_CALL ? t.onCall : resource;
+    return me.namespaceName(id || "public") + (rest === ":*:*" ? "" : rest);
   };
   return (
     <span class="access-badges">
@@ -42,76 +37,10 @@ export function PermissionList({ permissions }: { permissions: Permission[] }) {
   );
 }
 
-interface EditorProps<T> {
+export interface EditorProps<T> {
   legend: string;
   value: T[];
   onChange: (value: T[]) => void;
-}
-
-export function PermissionEditor({
-  legend,
-  hint,
-  value,
-  onChange,
-}: EditorProps<Permission> & { hint?: string }) {
-  const namespaces = useMe().namespaces.map(({ namespace, name }) => ({
-    value: wholeNamespace(namespace),
-    label: name || namespace,
-  }));
-  const isListed = (resource: string) => namespaces.some((each) => each.value === resource);
-  const update = (index: number, change: Partial<Permission>) =>
-    onChange(value.map((each, at) => (at === index ? { ...each, ...change } : each)));
-  const unused = namespaces.find((each) => !value.some(({ resource }) => resource === each.value));
-  return (
-    <fieldset class="access-fieldset">
-      <legend>{legend}</legend>
-      {hint && <p class="field-hint">{hint}</p>}
-      {value.map(({ resource, action }, index) => (
-        <div key={index} class="access-permission">
-          <SelectField
-            inline
-            label={common.namespace}
-            value={isListed(resource) ? resource : ""}
-            options={[...namespaces, { value: "", label: t.customResource }]}
-            onChange={(next) => update(index, { resource: next })}
-          />
-          <SelectField
-            inline
-            label={t.access}
-            value={action}
-            options={ACTIONS}
-            onChange={(next) => update(index, { action: next })}
-          />
-          <Button
-            variant="ghost"
-            icon={X}
-            label={t.removePermission}
-            onClick={() => onChange(value.filter((_, at) => at !== index))}
-          />
-          {!isListed(resource) && (
-            <TextField
-              inline
-              mono
-              required
-              label={t.resource}
-              placeholder={t.resourceHint}
-              value={resource}
-              onChange={(next) => update(index, { resource: next })}
-            />
-          )}
-        </div>
-      ))}
-      <div>
-        <Button
-          small
-          icon={Plus}
-          onClick={() => onChange([...value, { resource: unused?.value ?? "", action: "r" }])}
-        >
-          {t.addPermission}
-        </Button>
-      </div>
-    </fieldset>
-  );
 }
 
 interface ChoicesProps extends EditorProps<string> {

@@ -1,10 +1,10 @@
 import type { Route } from "@/lib/router";
 import { lazy } from "@/ui";
-import { RolesPage } from "./RolesPage";
-import { TokensPage } from "./TokensPage";
-import { UsersPage } from "./UsersPage";
 import "./access.css";
 
+const UsersPage = lazy(async () => (await import("./UsersPage")).UsersPage);
+const RolesPage = lazy(async () => (await import("./RolesPage")).RolesPage);
+const TokensPage = lazy(async () => (await import("./TokensPage")).TokensPage);
 const EnforcementPage = lazy(async () => (await import("./EnforcementPage")).EnforcementPage);
 
 export const routes: Route[] = [

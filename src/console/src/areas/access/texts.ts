@@ -28,6 +28,29 @@ export const t = defineTexts(
     resource: "Resource",
     customResource: "Custom resource…",
     resourceHint: "namespace:group:config/name",
+    allNamespaces: "All namespaces",
+    allGroups: "All groups",
+    allNames: "All names",
+    otherPattern: "Other, or a pattern…",
+    patternOf: (label: string) => `${label}: pattern`,
+    type: "Type",
+    types: {
+      "*": "All types",
+      config: "Configurations",
+      naming: "Services",
+      ai: "AI resources",
+      lock: "Locks",
+    },
+    details: "Details",
+    onCall: "On-call",
+    onCallHint:
+      "Reads the cluster's state, all clients, traces and failover checks. It changes nothing, and shows no configuration content.",
+    covers: (configs: number, services: number, names: string) =>
+      `covers ${plural(configs, "configuration")} and ${plural(services, "service")}: ${names}`,
+    coversNothing: (resource: string) =>
+      `${resource} covers no existing configuration or service. It will apply to matching ones that are created later.`,
+    neverMatches: (resource: string) =>
+      `${resource} can never match. Write namespace:group:config/name or namespace:group:naming/name. AI resources are in DEFAULT_GROUP, and locks in public:DEFAULT_GROUP.`,
     addPermission: "Add permission",
     removePermission: "Remove permission",
     filterUsers: "Filter by user or role",
@@ -107,6 +130,22 @@ export const t = defineTexts(
     resource: "资源",
     customResource: "自定义资源…",
     resourceHint: "命名空间:分组:config/名称",
+    allNamespaces: "全部命名空间",
+    allGroups: "全部分组",
+    allNames: "全部名称",
+    otherPattern: "其他名称或通配符…",
+    patternOf: (label) => `${label}：匹配模式`,
+    type: "类型",
+    types: { "*": "全部类型", config: "配置", naming: "服务", ai: "AI 资源", lock: "锁" },
+    details: "详情",
+    onCall: "值班",
+    onCallHint:
+      "可查看集群状态、全部客户端、推送轨迹和故障转移检查。不能做任何修改，也不会显示配置内容。",
+    covers: (configs, services, names) => `涵盖 ${configs} 个配置和 ${services} 个服务：${names}`,
+    coversNothing: (resource) =>
+      `${resource} 未涵盖任何现有的配置或服务，只会对之后创建的匹配项生效。`,
+    neverMatches: (resource) =>
+      `${resource} 不可能匹配任何资源。格式应为 命名空间:分组:config/名称 或 命名空间:分组:naming/名称。AI 资源位于 DEFAULT_GROUP，锁位于 public:DEFAULT_GROUP。`,
     addPermission: "添加权限",
     removePermission: "移除权限",
     filterUsers: "按用户或角色筛选",
