@@ -1,6 +1,10 @@
 import Eye from "~icons/eye";
 import KeyRound from "~icons/key-round";
+import ShieldCheck from "~icons/shield-check";
+import ShieldOff from "~icons/shield-off";
 import Trash from "~icons/trash";
+import { api } from "@/lib/api";
+import type { ApiToken } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import { type PageProps, navigate } from "@/lib/router";
 import { hasLocalPassword, reloadMe, useMe } from "@/lib/session";
@@ -37,6 +41,33 @@ async function remove(name: string) {
   }
 }
 
+async function promote(username: string) {
+  await confirm({
+    title: t.promoteTitle(username),
+    reach: t.promoteReach,
+    action: t.promote,
+    danger: true,
+    run: () => api.put("auth/administrator", { username }).finally(refreshAll),
+  });
+}
+
+async function demote(username: string) {
+  const tokens = await api.get<ApiToken[]>("auth/token/list");
+  const created = tokens.filter((it) => it.createdBy === username && it.expireTime > Date.now());
+  await confirm({
+    title: t.demoteTitle(username),
+    reach: (
+      <>
+        <p>{t.demoteReach}</p>
+        {created.length > 0 && <p>{t.tokensStay(created.map(({ name }) => name).join(", "))}</p>}
+      </>
+    ),
+    action: t.demote,
+    danger: true,
+    run: () => api.delete("auth/administrator", { username }).finally(refreshAll),
+  });
+}
+
 async function viewAs(name: string) {
   await reloadMe(name);
   navigate("#/");
@@ -44,6 +75,7 @@ async function viewAs(name: string) {
 
 function Actions({ user, access }: { user: User; access: Access }) {
   const { name } = user;
+  const hasOtherAdmin = user.roles.some((it) => it.name === ADMIN_ROLE && it.members.length > 1);
   const resetPassword = () =>
     openDialog((close) => <ResetPassword username={name} close={close} />);
   return (
@@ -62,6 +94,8 @@ function Actions({ user, access }: { user: User; access: Access }) {
             icon: KeyRound,
             onSelect: resetPassword,
           },
+          !isAdmin(user) && { label: t.promote, icon: ShieldCheck, onSelect: () => promote(name) },
+          hasOtherAdmin && { label: t.demote, icon: ShieldOff, onSelect: () => demote(name) },
           !isAdmin(user) && {
             label: common.delete,
             icon: Trash,
