@@ -77,6 +77,7 @@ impl CompanyArgs {
             timeout: self.patience,
             ready_file: self.ready_file,
             allows_disconnects: self.allow_disconnects,
+            stop: Default::default(),
         };
         self.common.run_rounds("company", |target, _| company::run(&plan, target))
     }

@@ -39,6 +39,7 @@ fn quiet_plan() -> Plan {
         timeout: Duration::from_secs(30),
         ready_file: None,
         allows_disconnects: false,
+        stop: Default::default(),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::scenario::{CostSnapshot, Target, report_errors, report_lost_connectio
 use crate::session::Shared;
 use nacre_proto::client::request::HealthCheckRequest;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Maximum number of processes that work on a stage of the start at the same time.
@@ -175,7 +176,10 @@ impl<'a> Fleet<'a> {
         let mut progress = ProgressBar::new("seconds", 0, time.as_secs(), begin_ns);
         let mut elapsed = Duration::ZERO;
 
-        while elapsed < time && !self.drive.is_interrupted() {
+        while elapsed < time
+            && !self.drive.is_interrupted()
+            && !self.plan.stop.load(Ordering::Relaxed)
+        {
             self.run_once()?;
             elapsed = Duration::from_nanos(self.drive.now_ns() - begin_ns);
             progress.update(elapsed.as_secs(), self.drive.now_ns());

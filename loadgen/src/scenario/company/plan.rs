@@ -2,6 +2,8 @@
 
 use crate::scenario::Target;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -145,6 +147,8 @@ pub struct Plan {
     pub timeout: Duration,
     pub ready_file: Option<PathBuf>,
     pub allows_disconnects: bool,
+    /// Another thread sets this to end the warm-up and the measured time early.
+    pub stop: Arc<AtomicBool>,
 }
 
 impl Plan {
