@@ -22,3 +22,4 @@ mod sources;
 mod startup;
 mod support;
 mod targets;
+mod teams;

@@ -71,6 +71,7 @@ for_each_engine! {
     history_is_read_from_the_database
     namespaces_and_quotas_sync_both_ways
     users_and_permissions_sync_both_ways
+    administrators_are_shared_and_the_last_one_stays
     restoring_the_user_tables_revokes_no_token
     tokens_and_streams_are_revoked
     changing_users_by_sql_revokes_tokens

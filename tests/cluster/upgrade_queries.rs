@@ -120,3 +120,29 @@ fn mixed_cluster_answers_queries_in_both_directions() {
         until("the survey has both clients", || rollout.clients(node)["addresses"] == 2);
     }
 }
+
+#[test]
+#[ignore = "slow: tests/run --all"]
+fn mixed_cluster_lists_no_unreadable_client() {
+    let Some(old) = old_binary() else { return };
+    let mut nodes = Nodes::start_binary_with(old, 2, &["nacos.core.auth.console.enabled=true"]);
+    wait_for_highest_cluster_version(&nodes);
+    for path in [
+        "user?username=dev&password=dev-secret",
+        "role?username=dev&role=dev",
+        "permission?role=dev&action=r&resource=public:*:naming/orders",
+    ] {
+        assert_eq!(send(&nodes.nodes[1], "POST", &format!("/nacos/v3/auth/{path}")).status, 200);
+    }
+
+    let upgraded = &mut nodes.nodes[1];
+    upgraded.set_binary(binary());
+    upgraded.terminate();
+    upgraded.start_again();
+    expect(&nodes.nodes[1], "GET", "console/nacre/verdict", "/verdict", json!("yes"));
+
+    let _clients = [nodes.client(0), nodes.client(1), subscribe(nodes.client(1))];
+    let path = "console/nacre/clients?username=dev&password=dev-secret";
+    let rows = call(&nodes.nodes[1], "GET", path)["rows"].take();
+    assert_eq!((rows.as_array().map(Vec::len), &rows[0]["subscribes"]), (Some(1), &json!(1)));
+}

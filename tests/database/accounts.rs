@@ -135,3 +135,42 @@ pub fn restoring_the_user_tables_revokes_no_token(engine: &mut DatabaseServer) {
     change("DELETE", permission);
     assert_eq!(read(), 403, "deleting the last permission has no grace period");
 }
+
+pub fn administrators_are_shared_and_the_last_one_stays(engine: &mut DatabaseServer) {
+    let nodes = [(); 2].map(|()| start_node(engine, &["nacos.core.auth.enabled=true"]));
+    let send = |node: &Server, token: &str, method: &str, target: &str| {
+        call(node, method, &format!("/nacos/v3/auth/{target}&accessToken={token}"), "").status
+    };
+    let token = |node, name| {
+        until("the user is known", || login(node, name, "a-secret").status == 200);
+        login(node, name, "a-secret").json()["accessToken"].as_str().unwrap().to_owned()
+    };
+    let is_administrator =
+        |node, token: &str| send(node, token, "GET", "user/list?pageNo=1&pageSize=1") == 200;
+
+    assert_eq!(send(&nodes[0], "", "POST", "user/admin?password=a-secret"), 200);
+    let first = token(&nodes[0], "nacos");
+    // Nacos leaves the roles of a deleted user, which a new user of that name must not inherit.
+    engine.sql("INSERT INTO roles (username, role) VALUES ('ann', 'ROLE_ADMIN')");
+    assert_eq!(send(&nodes[0], &first, "DELETE", "administrator?username=nacos"), 409);
+    assert_eq!(send(&nodes[0], &first, "POST", "user?username=ann&password=a-secret"), 200);
+
+    let ann = token(&nodes[1], "ann");
+    assert_eq!(send(&nodes[1], &ann, "PUT", "administrator?username=ann"), 403);
+    assert_eq!(send(&nodes[1], &ann, "PUT", "user?username=NACOS&newPassword=x-1"), 403);
+    assert_eq!(send(&nodes[0], &first, "PUT", "administrator?username=ann"), 200);
+    until("the other server has the role", || is_administrator(&nodes[1], &ann));
+
+    let mut statuses = std::thread::scope(|scope| {
+        let other = scope.spawn(|| send(&nodes[1], &ann, "DELETE", "administrator?username=ann"));
+        [send(&nodes[0], &first, "DELETE", "administrator?username=nacos"), other.join().unwrap()]
+    });
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 409]);
+    assert_eq!(engine.sql("SELECT role FROM roles"), ["ROLE_ADMIN"]);
+
+    for name in ["ann", "nacos"] {
+        engine.sql(&format!("UPDATE roles SET username = '{name}'"));
+        until("the session follows SQL", || is_administrator(&nodes[1], &ann) == (name == "ann"));
+    }
+}

@@ -89,3 +89,31 @@ fn errors_name_the_missing_flag() {
         assert!(exit == 2 && text.contains(flag), "{text}");
     }
 }
+
+#[test]
+fn import_neither_adds_an_administrator_nor_takes_one_over() {
+    let (old, new) = (Server::start(), Server::start());
+    for (server, administrator) in [(&old, "eve"), (&new, "ann")] {
+        create_administrator(server);
+        for name in ["ann", "eve"] {
+            post(server, "/v3/auth/user", &[("username", name), ("password", "own-secret")]);
+        }
+        let grant = request(server, "PUT", "/v3/auth/administrator");
+        grant.form(&[("username", administrator)]).send_ok();
+    }
+    let roles = || new.run_command(&["user", "list"]).expect_ok();
+    let before = roles();
+
+    let file = new.home().join("hashes");
+    std::fs::write(&file, format!("ann\t{HASH}\neve\t{HASH}\n")).expect("write the hashes");
+    let options = ["--conflict", "overwrite", "--password-hashes", file.to_str().expect("a path")];
+    let (text, _) = import(&old.address(), &new, &options);
+
+    assert!(text.contains("the administrator role of eve"), "{text}");
+    assert_eq!(roles(), before);
+    for (name, expected) in [("eve", "equal"), ("ann", "other")] {
+        let form = [("username", name), ("passwordHash", HASH), ("dryRun", "true")];
+        let compared = request(&new, "POST", "/v3/auth/user/import").form(&form).send_ok();
+        assert_eq!(compared.data()["password"], expected, "{name}: {text}");
+    }
+}

@@ -66,6 +66,11 @@ fn users_roles_and_namespaces_can_be_managed() {
 }
 
 #[test]
+fn console_serves_users_with_few_permissions() {
+    run_browser_tests("teams");
+}
+
+#[test]
 fn console_manages_changes() {
     run_browser_tests("changes");
 }

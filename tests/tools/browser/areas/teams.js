@@ -1,0 +1,151 @@
+// The console for further administrators, users on call, and the user of one group.
+
+const assert = require("node:assert/strict");
+const { ADMIN } = require("../harness/server.js");
+
+async function submit({ page, click }, label) {
+  await click(label);
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await page.mouse.move(0, 0);
+}
+
+/** Fills the groups PAY and SHOP of the namespace prod. */
+async function addGroups(server) {
+  await server.addNamespace("prod", "Production");
+  for (const group of ["PAY", "SHOP"]) {
+    const name = group.toLowerCase();
+    for (const dataId of [`${name}.yml`, `${name}-old.yml`]) {
+      await server.publish({ tenant: "prod", group, dataId, content: "a: 1" });
+    }
+    await server.api("DELETE", "v1/cs/configs", {
+      tenant: "prod",
+      group,
+      dataId: `${name}-old.yml`,
+    });
+    const client = await server.client({ app: `${name}-app`, namespace: "prod" });
+    await client.register(`${name}-api`, {}, group);
+  }
+}
+
+/** Opens every page of the navigation, and returns their texts. None may be refused. */
+async function visitAll({ page, open, settled }) {
+  await open();
+  const texts = [];
+  for (const link of await page.locator(".sidebar nav a").all()) {
+    await link.click();
+    await settled();
+    const text = await page.locator("main").innerText();
+    assert.doesNotMatch(text, /do not have permission|authorization failed/, page.url());
+    texts.push(text);
+  }
+  return texts.join("\n");
+}
+
+module.exports = {
+  "a group is granted from pickers, and its user sees only that group": {
+    async run(tab) {
+      const { server, open, see, click, fill, dialog } = tab;
+      const choose = (name, label) =>
+        dialog.getByLabel(name, { exact: true }).selectOption({ label });
+      await addGroups(server);
+      await server.addUser("dev");
+      await open("#/people");
+      await click("Edit dev");
+      await click("Add permission");
+
+      await choose("Namespace", "Custom resource…");
+      await fill("Resource", "prod:PAY:pay.yml");
+      await see("prod:PAY:pay.yml can never match.");
+      await click("Save");
+      await dialog.getByText("can never match").nth(1).waitFor();
+
+      await choose("Namespace", "Production");
+      await choose("Group", "Other, or a pattern…");
+      await fill("Group: pattern", "PYA");
+      await see("covers no existing configuration or service");
+      await choose("Group", "PAY");
+      await choose("Type", "Configurations");
+      await choose("Name", "pay.yml");
+      await see("covers 1 configuration and 0 services: pay.yml");
+      await tab.shot("permission-pickers");
+      await tab.checkAccessibility(["light"]);
+      await choose("Type", "All types");
+      await see("covers 1 configuration and 1 service: pay.yml, pay-api");
+      await submit(tab, "Save");
+      await see("Production:PAY:*: Read");
+
+      await tab.logIn("dev");
+      assert.doesNotMatch(await visitAll(tab), /shop[-.]/);
+      for (const [route, row] of [
+        ["#/ns/prod/deleted", "pay-old.yml"],
+        ["#/clients", "pay-app"],
+        ["#/", "pay.yml"],
+      ]) {
+        await open(route);
+        await see(row);
+      }
+      await see("You see only what you may read: prod:PAY:*");
+      await tab.shot("group-overview", { all: false });
+
+      await open("#/ns/prod/configs/SHOP/shop.yml");
+      await see("Missing permission: read on prod:SHOP:config/shop.yml.");
+      await click("中文");
+      await see("缺少权限：prod:SHOP:config/shop.yml 的读权限。");
+      await tab.shot("denial-zh", { all: false });
+    },
+  },
+
+  "a user on call reads the cluster and all clients": {
+    settings: { "nacos.plugin.control.manager.type": "nacos" },
+    async run(tab) {
+      const { server, open, see, click, dialog } = tab;
+      await addGroups(server);
+      await server.addUser("sre");
+      await open("#/people");
+      await click("Edit sre");
+      await click("Add permission");
+      await dialog.getByLabel("Namespace").selectOption({ label: "On-call" });
+      await submit(tab, "Save");
+
+      await tab.logIn("sre");
+      await open();
+      await see("Missing permission: read on public:*:*");
+      await tab.shot("on-call-overview", { all: false });
+
+      await server.api("POST", "v3/auth/permission", {
+        role: "sre",
+        resource: "public:*:*",
+        action: "r",
+      });
+      await tab.logIn("sre");
+      const texts = await visitAll(tab);
+      assert.match(texts, /shop-app/);
+      assert.doesNotMatch(texts, /shop\.yml|Add rule|Add site/);
+      await click("Cluster", "link");
+      await open("#/people");
+      await see("Missing permission: administrator.");
+    },
+  },
+
+  "an administrator is added, and a removed one loses its open console": {
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      await server.addUser("ann");
+      await open("#/people");
+      await click("More actions for ann");
+      await click("Make administrator");
+      await see("Make ann an administrator?");
+      await submit(tab, "Make administrator");
+      await page.getByRole("button", { name: "Edit ann" }).waitFor({ state: "detached" });
+
+      await server.api("POST", "v3/auth/token", { name: "ci", role: "ann", ttlSeconds: 600 });
+      await click(`More actions for ${ADMIN}`);
+      await click("Remove as administrator");
+      await see("stay valid until you revoke them: ci");
+      await tab.shot("remove-administrator", { all: false });
+      await submit(tab, "Remove as administrator");
+      await see("Missing permission: administrator.");
+      await page.getByRole("link", { name: "Roles" }).waitFor({ state: "detached" });
+    },
+  },
+};
