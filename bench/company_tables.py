@@ -4,6 +4,7 @@ import os
 from dataclasses import dataclass
 
 import company
+import console_pages
 from harness import Setup
 from tables import JVM_WARMUP_SECONDS, MIB, SENT, Row, Table, Workload, Workloads, latency
 
@@ -59,6 +60,11 @@ class CompanyWorkloads(Workloads):
             Row("… rejected", "cold_storm_logins_rejected"),
         ]
         return Workload(arguments, rows, needs_new_server=True, measure=company.logins)
+
+    def pages(self) -> Workload:
+        arguments = self.company(1, "--logins per-user")
+        rows = console_pages.ROWS
+        return Workload(arguments, rows, needs_new_server=True, measure=console_pages.measure)
 
     def metadata(self, label: str, options: str) -> Workload:
         arguments = self.company(0.1, f"{ONLY_DUBBO} --warmup 0s --hold 5s {options}")
@@ -131,6 +137,7 @@ def company_tables(scale: float) -> dict[str, Table]:
     return {
         "company": Table(secured, [load.running(NACOS_SCALE)]),
         "company-full": Table(limited, [load.running(1)]),
+        "pages": Table(limited, [load.pages()]),
         "logins": Table({"nacre": Setup(cores=2, permissions=1)}, [load.logins()]),
         "metadata": Table(releases(), metadata),
         "compressions": Table(small, compressions),

@@ -35,7 +35,57 @@ async function timeNavigation(hash) {
   return performance.now() - start;
 }
 
+/** Pages that the navigation does not link to, for the namespace team-01 of `company`. */
+async function detailPages({ page, open }) {
+  const pages = [];
+  for (const list of ["#/ns/team-01/configs", "#/ns/team-01/services", "#/clients"]) {
+    await open(list);
+    pages.push(await page.locator("main tbody a").first().getAttribute("href"));
+  }
+  return [
+    ...pages,
+    `${pages[0]}/versions`,
+    "#/find?text=app-001",
+    "#/find?text=no-such-text",
+    "#/keys?key=spring",
+    "#/ns/team-01/compare/team-02",
+    "#/clients?text=app-001",
+  ];
+}
+
 module.exports = {
+  // For the table `pages` of bench/figures. Prints one line of JSON for each user.
+  "every page": {
+    manual: true,
+    auth: false,
+    async run(tab) {
+      const { page, server, open } = tab;
+      // The trace's snapshots would be measured too.
+      await page.context().tracing.stop();
+
+      for (const [user, token] of Object.entries(JSON.parse(process.env.TOKENS))) {
+        server.tokenOf = () => token;
+        await tab.logIn(user);
+        const details = await detailPages(tab);
+        const links = await page
+          .locator(".sidebar nav a")
+          .evaluateAll((all) => all.map((it) => it.hash));
+
+        const times = {};
+        for (const hash of [...links, ...details]) {
+          await open(hash === "#/namespaces" ? "#/drains" : "#/namespaces");
+          times[hash] = await page.evaluate(timeNavigation, hash);
+          assert.deepEqual(
+            await page.locator("main [role=alert] > .empty").allInnerTexts(),
+            [],
+            `${user}: ${hash}`,
+          );
+        }
+        console.log(JSON.stringify({ user, times }));
+      }
+    },
+  },
+
   "first page": {
     manual: true,
     auth: false,
