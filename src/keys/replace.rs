@@ -1,0 +1,151 @@
+//! Replaces a text inside values. Names and comments stay.
+
+use crate::config::Config;
+use crate::edit::typed;
+use crate::error::Error;
+use crate::flatten::Key;
+use crate::scalar::{Scalar, Style};
+use crate::text::{self, BREAKS};
+use crate::tree::{Body, Format, NodeId, TEXT_BYTES_MAX, Tree};
+use crate::value::Value;
+use crate::write::{Layout, Writer};
+use crate::{name, secrets};
+use std::collections::BTreeSet;
+
+pub struct Replacement {
+    find: String,
+    new: String,
+    /// The canonical key or section, or empty for all keys.
+    scope: String,
+}
+
+fn is_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_'
+}
+
+/// Whether the bytes beside a match, nearest first, continue its word, number or host name.
+fn continues(mut beside: impl Iterator<Item = u8>) -> bool {
+    match beside.next() {
+        Some(b'.') => beside.next().is_some_and(is_word),
+        // The dash in `${HOST:-db}` belongs to the placeholder.
+        Some(b'-') => beside.next() != Some(b':'),
+        other => other.is_some_and(is_word),
+    }
+}
+
+impl Replacement {
+    /// Replaces `find` in the key or section `scope`, or everywhere if that is empty. An empty
+    /// `find` matches nothing. Fails if `new` contains a mask.
+    pub fn new(find: &str, new: &str, scope: &str) -> Result<Self, Error> {
+        if secrets::count_masks(new) > 0 {
+            return Err(Error::Mask);
+        }
+        let scope = name::canonical(scope.trim().trim_end_matches(['.', '*']));
+        Ok(Self { find: find.to_owned(), new: new.to_owned(), scope })
+    }
+
+    /// False only if no value of the text can match. This is much faster than parsing it.
+    pub fn may_match(&self, text: &str) -> bool {
+        // Escapes, doubled quotes and folded lines make a value differ from its text.
+        text.contains('\\') || self.find.split([' ', '\n', '\'']).all(|part| text.contains(part))
+    }
+
+    /// Whether a text that has no keys contains a match.
+    pub fn occurs_in(&self, text: &str) -> bool {
+        self.matches(text).next().is_some()
+    }
+
+    fn matches(&self, text: &str) -> impl Iterator<Item = usize> {
+        let starts_word = self.find.bytes().next().is_some_and(is_word);
+        let ends_word = self.find.bytes().next_back().is_some_and(is_word);
+
+        text.match_indices(&*self.find).map(|(at, _)| at).filter(move |at| {
+            let is_inside_word = starts_word && continues(text[..*at].bytes().rev())
+                || ends_word && continues(text[at + self.find.len()..].bytes());
+            !is_inside_word && !self.find.is_empty()
+        })
+    }
+
+    fn replace_text(&self, old: &str) -> String {
+        let splices = self.matches(old).map(|at| (at..at + self.find.len(), self.new.clone()));
+        text::apply(old, splices.collect())
+    }
+
+    fn replace_scalar(&self, format: Format, old: &Scalar) -> Scalar {
+        typed(format, &self.replace_text(&old.text), Some(old))
+    }
+
+    fn covers(&self, key: &Key) -> bool {
+        let Self { scope, .. } = self;
+        let is_in_scope =
+            scope.is_empty() || key.canonical == *scope || name::is_below(&key.canonical, scope);
+        is_in_scope && !key.selects_profile()
+    }
+
+    /// Returns the new text, or `None` if nothing changes.
+    pub fn apply(&self, config: &Config<'_>) -> Result<Option<String>, Error> {
+        let tree = &config.tree;
+        let keys = || config.keys().iter().filter(|key| self.covers(key));
+
+        let mut nodes = BTreeSet::new();
+        let values = keys().flat_map(|key| &key.definitions).map(|it| tree.member(it.member).value);
+        let matches: usize = values.map(|node| self.collect(tree, node, &mut nodes)).sum();
+        if matches == 0 || self.find == self.new {
+            return Ok(None);
+        }
+        if matches.saturating_mul(self.new.len()) > TEXT_BYTES_MAX {
+            return Err(Error::TooLarge);
+        }
+
+        let attempt = |layout| {
+            let mut writer = Writer::new(tree, layout);
+            nodes.iter().for_each(|node| self.write(&mut writer, tree, *node, layout));
+            let text = writer.finish();
+
+            let result = config.reread(&text)?;
+            config
+                .check_others(&result, &|key| self.covers(key) && config.same_key(key).is_some())?;
+            let is_replaced = keys().all(|key| {
+                let expected = key.value.map_scalars(&|it| self.replace_scalar(tree.format, it));
+                result.same_key(key).is_some_and(|it| config.holds(it, &expected))
+            });
+            if is_replaced { Ok(Some(text)) } else { Err(Error::Layout) }
+        };
+        attempt(Layout::Natural).or_else(|_| attempt(Layout::Cautious))
+    }
+
+    /// Collects the scalars that match, and returns the number of matches.
+    fn collect(&self, tree: &Tree<'_>, node: NodeId, nodes: &mut BTreeSet<NodeId>) -> usize {
+        match &tree[node].body {
+            Body::Scalar { text, .. } => {
+                let count = self.matches(text).count();
+                nodes.extend((count > 0).then_some(node));
+                count
+            }
+            Body::Alias(target) => self.collect(tree, *target, nodes),
+            Body::List(items) => items.iter().map(|item| self.collect(tree, *item, nodes)).sum(),
+            Body::Map(_) => {
+                let members = tree.effective_members(node).into_iter();
+                members.map(|id| self.collect(tree, tree.member(id).value, nodes)).sum()
+            }
+        }
+    }
+
+    fn write(&self, writer: &mut Writer<'_, '_>, tree: &Tree<'_>, node: NodeId, layout: Layout) {
+        let Value::Scalar(old) = tree.value(node) else { return };
+        let span = tree[node].span.clone();
+        let raw = &tree.text[span.clone()];
+
+        // A replacement in the raw text keeps the escapes and line breaks of the value.
+        let is_raw = layout == Layout::Natural
+            && (tree.format == Format::Properties
+                || old.style != Style::Plain
+                || raw.contains(BREAKS))
+            && self.new.bytes().all(|it| is_word(it) || b".-/:".contains(&it))
+            && self.matches(raw).count() == self.matches(&old.text).count();
+        match is_raw {
+            true => writer.splice(span, self.replace_text(raw)),
+            false => writer.update(node, &Value::Scalar(self.replace_scalar(tree.format, &old))),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Describes keys, differences and errors as messages. Values leave the crate only here.
+
+use crate::config::Config;
+use crate::error::Error;
+use crate::flatten::Key;
+use crate::scalar::Kind;
+use crate::secrets;
+use crate::tree::Format;
+use nacre_messages::keys::{KeyChange, KeyEntry, KeyProblem, KeyValue};
+
+/// Whether a data ID selects an encryption plugin.
+pub fn is_encrypted(data_id: &str) -> bool {
+    data_id.starts_with("cipher-")
+}
+
+/// How values are presented. The default masks secrets.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Masking {
+    pub shows_secrets: bool,
+    /// Every value of an encrypted config is a secret.
+    pub is_encrypted: bool,
+}
+
+impl Masking {
+    fn value(self, key: &Key) -> KeyValue {
+        let text = key.value.display();
+        let masked = secrets::mask(&key.name, &key.value, self.is_encrypted || key.is_named_secret);
+        let masked = Some(masked.display()).filter(|masked| *masked != text);
+        let kind = match key.value.kind() {
+            Kind::String => "string",
+            Kind::Number => "number",
+            Kind::Boolean => "boolean",
+            Kind::Null => "null",
+            Kind::List => "list",
+        };
+
+        KeyValue {
+            text: masked.clone().filter(|_| !self.shows_secrets).unwrap_or(text),
+            masked,
+            kind: kind.to_owned(),
+            line: key.line,
+        }
+    }
+}
+
+pub fn entry(key: &Key, masking: Masking) -> KeyEntry {
+    KeyEntry { profile: key.profile.clone(), key: key.name.clone(), value: masking.value(key) }
+}
+
+/// Lists the added, then the removed, then the changed keys.
+///
+/// Values are equal if Spring receives the same text. Between JSON files, types count too.
+pub fn changes(before: &Config<'_>, after: &Config<'_>, masking: Masking) -> Vec<KeyChange> {
+    let with_types = before.format() == Format::Json && after.format() == Format::Json;
+    let change = |key: &Key, old: Option<&Key>, new: Option<&Key>| KeyChange {
+        profile: key.profile.clone(),
+        key: key.name.clone(),
+        before: old.map(|it| masking.value(it)),
+        after: new.map(|it| masking.value(it)),
+    };
+
+    let mut added = Vec::new();
+    let mut changed = Vec::new();
+    for key in after.keys() {
+        match before.counterpart(key, after) {
+            None if is_filled_section(key, before) => {}
+            None => added.push(change(key, None, Some(key))),
+            Some(old) if old.value.equals(&key.value, with_types) => {}
+            old => changed.push(change(key, old, Some(key))),
+        }
+    }
+
+    let removed = before.keys().iter().filter(|key| after.counterpart(key, before).is_none());
+    added.into_iter().chain(removed.map(|it| change(it, Some(it), None))).chain(changed).collect()
+}
+
+/// A name without a value is not missing from a config that has keys below it.
+fn is_filled_section(key: &Key, other: &Config<'_>) -> bool {
+    key.value.kind() == Kind::Null && other.has_keys_below(key)
+}
+
+/// Describes an error of a whole config, or of the edit of `key`.
+pub fn problem(error: &Error, key: Option<&str>) -> KeyProblem {
+    use Error::{Ambiguous, DuplicateKey, InsideList, OtherKey, Section, Syntax};
+
+    let (line, other_key) = match error {
+        Syntax(line) | DuplicateKey(line) => (Some(*line), None),
+        OtherKey(key) | Section(key) | InsideList(key) | Ambiguous(key) => {
+            (None, Some(key.clone()))
+        }
+        _ => (None, None),
+    };
+    let code = error.code().to_owned();
+    KeyProblem { code, text: error.to_string(), line, key: key.map(str::to_owned), other_key }
+}

@@ -1,0 +1,187 @@
+//! Masks secret values, by the rules of `docs/console-secrets.md`.
+
+use crate::name;
+use crate::scalar::{Scalar, Style};
+use crate::text;
+use crate::value::Value;
+use std::ops::Range;
+
+pub const MASK: &str = "******";
+
+const WORDS: [&str; 4] = ["password", "passwd", "passphrase", "secret"];
+const ENDINGS: [&str; 10] = [
+    "pwd",
+    "pass",
+    "token",
+    "credential",
+    "credentials",
+    "authorization",
+    "auth",
+    "salt",
+    "密码",
+    "密钥",
+];
+const HARMLESS_ENDINGS: [&str; 3] = ["bypass", "compass", "oauth"];
+const HARMLESS_KEYS: [&str; 13] = [
+    "cache",
+    "foreign",
+    "group",
+    "lock",
+    "message",
+    "partition",
+    "primary",
+    "public",
+    "routing",
+    "shard",
+    "sharding",
+    "sort",
+    "mon",
+];
+
+/// How far a name or the user of a URL is searched for, so that masking takes linear time.
+const CONTEXT_BYTES_MAX: usize = 512;
+
+/// Counts our masks and those of the console.
+pub fn count_masks(text: &str) -> usize {
+    text.matches(MASK).count() + text.matches("••••").count()
+}
+
+/// Whether a name says that its value is secret.
+pub fn is_secret_name(name: &str) -> bool {
+    let name = name.trim_end_matches(']').to_ascii_lowercase();
+    let ends_with_any = |text: &str, endings: &[&str]| endings.iter().any(|it| text.ends_with(it));
+    let before_key = name.strip_suffix("key").or_else(|| name.strip_suffix("keys"));
+    let before_key = before_key.map(|it| it.trim_end_matches(['_', '.', '-']));
+
+    WORDS.iter().any(|word| name.contains(word))
+        || ends_with_any(&name, &ENDINGS) && !ends_with_any(&name, &HARMLESS_ENDINGS)
+        || name
+            .strip_suffix("sk")
+            .is_some_and(|it| !it.ends_with(|it: char| it.is_ascii_alphabetic()))
+        || before_key.is_some_and(|it| !it.is_empty() && !ends_with_any(it, &HARMLESS_KEYS))
+}
+
+/// Also checks the sections of a key. One called `auth` has mostly plain settings.
+fn is_secret_path(path: &str) -> bool {
+    let is_secret_section =
+        |it: &str| is_secret_name(it) && !it.to_ascii_lowercase().ends_with("auth");
+    is_secret_name(path) || name::segments(path).any(is_secret_section)
+}
+
+/// Whether a value reveals nothing. A placeholder without a default only names a secret.
+fn is_harmless(text: &str) -> bool {
+    let placeholder = text.strip_prefix("${").and_then(|it| it.strip_suffix('}'));
+    matches!(text, "" | "true" | "false" | "null")
+        || placeholder.is_some_and(|it| it.chars().all(is_name_char))
+}
+
+fn is_name_char(it: char) -> bool {
+    it.is_alphanumeric() || matches!(it, '_' | '.' | '-')
+}
+
+fn looks_generated(text: &str) -> bool {
+    let token =
+        text.bytes().take(64).take_while(|it| it.is_ascii_alphanumeric() || b"_+/=-".contains(it));
+    token.clone().count() >= 16 && token.into_iter().any(|it| it.is_ascii_digit())
+}
+
+/// Returns the value of the key `path` with its secrets masked.
+pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
+    match value {
+        Value::Scalar(scalar) if is_harmless(&scalar.text) => value.clone(),
+        Value::Scalar(Scalar { text, .. }) => {
+            let is_key = path.rsplit('.').next() == Some("key") && looks_generated(text);
+            let masked = match is_secret || is_key || is_secret_path(path) {
+                true => Some(MASK.to_owned()),
+                false => mask_inside(text),
+            };
+            masked.map_or_else(
+                || value.clone(),
+                |it| Value::Scalar(Scalar::string(&it, Style::Plain)),
+            )
+        }
+        Value::List(items) => {
+            Value::List(items.iter().map(|it| mask(path, it, is_secret)).collect())
+        }
+        Value::Map(members) => {
+            // As in Kubernetes: `name: DB_PASSWORD`, and `value: …`.
+            let mut scalars = members.iter().filter_map(|(_, it)| it.as_scalar());
+            let names_secret = scalars.any(|it| is_secret_name(&it.text));
+            let member = |(name, value): &(String, Value)| {
+                let is_secret = is_secret || names_secret && name == "value";
+                (name.clone(), mask(&name::join(&[path, name]), value, is_secret))
+            };
+            Value::Map(members.iter().map(member).collect())
+        }
+    }
+}
+
+/// Masks the secrets that are recognized by their form; `None` if there are none.
+fn mask_inside(text: &str) -> Option<String> {
+    if text.contains("PRIVATE KEY-----") {
+        return Some(MASK.to_owned());
+    }
+
+    let mut ranges: Vec<Range<usize>> = Vec::new();
+    for (at, sign) in text.match_indices(['@', '=', ':', '>']) {
+        if ranges.last().is_some_and(|last| at < last.end) {
+            continue;
+        }
+
+        let before = &text[text.floor_char_boundary(at.saturating_sub(CONTEXT_BYTES_MAX))..at];
+        let after = &text[at + 1..];
+        let found = match sign {
+            "@" => url_password_len(before, after).map(|length| at - length..at),
+            _ => named_secret_len(before, after).map(|length| at + 1..at + 1 + length),
+        };
+        let Some(mut range) = found.filter(|it| !is_harmless(&text[it.clone()])) else { continue };
+
+        // A password may contain `@`.
+        while let Some(earlier) = ranges.pop_if(|earlier| earlier.end >= range.start) {
+            range.start = range.start.min(earlier.start);
+        }
+        ranges.push(range);
+    }
+
+    let splices = Vec::from_iter(ranges.into_iter().map(|range| (range, MASK.to_owned())));
+    (!splices.is_empty()).then(|| text::apply(text, splices))
+}
+
+/// The length of the password before an `@`.
+fn url_password_len(before: &str, after: &str) -> Option<usize> {
+    let word = before.rsplit(char::is_whitespace).next()?;
+    let password = match word.rsplit_once("://") {
+        Some((_, user)) => match user.split_once(':') {
+            Some((name, password)) if !name.contains('/') => {
+                // Digits before a path or another host are a port.
+                let rest = password.trim_start_matches(|it: char| it.is_ascii_digit());
+                let is_port = rest.len() < password.len() && rest.starts_with(['/', ',', '?']);
+                (!is_port).then_some(password)?
+            }
+            _ => (!user.contains('/')).then_some(user)?,
+        },
+        None if word.contains("jdbc:oracle:") => word.split_once('/')?.1,
+        None if after.starts_with("tcp(") => word.split_once(':')?.1,
+        None => return None,
+    };
+    Some(password.len())
+}
+
+/// The length of the secret after a separator, as in `?password=…` or in embedded JSON.
+fn named_secret_len(before: &str, after: &str) -> Option<usize> {
+    let is_quote = |it: char| it.is_whitespace() || matches!(it, '"' | '\'' | '\\' | ',');
+    let before = before.trim_end_matches(is_quote);
+    let before = before.strip_suffix("value").map_or(before, |it| it.trim_end_matches(is_quote));
+    let (prefix, name) = before.split_at(before.trim_end_matches(is_name_char).len());
+
+    // `http://auth:8080` names a host.
+    let is_host = prefix.ends_with("//") || prefix.ends_with('@');
+    let is_key = name == "key" && looks_generated(after.trim_start_matches(is_quote));
+    if is_host || !is_key && !is_secret_name(name) {
+        return None;
+    }
+
+    let is_parameter = prefix.ends_with(['?', '&', ';']) && !after.starts_with(['"', '\'', '{']);
+    let separator = if prefix.ends_with(';') { ';' } else { '&' };
+    Some(after.find(separator).filter(|_| is_parameter).unwrap_or(after.len()))
+}

@@ -1,0 +1,4 @@
+mod edits;
+mod random;
+mod reading;
+mod spring;
