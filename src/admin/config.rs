@@ -9,6 +9,7 @@ mod find;
 pub mod gray;
 mod history;
 mod history_json;
+pub mod keys;
 pub mod listeners;
 pub mod metrics;
 mod readable;

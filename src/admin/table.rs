@@ -17,6 +17,7 @@ static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         naming_clients::OPERATIONS,
         drain_routes::OPERATIONS,
         config::routes::OPERATIONS,
+        config::keys::OPERATIONS,
         change_routes::OPERATIONS,
         auth::routes::OPERATIONS,
         auth::api_tokens::OPERATIONS,

@@ -6,7 +6,7 @@ use crate::flatten::Key;
 use crate::scalar::Kind;
 use crate::secrets;
 use crate::tree::Format;
-use nacre_messages::keys::{KeyChange, KeyEntry, KeyProblem, KeyValue};
+use nacre_messages::keys::{KeyChange, KeyDiff, KeyEntry, KeyProblem, KeyValue};
 
 /// Whether a data ID selects an encryption plugin.
 pub fn is_encrypted(data_id: &str) -> bool {
@@ -77,6 +77,14 @@ pub fn changes(before: &Config<'_>, after: &Config<'_>, masking: Masking) -> Vec
 /// A name without a value is not missing from a config that has keys below it.
 fn is_filled_section(key: &Key, other: &Config<'_>) -> bool {
     key.value.kind() == Kind::Null && other.has_keys_below(key)
+}
+
+/// Whether two configs have equal keys, or equal texts if one has no keys.
+pub fn is_equal(diff: &KeyDiff) -> bool {
+    let is_text = diff.before.problem.is_some() || diff.after.problem.is_some();
+    diff.before.exists == diff.after.exists
+        && diff.changes.is_empty()
+        && (diff.same_text || !is_text)
 }
 
 /// Describes an error of a whole config, or of the edit of `key`.

@@ -209,6 +209,13 @@ fn needs_only_login(path: &str) -> bool {
         "nacre/clients",
         "nacre/clients/one",
     ];
+    // These routes authorize the configs that their body names; see `cli::keys`.
+    if matches!(
+        path.strip_prefix("/v3/console/nacre/keys/"),
+        Some("list" | "diff" | "edit" | "replace")
+    ) {
+        return true;
+    }
     // These routes authorize each change or service.
     if path.ends_with("/cs/change/attention") || path.ends_with("/ns/drain") {
         return true;

@@ -100,6 +100,9 @@ fn accepts_config_content(row: &Route, method: &str) -> bool {
         "/cs/config/gray",
         "/cs/config/import",
         "/nacre/review",
+        "/nacre/keys/list",
+        "/nacre/keys/diff",
+        "/nacre/keys/edit",
         "/nacre/preview/import",
     ];
     let is_config = paths.iter().any(|path| row.path.ends_with(path));

@@ -46,6 +46,8 @@ fn routes_without_module_prefix(disabled: &str) -> &'static [&'static str] {
             "/v3/console/nacre/review",
             "/v3/console/nacre/preview/import",
             "/v3/console/nacre/compare",
+            "/v3/console/nacre/keys/search",
+            "/v3/console/nacre/keys/edit",
             "/v3/console/nacre/configs",
         ],
     }

@@ -136,6 +136,7 @@ entries! {
         LimitExports ["limit" = "exports"],
         LimitImports ["limit" = "imports"],
         LimitConfigBatch ["limit" = "config_batch"],
+        LimitConfigKeys ["limit" = "config_keys"],
         LimitChanges ["limit" = "changes"],
         LimitMetricQueries ["limit" = "metric_queries"],
         LimitRolloutSignals ["limit" = "rollout_signals"] = shard.signals_evicted,

@@ -1,0 +1,160 @@
+//! Previews edits of the keys of one config.
+
+use super::source::{Job, Source, authorize, run_job};
+use nacre_api::http_api::Api;
+use nacre_api::http_api::config::HandlerResult;
+use nacre_api::http_api::input::Input;
+use nacre_api::http_api::typed_reply::Encoded;
+use nacre_keys::{Config, Error, report};
+use nacre_messages::changes::ItemRequest;
+use nacre_messages::keys::{KeyAction, KeyEdit, KeyEditRequest, KeyEditResult, KeyProblem};
+use nacre_node::telemetry::counter::Counter;
+use nacre_shards::message::result::CallError;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+const EDITS_MAX: usize = 1_000;
+
+/// Counts the edits without allocating them.
+#[derive(Deserialize)]
+struct RequestSize {
+    #[serde(default)]
+    edits: Vec<IgnoredAny>,
+}
+
+/// A new content, or the reasons why there is none.
+pub type Outcome = Result<String, Vec<KeyProblem>>;
+
+pub fn refusal(error: Error) -> Vec<KeyProblem> {
+    vec![report::problem(&error, None)]
+}
+
+pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyEditResult>> {
+    if input.json_body::<RequestSize>()?.edits.len() > EDITS_MAX {
+        api.metrics.0.inc(Counter::LimitConfigKeys);
+        return Err(CallError::invalid(format!("too many edits: the limit is {EDITS_MAX}")).into());
+    }
+
+    let KeyEditRequest { target, source, edits } = input.json_body()?;
+    let is_complete = |edit: &KeyEdit| match edit.action {
+        KeyAction::Set | KeyAction::SetJson => edit.value.is_some(),
+        KeyAction::Copy => source.is_some(),
+        KeyAction::Remove => true,
+    };
+    if !edits.iter().all(is_complete) {
+        return Err(CallError::invalid("set and set-json need a value, and copy a source").into());
+    }
+
+    let target = authorize(api, input, target).await?;
+    let source = match source {
+        Some(source) => Some(authorize(api, input, source).await?),
+        None => None,
+    };
+
+    run_job(api, input, move |job| {
+        let source = source.map(|source| job.load(source)).transpose()?;
+        let mut target = job.load(target)?;
+        target.adopt_type(source.as_ref());
+
+        let outcome = apply_edits(job, &target, source.as_ref(), &edits);
+        Ok(preview(job, &target, &target.parse(), outcome))
+    })
+    .await
+}
+
+fn apply_edits(job: &Job, target: &Source, source: Option<&Source>, edits: &[KeyEdit]) -> Outcome {
+    if source.is_some_and(Source::is_encrypted) && !target.is_encrypted() {
+        return Err(refusal(Error::EncryptedSource));
+    }
+    let format = target.format().map_err(refusal)?;
+    let origin =
+        source.map_or_else(|| Config::parse(format, ""), Source::parse).map_err(refusal)?;
+
+    // A new config that receives every key also receives the comments.
+    let is_whole_copy =
+        !target.file.exists && origin.format() == format && copies_all(edits, &origin);
+    if let Some(source) = source.filter(|_| is_whole_copy) {
+        return Ok(source.text.clone());
+    }
+
+    let mut text = target.text.clone();
+    let mut refused = Vec::new();
+    // After the deadline, `run_job` discards the result.
+    for KeyEdit { action, profile, key, value } in
+        edits.iter().take_while(|_| !job.deadline.has_passed())
+    {
+        let config = Config::parse(format, &text).map_err(refusal)?;
+        let value = value.as_deref().unwrap_or_default();
+        let edited = match action {
+            KeyAction::Set => config.set(profile, key, value),
+            KeyAction::SetJson => config.set_json(profile, key, value),
+            KeyAction::Remove => config.remove(profile, key),
+            KeyAction::Copy => config.copy(&origin, profile, key),
+        };
+        match edited {
+            Ok(new) => text = new,
+            Err(error) => refused.push(report::problem(&error, Some(key))),
+        }
+    }
+    if refused.is_empty() { Ok(text) } else { Err(refused) }
+}
+
+fn copies_all(edits: &[KeyEdit], source: &Config<'_>) -> bool {
+    let copies = edits.iter().map(|it| (it.action, &it.profile, &it.key));
+    copies.eq(source.keys().iter().map(|it| (KeyAction::Copy, &it.profile, &it.name)))
+}
+
+/// Describes what a new content would change, or why it cannot be written.
+pub fn preview(
+    job: &Job,
+    target: &Source,
+    old: &Result<Config<'_>, Error>,
+    outcome: Outcome,
+) -> KeyEditResult {
+    let mut result = KeyEditResult { file: job.describe(target, old), ..KeyEditResult::default() };
+    let content = match outcome {
+        Ok(content) if content == target.text => return result,
+        Ok(content) => content,
+        Err(refused) => return KeyEditResult { refused, ..result },
+    };
+
+    if let Ok(old) = old
+        && let Ok(new) = Config::parse(old.format(), &content)
+    {
+        result.changes = report::changes(old, &new, job.masking(&[target]));
+    }
+
+    let is_mirror = job.tables.sharing().rules().mirror(&target.file.namespace_id).is_some();
+    match result.file.rollout {
+        _ if is_mirror && target.is_stored => result.refused = refusal(Error::Mirrored),
+        Some(change) => result.refused = refusal(Error::RollingOut(change)),
+        None => result.item = Some(change_item(target, content)),
+    }
+    result
+}
+
+/// A publish replaces the attributes too, so the item repeats them.
+fn change_item(target: &Source, content: String) -> ItemRequest {
+    let present = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    let item = ItemRequest {
+        group_name: target.file.group_name.clone(),
+        data_id: target.file.data_id.clone(),
+        r#type: present(&target.config_type),
+        content,
+        ..ItemRequest::default()
+    };
+
+    let own = target.entry.as_ref().filter(|_| target.file.linked_from.is_none());
+    let Some(formal) = own.and_then(|entry| entry.formal.as_ref()) else { return item };
+    let details = formal.details();
+    ItemRequest {
+        base_md5: target.file.md5.clone(),
+        app_name: present(details.app_name),
+        config_tags: present(details.tags),
+        desc: present(details.description),
+        r#use: present(details.usage),
+        effect: present(details.effect),
+        schema: present(details.schema),
+        ..item
+    }
+}
