@@ -10,6 +10,7 @@ mod directory;
 mod drains;
 mod enforcement;
 mod json_outputs;
+mod keys;
 mod messages;
 mod namespaces;
 mod reruns;

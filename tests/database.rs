@@ -62,6 +62,7 @@ use starts::*;
 for_each_engine! {
     publish_writes_the_same_rows_as_nacos
         a_batch_is_one_transaction
+        a_key_is_set_without_a_change
     node_with_an_approval_policy_does_not_start
     external_changes_arrive_within_a_second
     nodes_see_each_others_writes

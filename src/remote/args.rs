@@ -3,6 +3,7 @@
 pub mod access;
 pub mod auth;
 pub mod drain;
+pub mod keys;
 pub mod sharing;
 pub mod site;
 
@@ -214,6 +215,7 @@ impl RemoteCommand {
         use sharing::SharingCommand;
 
         match self {
+            Self::Config { command: ConfigCommand::Key(command), .. } => command.is_write(),
             Self::Config { command, .. } => {
                 matches!(command, Put(_) | Delete { .. } | Rollback { .. } | Apply(_))
             }
@@ -387,6 +389,8 @@ pub enum ConfigCommand {
     Diff(DiffArgs),
     /// Publish the files of a directory, unless a config has changed since the last pull or diff
     Apply(ApplyArgs),
+    #[command(flatten)]
+    Key(keys::KeyCommand),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]

@@ -8,6 +8,7 @@ pub mod report;
 use crate::client::{Session, parse_response};
 use crate::error::Error;
 use crate::http::Method;
+use crate::key_text;
 use crate::output::{format_time, note, table, to_cell};
 use args::{ChangeCommand, ChangeTarget, WaitArgs};
 use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
@@ -24,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
         ChangeCommand::List { all } => return list_changes(session, *all),
-        ChangeCommand::Show { id } => return show_change(session, *id),
+        ChangeCommand::Show { id, keys } => return show_change(session, *id, *keys),
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait } => {
             let change = send_action(session, target, if *bypass { "bypass" } else { "publish" })?;
@@ -47,7 +48,7 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     print_outcome(session, change, None)
 }
 
-fn status_text(change: &Change) -> String {
+pub fn status_text(change: &Change) -> String {
     let Change { state, stage, approvals_missing, .. } = change;
     match approvals_missing {
         1.. => format!("{state} (missing approvals: {approvals_missing})"),
@@ -130,18 +131,35 @@ fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     session.output.print(&to_json(&changes), || table(header, changes.iter().map(row)))
 }
 
-fn show_change(session: &Session, id: u64) -> Result<(), Error> {
+fn show_change(session: &Session, id: u64, only_keys: bool) -> Result<(), Error> {
     let mut change = get_change(session, id)?;
-    let diffs = change.items.iter().map(|item| item_diff(session, &change, item));
-    let diffs = diffs.collect::<Result<Vec<_>, _>>()?;
+    let contents = change.items.iter().map(|item| fetch_item(session, &change, item));
+    let contents = contents.collect::<Result<Vec<_>, _>>()?;
     if (change.has_rollout() || change.is_draft()) && change.plan.is_some() {
         change.clients = Some(report::fetch_clients(session, &change));
     }
 
     let mut json = to_json(&change);
-    for (index, diff) in diffs.iter().enumerate() {
-        json["items"][index]["diff"] = diff.as_str().into();
+    let mut summary = String::new();
+    let mut diffs = String::new();
+    for (index, (item, contents)) in change.items.iter().zip(&contents).enumerate() {
+        let keys =
+            key_text::review(&item.data_id, [contents.before.as_ref(), contents.after.as_ref()]);
+        summary += &format!("{}/{}\n", item.group_name, item.data_id);
+        match &keys {
+            Ok(keys) if keys.is_empty() => summary += "  no key changes\n",
+            Ok(keys) => summary.extend(keys.iter().map(key_text::change_line)),
+            Err(reason) => summary += &format!("  handled as text: {reason}\n"),
+        }
+
+        json["items"][index]["keys"] = to_json(&keys.ok());
+        if !only_keys {
+            let diff = item_diff(item, contents);
+            diffs += &diff;
+            json["items"][index]["diff"] = diff.into();
+        }
     }
+
     session.output.print(&json, || {
         let mut text = format!("change {id}: {}\n", status_text(&change));
         for (label, value) in [
@@ -168,38 +186,44 @@ fn show_change(session: &Session, id: u64) -> Result<(), Error> {
         let row = |it: ChangeEvent| [format_time(it.time), it.r#type, it.user, it.reason, it.text];
         let events = change.events.iter().flatten().cloned().map(row);
         let header = ["TIME (UTC)", "EVENT", "USER", "REASON", "DETAILS"];
-        format!("{text}\n{}\n{}", table(header, events), diffs.concat())
+        format!("{text}\n{summary}\n{}\n{diffs}", table(header, events))
     })
 }
 
-/// Returns the unified diff of one item of a change, followed by its modified attributes.
-fn item_diff(session: &Session, change: &Change, item: &ChangeItem) -> Result<String, Error> {
+fn fetch_item(
+    session: &Session,
+    change: &Change,
+    item: &ChangeItem,
+) -> Result<ItemContents, Error> {
     let (id, group, data_id) = (change.id.to_string(), &*item.group_name, &*item.data_id);
     let namespace = &*session.namespace;
     let pairs =
         [("namespaceId", namespace), ("id", &id), ("groupName", group), ("dataId", data_id)];
-    let ItemContents { digest, before, after } =
-        session.client.get(&format!("{PATH}/item"), &pairs)?;
-    if digest != change.digest {
+    let contents: ItemContents = session.client.get(&format!("{PATH}/item"), &pairs)?;
+    if contents.digest != change.digest {
         return Err(Error::Conflict(format!("change {id} was edited while it was read")));
     }
+    Ok(contents)
+}
 
+/// Returns the unified diff of one item of a change, followed by its modified attributes.
+fn item_diff(item: &ChangeItem, ItemContents { before, after, .. }: &ItemContents) -> String {
     let label = |side: &Option<ItemVersion>| match side {
         None => "/dev/null".to_owned(),
-        Some(_) => format!("{group}/{data_id}"),
+        Some(_) => format!("{}/{}", item.group_name, item.data_id),
     };
     let stale = if item.stale { " (stale: the config has changed since)" } else { "" };
-    let mut text = format!("--- {}{stale}\n+++ {}\n", label(&before), label(&after));
-    let [old, new] = [&before, &after].map(|side| side.as_ref().map_or("", |it| &it.content));
+    let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
+    let [old, new] = [before, after].map(|side| side.as_ref().map_or("", |it| &it.content));
     text += &nacre_reconcile::diff::unified_diff(old, new);
 
-    let (before, after) = (to_json(&before), to_json(&after));
+    let (before, after) = (to_json(before), to_json(after));
     for (name, new) in after.as_object().into_iter().flatten() {
         if name != "content" && to_cell(new) != to_cell(&before[name]) {
             text += &format!("# {name}: {} -> {new}\n", before[name]);
         }
     }
-    Ok(text)
+    text
 }
 
 /// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.

@@ -17,6 +17,8 @@ mod enforcement;
 mod error;
 mod explain;
 pub mod http;
+mod key_text;
+mod keys;
 mod links;
 mod namespace;
 pub mod output;
@@ -59,7 +61,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
         RemoteCommand::Config { options, command } => {
             let is_watch = matches!(command, ConfigCommand::Watch { .. });
             return with_session(options, is_watch, context, |session| {
-                run_config(session, command, context.check_format)
+                run_config(session, options, command, context.check_format)
             });
         }
         RemoteCommand::Change { options, command } => {
@@ -160,7 +162,12 @@ pub fn status(
     status::run(client, Output { json }, nodes)
 }
 
-fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
+fn run_config(
+    session: &mut Session,
+    options: &CommonArgs,
+    command: &ConfigCommand,
+    check: FormatCheck,
+) -> Result<u8, Error> {
     match command {
         ConfigCommand::Get { name, linked } => config::print_config(session, name, *linked)?,
         ConfigCommand::Put(put) => config::put(session, put, check)?,
@@ -177,6 +184,7 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
         ConfigCommand::Diff(diff) => return sync::diff(session, diff, check),
         ConfigCommand::Apply(apply) => sync::apply(session, apply, check)?,
+        ConfigCommand::Key(it) => return keys::run(session, it, options.namespace.is_some()),
     }
     Ok(SUCCESS)
 }
@@ -205,14 +213,14 @@ fn with_session<T>(
     options: &CommonArgs,
     is_watch: bool,
     context: &Context<'_>,
-    command: impl FnOnce(&Session) -> Result<T, Error>,
+    command: impl FnOnce(&mut Session) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let hold = if is_watch { watch::POLL_TIMEOUT } else { Duration::ZERO };
-    let session = new_session(options, hold, context)?;
+    let mut session = new_session(options, hold, context)?;
     if is_watch {
         // Connect first, or both the namespace check and the command would try a wrong password.
         session.client.fetch_cluster_id()?;
         namespace::warn_if_unknown(&session);
     }
-    command(&session).map_err(|error| namespace::add_namespace_hint(&session, error))
+    command(&mut session).map_err(|error| namespace::add_namespace_hint(&session, error))
 }

@@ -464,6 +464,7 @@ fn every_api_rejects_writes_to_a_mirror() {
 
     beijing.cli.write("file", "x");
     beijing.cli.fails(4, "config put a.txt file -g COMMON -n shanghai-prod", message);
+    beijing.cli.fails(2, "config set b.yml a=1 --create -n shanghai-prod", "is a mirror");
     beijing.cli.fails(2, "namespace delete shanghai-prod --force", "delete the mirror instead");
     let transit = "sharing export e -n shanghai-prod --service * --to-role site-other";
     beijing.cli.fails(2, transit, "mirror of shanghai/prod");

@@ -4,8 +4,10 @@ use crate::database::support::*;
 use nacre_testkit::auth_checks::AuthNode;
 use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::http::send_with;
+use nacre_testkit::server::binary;
 use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
+use std::process::Command;
 
 const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
@@ -48,6 +50,16 @@ pub fn a_batch_is_one_transaction(engine: &mut DatabaseServer) {
     let (target, lines) = ("/nacos/v3/admin/cs/policy", "content-type: application/json\r\n");
     let policy = send_with(&node, "PUT", target, lines, br#"{"name":"p"}"#);
     assert!(policy.status == 400 && policy.text().contains("embedded store"), "{}", policy.text());
+}
+
+pub fn a_key_is_set_without_a_change(engine: &mut DatabaseServer) {
+    let node = start_node(engine, &[]);
+    publish_ok(&node, "a.properties", "old");
+
+    let line = format!("config set a.properties new=1 -g g --server {}", node.address());
+    let output = Command::new(binary()).args(line.split(' ')).env_clear().output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(json!(read_config(&node, "a.properties")), "old\nnew=1");
 }
 
 pub fn node_with_an_approval_policy_does_not_start(engine: &mut DatabaseServer) {

@@ -12,10 +12,13 @@ pub enum ChangeCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Show a change with its digest, events and diff
+    /// Show a change with its digest, changed keys, events and diff
     Show {
         /// ID of the change
         id: u64,
+        /// Omit the diff of the texts, in which secrets are not masked
+        #[arg(long)]
+        keys: bool,
     },
     /// Approve the version of a change that has this digest
     #[command(mut_arg("digest", |digest| digest.required(true)))]

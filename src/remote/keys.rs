@@ -1,0 +1,89 @@
+//! The `nacre config` commands that work with keys. The server parses the configs, and masks them.
+
+mod api;
+mod compare;
+mod edit;
+mod submit;
+
+use crate::args::ConfigName;
+use crate::args::keys::{KeyCommand, SecretArgs};
+use crate::client::Session;
+use crate::error::{Error, SUCCESS};
+use crate::key_text::{file_name, key_name, note_skipped, value_text};
+use crate::output::{pluralize, table};
+use nacre_messages::keys::{KeyEntry, KeyList, KeySearchResult};
+use nacre_messages::to_json;
+
+/// Runs a command, which moves the session to each namespace that it writes. `has_namespace` says
+/// whether the command line names the session's namespace.
+pub fn run(session: &mut Session, command: &KeyCommand, has_namespace: bool) -> Result<u8, Error> {
+    match command {
+        KeyCommand::Keys { name, secrets } => list_keys(session, name, *secrets)?,
+        KeyCommand::Search { key, group, secrets } => {
+            let namespace = if has_namespace { &*session.namespace } else { "" };
+            search(session, key, [namespace, group.as_deref().unwrap_or_default()], *secrets)?;
+        }
+        KeyCommand::Compare(args) => return compare::run(session, args),
+        KeyCommand::Promote(args) => edit::promote(session, args)?,
+        KeyCommand::Set { edit, assignments, json_values } => {
+            edit::set(session, edit, assignments, *json_values)?
+        }
+        KeyCommand::Unset { edit, keys } => edit::unset(session, edit, keys)?,
+        KeyCommand::Replace(args) if args.all_namespaces && has_namespace => {
+            return Err(Error::Input("specify either --namespace or --all-namespaces".to_owned()));
+        }
+        KeyCommand::Replace(args) => edit::replace(session, args)?,
+    }
+    Ok(SUCCESS)
+}
+
+fn list_keys(session: &Session, name: &ConfigName, secrets: SecretArgs) -> Result<(), Error> {
+    let source = api::source(&session.namespace, &name.group, &name.data_id);
+    let list: KeyList = api::post(session, "list", &source, secrets)?;
+    api::require_existing(&list.file)?;
+    api::require_keys(&list.file)?;
+
+    let row = |it: &KeyEntry| {
+        [it.value.line.to_string(), key_name(&it.profile, &it.key), value_text(&it.value)]
+    };
+    session
+        .output
+        .print(&to_json(&list), || table(["LINE", "KEY", "VALUE"], list.keys.iter().map(row)))
+}
+
+fn search(
+    session: &Session,
+    key: &str,
+    [namespace, group]: [&str; 2],
+    secrets: SecretArgs,
+) -> Result<(), Error> {
+    let mut all = KeySearchResult { next: Some(String::new()), ..KeySearchResult::default() };
+    while let Some(from) = all.next.take() {
+        let pairs =
+            [("key", key), ("namespaceId", namespace), ("groupName", group), ("from", &from)];
+        let page: KeySearchResult = api::get(session, "search", &pairs, secrets)?;
+        all.configs.extend(page.configs);
+        all.skipped.extend(page.skipped);
+        all.searched += page.searched;
+        all.next = page.next;
+    }
+
+    session.output.print(&to_json(&all), || {
+        let mut rows = Vec::new();
+        for KeyList { file, keys } in &all.configs {
+            let row = |it: &KeyEntry| {
+                [key_name(&it.profile, &it.key), file_name(file), value_text(&it.value)]
+            };
+            rows.extend(keys.iter().map(row));
+        }
+        rows.sort();
+        table(["KEY", "CONFIG", "VALUE"], rows.into_iter())
+    })?;
+
+    note_skipped(&all.skipped);
+    if all.configs.is_empty() {
+        let searched = pluralize(all.searched, "config");
+        return Err(Error::NotFound(format!("no key begins with {key} in {searched}")));
+    }
+    Ok(())
+}

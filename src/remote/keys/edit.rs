@@ -1,0 +1,207 @@
+//! `nacre config set`, `unset`, `promote` and `replace`: from their arguments to previews.
+
+use super::submit::submit;
+use super::{api, compare};
+use crate::args::keys::{EditArgs, PromoteArgs, ReplaceArgs, SubmitArgs};
+use crate::client::Session;
+use crate::config::api::list_configs;
+use crate::error::{Error, format_list};
+use crate::key_text::{file_name, key_name, note_skipped};
+use crate::output::{note, pluralize};
+use nacre_messages::keys::{
+    KeyAction, KeyDiff, KeyEdit, KeyEditRequest, KeyEditResult, KeyFile, KeyProblem,
+    KeyReplaceRequest, KeyReplacement, KeySource,
+};
+
+/// The default comment of a change names its keys if they fit into this many bytes.
+const COMMENT_KEYS_BYTES_MAX: usize = 120;
+
+fn new_edit(action: KeyAction, profile: Option<&str>, key: &str) -> KeyEdit {
+    KeyEdit {
+        action,
+        profile: profile.unwrap_or_default().to_owned(),
+        key: key.to_owned(),
+        value: None,
+    }
+}
+
+pub fn set(
+    session: &mut Session,
+    args: &EditArgs,
+    assignments: &[String],
+    is_json: bool,
+) -> Result<(), Error> {
+    let action = if is_json { KeyAction::SetJson } else { KeyAction::Set };
+    let edits = assignments.iter().map(|assignment| {
+        let (key, value) = assignment.split_once('=')?;
+        Some(KeyEdit {
+            value: Some(value.to_owned()),
+            ..new_edit(action, args.profile.as_deref(), key)
+        })
+    });
+
+    // The error does not repeat the argument, which may be a password.
+    let invalid = || Error::Input("invalid argument: expected KEY=VALUE".to_owned());
+    let request = edit_request(session, args, edits.collect::<Option<_>>().ok_or_else(invalid)?);
+    edit_config(session, "Set", &request, args.create, &args.submit)
+}
+
+pub fn unset(session: &mut Session, args: &EditArgs, keys: &[String]) -> Result<(), Error> {
+    let edits = keys.iter().map(|key| new_edit(KeyAction::Remove, args.profile.as_deref(), key));
+    let request = edit_request(session, args, edits.collect());
+    edit_config(session, "Remove", &request, args.create, &args.submit)
+}
+
+fn edit_request(session: &Session, args: &EditArgs, edits: Vec<KeyEdit>) -> KeyEditRequest {
+    let name = api::source(&session.namespace, &args.name.group, &args.name.data_id);
+    KeyEditRequest { target: KeySource { md5: args.if_md5.clone(), ..name }, source: None, edits }
+}
+
+pub fn promote(session: &mut Session, args: &PromoteArgs) -> Result<(), Error> {
+    let name = [&*args.name.group, &*args.name.data_id];
+    let pair = compare::compare_config(session, name, &args.target, args.submit.secrets)?;
+    api::require_keys(&pair.after)?;
+
+    let profile = args.profile.as_deref();
+    if let Some(unknown) = args.profile.as_ref().filter(|it| !pair.after.profiles.contains(it)) {
+        return Err(Error::NotFound(format!(
+            "{} has no profile {unknown}",
+            file_name(&pair.after)
+        )));
+    }
+    let edits = match args.keys.is_empty() {
+        true => missing_keys(&pair, profile),
+        false => args.keys.iter().map(|key| new_edit(KeyAction::Copy, profile, key)).collect(),
+    };
+
+    let source = Some(api::same_version(&pair.after));
+    let request = KeyEditRequest { target: api::same_version(&pair.before), source, edits };
+    session.namespace.clone_from(&pair.before.namespace_id);
+    edit_config(session, "Promote", &request, args.create, &args.submit)
+}
+
+/// A profile that only the source has usually holds its own addresses, so it must be requested.
+fn missing_keys(pair: &KeyDiff, only_profile: Option<&str>) -> Vec<KeyEdit> {
+    let is_selected = |profile: &String| match only_profile {
+        Some(only) => only == profile,
+        None => profile.is_empty() || !pair.before.exists || pair.before.profiles.contains(profile),
+    };
+    for profile in
+        pair.after.profiles.iter().filter(|it| only_profile.is_none() && !is_selected(it))
+    {
+        note(&format!("the target has no profile {profile}; to copy its keys, add --profile"));
+    }
+
+    let missing = pair.changes.iter().filter(|it| it.before.is_none() && is_selected(&it.profile));
+    missing.map(|it| new_edit(KeyAction::Copy, Some(&it.profile), &it.key)).collect()
+}
+
+fn edit_config(
+    session: &mut Session,
+    verb: &str,
+    request: &KeyEditRequest,
+    may_create: bool,
+    args: &SubmitArgs,
+) -> Result<(), Error> {
+    let result: KeyEditResult = api::post(session, "edit", request, args.secrets)?;
+    if !result.file.exists || result.item.is_some() {
+        check_creation(session, &result.file, may_create)?;
+    }
+    api::require_keys(&result.file)?;
+    check_refusals(&result)?;
+
+    for change in result.changes.iter().filter(|_| request.source.is_some()) {
+        if change.after.as_ref().is_some_and(|value| value.masked.is_some()) {
+            note(&format!(
+                "warning: {} gets the secret of the source",
+                key_name(&change.profile, &change.key)
+            ));
+        }
+    }
+
+    let mut keys = Vec::from_iter(request.edits.iter().map(|edit| &*edit.key)).join(", ");
+    if keys.len() > COMMENT_KEYS_BYTES_MAX {
+        keys = pluralize(request.edits.len(), "key");
+    }
+    submit(session, vec![result], &[], &format!("{verb} {keys}"), args)
+}
+
+fn check_creation(session: &Session, file: &KeyFile, may_create: bool) -> Result<(), Error> {
+    let name = file_name(file);
+    match &file.linked_from {
+        None if file.exists => Ok(()),
+        _ if may_create && session.namespace_exists()? => Ok(()),
+        // Listing fails if the namespace is unknown and has no configs.
+        _ if may_create => list_configs(session, Some(&file.group_name)).map(drop),
+        None => Err(Error::NotFound(format!(
+            "config {name} does not exist; to create it, add --create"
+        ))),
+        Some(source) => Err(Error::NotFound(format!(
+            "config {name} is linked from namespace {source}; edit it there, or add --create to \
+             override it with a copy"
+        ))),
+    }
+}
+
+fn check_refusals(result: &KeyEditResult) -> Result<(), Error> {
+    let describe = |problem: &KeyProblem| {
+        let key = problem.key.as_ref().map(|key| format!("{key}: ")).unwrap_or_default();
+        let hint = match &*problem.code {
+            "is-list" => ", with --json-values",
+            "no-key" | "no-profile" if result.file.profiles.iter().any(|it| !it.is_empty()) => {
+                "; see --profile"
+            }
+            _ => "",
+        };
+        format!("{key}{}{hint}", problem.text)
+    };
+
+    let reasons = Vec::from_iter(result.refused.iter().map(describe));
+    let text = format_list(&format!("{} was not changed", file_name(&result.file)), &reasons);
+    match result.refused.first().map(|problem| &*problem.code) {
+        None => Ok(()),
+        Some("no-key") => Err(Error::NotFound(text)),
+        Some("rolling-out") => Err(Error::Conflict(text)),
+        Some(_) => Err(Error::Input(text)),
+    }
+}
+
+pub fn replace(session: &mut Session, args: &ReplaceArgs) -> Result<(), Error> {
+    let mut request = KeyReplaceRequest {
+        find: args.old.clone(),
+        replacement: args.new.clone(),
+        key: args.key.clone().unwrap_or_default(),
+        namespace_ids: Vec::from_iter((!args.all_namespaces).then(|| session.namespace.clone())),
+        group_name: args.group.clone().unwrap_or_default(),
+        from: Some(String::new()),
+    };
+    let mut all = KeyReplacement::default();
+    while request.from.is_some() {
+        let page: KeyReplacement = api::post(session, "replace", &request, args.submit.secrets)?;
+        all.configs.extend(page.configs);
+        all.skipped.extend(page.skipped);
+        request.from = page.next;
+    }
+    if all.configs.is_empty() && all.skipped.is_empty() {
+        return Err(Error::NotFound("no value contains the text as a whole word".to_owned()));
+    }
+
+    note_skipped(&all.skipped);
+    let left_out =
+        all.skipped.len() + all.configs.iter().filter(|it| !it.refused.is_empty()).count();
+    let mut options = args.submit.clone();
+    options.mode.dry_run |= !args.yes;
+    // The comment names neither text, because both may be passwords.
+    submit(session, all.configs, &all.skipped, "Replace a value", &options)?;
+
+    if !args.yes {
+        note("this is a preview; to submit it, add --yes");
+    }
+    if left_out > 0 && !options.mode.dry_run {
+        return Err(Error::Request(format!(
+            "{} may still contain the text",
+            pluralize(left_out, "config")
+        )));
+    }
+    Ok(())
+}
