@@ -73,7 +73,15 @@ const COLUMNS: Column<KeyEditResult>[] = [
   },
 ];
 
+/** What the user has done in a namespace. It outlasts a preview that is reloaded after a conflict. */
+interface Progress {
+  picked?: Set<string>;
+  written?: Set<string>;
+}
+
 interface BatchProps {
+  progress: Progress;
+  onProgress: (progress: Progress) => void;
   namespace: string;
   previews: KeyEditResult[];
   isLoading: boolean;
@@ -82,23 +90,22 @@ interface BatchProps {
 }
 
 /** The configurations of one namespace. At first, as many are selected as fit into a change. */
-function Batch({ namespace, previews, isLoading, onChange, onOutdated }: BatchProps) {
+function Batch({ namespace, previews, isLoading, onChange, onOutdated, ...props }: BatchProps) {
   const name = useMe().namespaceName(namespace);
-  const [written, setWritten] = useState(new Set<string>());
-  const [picked, setPicked] = useState<Set<string>>();
+  const { picked, written = new Set<string>() } = props.progress;
   const rows = previews.filter((preview) => !written.has(idOf(preview)));
   const selected = picked ?? new Set(rows.slice(0, ITEMS_MAX).map(idOf));
   const chosen = rows.filter((row) => selected.has(idOf(row)));
   if (rows.length === 0) return null;
 
   function onWritten(change: Change | null) {
-    setWritten(new Set([...written, ...chosen.map(idOf)]));
+    props.onProgress({ picked, written: new Set([...written, ...chosen.map(idOf)]) });
     if (change) onChange(change);
   }
 
   const selection = {
     selected,
-    onChange: setPicked,
+    onChange: (picked: Set<string>) => props.onProgress({ picked, written }),
     label: ({ file }: KeyEditResult) => file.dataId,
   };
   const review = (
@@ -125,10 +132,8 @@ function Batch({ namespace, previews, isLoading, onChange, onOutdated }: BatchPr
   );
 }
 
-function Preview({
-  fields,
-  ...handlers
-}: { fields: Replacement } & Pick<BatchProps, "onChange" | "onOutdated">) {
+function Preview({ fields, onChange }: { fields: Replacement; onChange: BatchProps["onChange"] }) {
+  const [progress, setProgress] = useState(new Map<string, Progress>());
   const { find, replacement, namespace } = fields;
   const request = {
     find,
@@ -171,7 +176,10 @@ function Preview({
               namespace={id}
               previews={rows}
               isLoading={scan.isRunning}
-              {...handlers}
+              progress={progress.get(id) ?? {}}
+              onProgress={(next) => setProgress((all) => new Map(all).set(id, next))}
+              onChange={onChange}
+              onOutdated={scan.restart}
             />
           ))
         }
@@ -229,7 +237,6 @@ export function ReplacePage() {
           key={runs}
           fields={fields}
           onChange={(change) => setChanges((changes) => [...changes, change])}
-          onOutdated={preview}
         />
       )}
     </KeysPage>

@@ -45,7 +45,12 @@ export function useScan<T extends Page>(
     setError(undefined);
     setLimit(size + VALUES_MAX);
   }
-  return { pages, error, isComplete, isRunning, resume, stop: () => setLimit(0) };
+
+  function restart() {
+    setLoaded({ pages: [], size: 0 });
+    resume();
+  }
+  return { pages, error, isComplete, isRunning, resume, restart, stop: () => setLimit(0) };
 }
 
 export const sum = <T,>(rows: T[], count: (row: T) => number) =>
