@@ -94,8 +94,8 @@ export function Overwrites({
   promoteUrl?: string;
 }) {
   const name = useMe().namespaceName(namespace);
-  const secrets = overwrites.flatMap(({ request, replaced }) =>
-    replaced ? changedSecrets(request.dataId, replaced.keys) : [],
+  const secrets = overwrites.flatMap(({ request, exists, replaced }) =>
+    exists ? changedSecrets(request.dataId, replaced?.keys) : [],
   );
   const count = overwrites.filter(({ exists }) => exists).length;
   return (

@@ -8,7 +8,8 @@ import { type KeySummary, changesSecret, summarizeKeys } from "./KeyReview";
 import { t } from "./texts";
 
 /** The secrets that a copy changes: their keys, or the data ID if the content has no keys. */
-export function changedSecrets(dataId: string, summary: KeySummary): string[] {
+export function changedSecrets(dataId: string, summary: KeySummary | undefined): string[] {
+  if (!summary) return [t.secretsUnknown(dataId)];
   if (!summary.changesSecret) return [];
 
   const changes = summary.diff instanceof Error ? [] : (summary.diff?.changes ?? []);

@@ -37,6 +37,7 @@ export const t = defineTexts(
       `Copying a whole file also replaces the values that are specific to ${namespace}, such as addresses and passwords.`,
     promoteInstead: "Promote only new keys",
     replacesSecrets: (namespace: string) => `This changes secrets in ${namespace}`,
+    secretsUnknown: (name: string) => `${name}: not compared, so its secrets may change`,
     confirmSecrets: "Overwrite these secrets",
   },
   {
@@ -72,6 +73,7 @@ export const t = defineTexts(
     wholeCopy: (namespace) => `复制整个文件会同时覆盖 ${namespace} 专用的值，例如地址和密码。`,
     promoteInstead: "只同步新增的配置项",
     replacesSecrets: (namespace) => `此操作会修改 ${namespace} 中的敏感值`,
+    secretsUnknown: (name) => `${name}：未对比，其中的敏感值可能会改变`,
     confirmSecrets: "确认覆盖这些敏感值",
   },
 );
