@@ -43,6 +43,7 @@ mod slow_links;
 mod stopping;
 mod strangers;
 mod swaps;
+mod timeline;
 mod upgrade;
 mod upgrade_queries;
 mod upgrade_sites;

@@ -88,6 +88,7 @@ mod starting;
 pub mod support;
 mod switches;
 mod telemetry;
+mod timeline;
 mod tls;
 mod webhooks;
 

@@ -82,6 +82,16 @@ fn check_verdicts(node: &Server) {
     expect(node, "POST", "console/ns/drain?ip=127.0.0.9&dryRun=true", "/emptied", json!([]));
 }
 
+/// A node without a timeline is named, and the events of the other one are shown.
+fn check_timeline(old: &Server, new: &Server) {
+    let has_timeline = call(old, "GET", "console/nacre/timeline")["rows"].is_array();
+    let silent = Vec::from_iter((!has_timeline).then(|| old.address()));
+
+    let path = "console/nacre/timeline?address=127.0.1.2";
+    expect(new, "GET", path, "/rows/0/kind", json!("instance-registered"));
+    expect(new, "GET", path, "/silent", json!(silent));
+}
+
 fn subscribe(client: Client) -> Client {
     for name in ["orders", "absent"] {
         client.subscribe(&ServiceName::public(name), "").expect("subscribe");
@@ -114,6 +124,7 @@ fn mixed_cluster_answers_queries_in_both_directions() {
         check_lists(node);
         check_verdicts(node);
     }
+    check_timeline(&nodes.nodes[0], &nodes.nodes[1]);
 
     let rollout = Rollout::start(&nodes.nodes[0], &plan(&[("50%", 3_600)]));
     for node in &nodes.nodes {

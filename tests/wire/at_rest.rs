@@ -13,6 +13,7 @@ use nacre_proto::services::key_management::{
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::timeline::expect_rows;
 use nacre_testkit::tool::*;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -361,4 +362,26 @@ fn restore_encrypts_the_saved_instances_with_the_new_key() {
     server.start_again();
     let list = "/nacos/v1/ns/instance/list?serviceName=confidential-service";
     assert_eq!(nacre_testkit::http::get_json(&server, list)["hosts"][0]["ip"], "192.0.2.1");
+}
+
+#[test]
+fn timeline_is_encrypted_later_and_survives_a_key_rotation() {
+    let scratch = scratch_dir("at-rest-timeline");
+    let service = MockKms::start(scratch.path());
+    let mut server = Server::start();
+    let timeline = data_dir(&server).join("timeline");
+    publish_config(&config_client(&server), SECRET, "1");
+    server.terminate();
+    assert_eq!(files_with_secrets(&timeline, &[SECRET.as_bytes()]).len(), 1);
+
+    server.add_arguments(&["-D", &service.kms_setting()]);
+    server.start_again();
+    publish_config(&config_client(&server), SECRET, "2");
+    service.key.store(2, Ordering::SeqCst);
+    until_metric(&server, "nacre_data_key_checks_total{outcome=\"renewed\"}", 1.0);
+    server.terminate();
+    assert_eq!(files_with_secrets(&timeline, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+
+    server.start_again();
+    expect_rows(&server, &format!("dataId={SECRET}"), &["config-published"; 2]);
 }

@@ -23,5 +23,6 @@ pub mod rollout;
 pub mod server;
 pub mod skip;
 pub mod testbed;
+pub mod timeline;
 pub mod tool;
 pub mod wait;

@@ -1,0 +1,277 @@
+//! The stored timeline of one node.
+
+use crate::wire::support::*;
+use nacre_client::instance;
+use nacre_runtime::clock::wall_ms;
+use nacre_testkit::auth_checks::AuthNode;
+use nacre_testkit::http::{request, send, send_ok};
+use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
+use nacre_testkit::server::{Server, binary, setting_args};
+use nacre_testkit::timeline::{ROUTE, expect_rows, fetch, summarize};
+use nacre_testkit::tool::{data_dir, run, run_tool};
+use serde_json::json;
+use std::process::Command;
+
+const REGISTERED: &str = "instance-registered";
+const CLOSED: &str = "instance-removed connection-closed";
+const INSTANCE: &str = "/nacos/v1/ns/instance?serviceName=orders&ip=127.0.0.7&port=1";
+
+#[test]
+fn an_outage_can_be_reconstructed_after_a_crash() {
+    let mut server = Server::start();
+    let since = wall_ms();
+    let consumer = client(&server);
+    consumer.subscribe(&service("orders"), "").unwrap();
+    // The instances have other addresses than their clients.
+    let providers = ["127.0.2.1", "127.0.2.2"].map(|ip| {
+        Application::connect(server.grpc_address(), "public", ["127.0.1.1", ip], "orders")
+    });
+    expect_rows(&server, "serviceName=orders", &[REGISTERED]);
+
+    publish_config(&config_client(&server), "unrelated", "a-secret");
+    publish_old_content(&server);
+    assert!(providers.iter().all(|provider| provider.has("old")));
+    drop(providers);
+    let expected = [REGISTERED, "config-published", CLOSED, "service-down"];
+    let rows = expect_rows(&server, "serviceName=orders&dataId=a", &expected);
+    assert!(server.log().contains("a subscribed service has no available instance"));
+
+    server.kill_and_restart();
+    expect_rows(&server, "kind=node", &["node-started", "node-started crash"]);
+    expect_rows(&server, "kind=config", &["config-published"; 2]);
+    let related = fetch(&server, &format!("/changes?serviceName=orders&since={since}"));
+    assert_eq!((summarize(&related).len(), &related["rows"][0]["id"]), (1, &rows[1]["id"]));
+
+    let text =
+        run_tool(&data_dir(&server), &["events", "-n", "public", "--since", "1h"]).expect_ok();
+    for line in [
+        "config published   g/a; 2 listeners",
+        "instances removed  orders: 2 of 2, connection closed",
+        "service down       orders; subscribers: ",
+    ] {
+        assert!(text.contains(line), "{line} in {text}");
+    }
+    assert!(!fetch(&server, "").to_string().contains("a-secret"));
+}
+
+#[test]
+fn a_dead_service_stays_listed_until_it_recovers() {
+    let mut server = Server::start();
+    let since = wall_ms();
+    let consumer = client(&server);
+    consumer.subscribe(&service("orders"), "").unwrap();
+    let provider = Application::start(&server, 1, "orders");
+    expect_rows(&server, "serviceName=orders", &[REGISTERED]);
+    provider.deregister();
+    let down = expect_rows(&server, "kind=outage", &["service-down"]);
+
+    // After the restart, the registry does not know the service.
+    drop((provider, consumer));
+    server.terminate();
+    server.start_again();
+    expect_rows(&server, "kind=node", &["node-started", "node-stopped", "node-started"]);
+    assert_eq!(fetch(&server, "/outages")["rows"][0]["since"], down[0]["time"]);
+    for list in ["nacre/services", "ns/service/list?hasUnhealthy=true"] {
+        let page = get_data(&server, &format!("/nacos/v3/console/{list}"));
+        assert_eq!(
+            (&page["totalCount"], &page["pageItems"][0]["name"]),
+            (&json!(1), &json!("orders"))
+        );
+    }
+
+    let _provider = Application::start(&server, 2, "orders");
+    expect_rows(&server, "kind=outage", &["service-down", "service-recovered"]);
+    assert_eq!(fetch(&server, "/outages")["rows"], json!([]));
+
+    let chart =
+        fetch(&server, &format!("/availability?serviceName=orders&since={since}&buckets=500"));
+    let mut levels =
+        Vec::from_iter(chart["last"].as_array().unwrap().iter().filter_map(|it| it.as_u64()));
+    levels.dedup();
+    assert!(levels.ends_with(&[1, 0, 1]), "{levels:?}");
+}
+
+#[test]
+fn a_stop_loses_no_event() {
+    let mut server = Server::start();
+    publish_old_content(&server);
+    send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=a&group=g");
+    server.terminate();
+    server.start_again();
+
+    expect_rows(&server, "kind=config-published", &["config-published"]);
+    expect_rows(&server, "kind=config-removed,operator", &["config-removed"]);
+}
+
+#[test]
+fn missed_heartbeats_and_failed_checks_are_causes() {
+    let server = Server::start();
+    let metadata = json!({
+        "preserved.heart.beat.interval": "500",
+        "preserved.heart.beat.timeout": "1000",
+        "preserved.ip.delete.timeout": "3000",
+    });
+    request(&server, "POST", INSTANCE).form(&[("metadata", &metadata.to_string())]).send_ok();
+    let persistent = INSTANCE.replace("orders", "database&ephemeral=false");
+    send_ok(&server, "POST", &persistent);
+
+    let missed =
+        [REGISTERED, "instance-unhealthy heartbeat-timeout", "instance-removed heartbeat-timeout"];
+    expect_rows(&server, "serviceName=orders", &missed);
+    expect_rows(&server, "serviceName=database", &[REGISTERED, "instance-unhealthy health-check"]);
+
+    send_ok(&server, "DELETE", &persistent);
+    expect_rows(
+        &server,
+        "serviceName=database&kind=instance-removed",
+        &["instance-removed deregistered"],
+    );
+}
+
+#[test]
+fn a_rollout_shows_its_steps_and_no_publish() {
+    let server = Server::start();
+    publish_old_content(&server);
+    expect_rows(&server, "kind=config", &["config-published"]);
+    let application = Application::start(&server, 1, "orders");
+    let rollout = Rollout::start(&server, &plan(&[("1", 600)]));
+    until("the first stage", || application.has("new"));
+    rollout.act(&server, "rollback");
+
+    let steps = || summarize(&fetch(&server, "/changes?serviceName=orders&since=1")).join(", ");
+    until("the rollback is recorded", || steps().contains("rollout-step rolled-back user"));
+    assert!(steps().contains("stage-started") && !steps().contains("published"), "{}", steps());
+    expect_rows(&server, "kind=config-published", &["config-published"]);
+}
+
+#[test]
+fn readers_see_only_what_they_may_read() {
+    let node = AuthNode::start(&[]);
+    let reader = node.create_user("reader", "public:*:naming/orders", "r");
+    let on_call = node.create_user("night", "console/on-call", "r");
+    node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=pushEnabled&value=true");
+    node.admin_ok("POST", "/v1/cs/configs?dataId=hidden&group=G&content=1");
+    node.admin_ok("POST", "/v1/console/namespaces?customNamespaceId=hidden&namespaceName=x");
+    for name in ["hidden", "orders"] {
+        let target = format!("/v1/ns/instance?serviceName={name}&ip=127.0.0.7&port=1");
+        node.admin_ok("POST", &target);
+        node.admin_ok("PUT", &format!("{target}&enabled=false"));
+    }
+
+    let server = &node.server;
+    let own = format!("accessToken={reader}");
+    let actions =
+        expect_rows(server, &format!("{own}&kind=operator"), &["operator-action instance.update"]);
+    assert_eq!(actions[0]["user"], "nacos");
+    expect_rows(server, &format!("{own}&kind=instance-disabled"), &["instance-disabled operator"]);
+    expect_rows(
+        server,
+        &format!("accessToken={on_call}"),
+        &["node-started", "operator-action switch.set"],
+    );
+
+    let all = fetch(server, &format!("?accessToken={}", node.admin_token)).to_string();
+    let visible = fetch(server, &format!("?{own}")).to_string();
+    for secret in ["hidden", "night"] {
+        assert!(all.contains(secret) && !visible.contains(secret), "{secret} in {visible}");
+    }
+
+    let counts = fetch(server, &format!("/histogram?{own}&since=1&buckets=1"));
+    assert_eq!((&counts["config"], &counts["operator"]), (&json!([0]), &json!([1])));
+    for route in ["availability", "changes"] {
+        let target = format!("{ROUTE}/{route}?{own}&since=1&serviceName=hidden");
+        assert_eq!(send(server, "GET", &target).status, 403);
+    }
+}
+
+#[test]
+fn a_process_is_one_row_and_a_flapping_instance_leaves_a_gap() {
+    let server = Server::start();
+    let process = client(&server);
+    let address = instance("127.0.0.7", 1, &[]);
+    for _ in 0..70 {
+        process.register(&service("flapping"), &address).unwrap();
+        process.deregister(&service("flapping"), &address).unwrap();
+    }
+    for number in 0..50 {
+        process
+            .register(&service(&format!("api{number}")), &instance("127.0.0.8", 1, &[]))
+            .unwrap();
+    }
+    process.kill();
+
+    expect_rows(&server, "address=127.0.0.8", &[REGISTERED, CLOSED]);
+    until("all services", || fetch(&server, "?address=127.0.0.8")["rows"][0]["serviceCount"] == 50);
+    assert_eq!(summarize(&fetch(&server, "?kind=gap"))[0], "gap flapping");
+    until_metric(&server, r#"nacre_timeline_dropped_total{cause="flapping"}"#, 20.0);
+}
+
+#[test]
+fn the_node_serves_whatever_happens_to_the_files() {
+    let mut server = Server::start();
+    send_ok(&server, "POST", INSTANCE);
+    server.terminate();
+
+    let directory = data_dir(&server).join("timeline");
+    for entry in std::fs::read_dir(&directory).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().starts_with("instances-") {
+            std::fs::write(entry.path(), "damaged").unwrap();
+        }
+    }
+    server.start_again();
+    expect_rows(&server, "kind=instance-registered", &["gap damaged"]);
+    expect_rows(&server, "kind=node-stopped", &["node-stopped"]);
+
+    server.terminate();
+    std::fs::remove_dir_all(&directory).unwrap();
+    std::fs::write(&directory, "not a directory").unwrap();
+    server.start_again();
+    publish_old_content(&server);
+    assert_eq!(send(&server, "GET", ROUTE).status, 503);
+
+    std::fs::remove_file(&directory).unwrap();
+    expect_rows(&server, "kind=gap", &["gap disk"]);
+}
+
+#[test]
+fn nothing_is_written_near_the_disk_reserve() {
+    let server = Server::start_with(&setting_args(&["nacre.store.reserve-bytes=1125899906842624"]));
+    send_ok(&server, "POST", INSTANCE);
+
+    expect_rows(&server, "", &["gap disk"]);
+    until_metric(&server, r#"nacre_timeline_dropped_total{cause="disk"}"#, 1.0);
+}
+
+#[test]
+fn the_command_uses_the_local_time_zone() {
+    let server = Server::start();
+    publish_old_content(&server);
+    let time =
+        expect_rows(&server, "kind=config", &["config-published"])[0]["time"].as_u64().unwrap();
+    let minute = time / 60_000 + 8 * 60;
+    let local = format!("{:02}:{:02}", minute / 60 % 24, minute % 60);
+
+    let mut command = Command::new(binary());
+    command.env_clear().env("TZ", "CST-8").args(["events", "--server", &server.address()]);
+    let text = run(command.args(["-n", "public,other", "--kind", "config", "--since", &local]))
+        .expect_ok();
+    assert!(text.contains(&format!("{local}:")) && text.contains("[public] g/a"), "{text}");
+}
+
+#[test]
+fn bad_requests_are_explained() {
+    let server = Server::start_with(&setting_args(&["nacre.timeline.enabled=false"]));
+    for (target, text) in [
+        ("?since=-1", "invalid since"),
+        ("?since=2&until=1", "invalid period"),
+        ("?kind=other", "invalid kind"),
+        ("?cursor=1-2", "invalid cursor"),
+        ("?pageSize=1001", "invalid page size"),
+        ("/histogram?since=1&buckets=501", "invalid buckets"),
+        ("", "nacre.timeline.enabled"),
+    ] {
+        let response = send(&server, "GET", &format!("{ROUTE}{target}"));
+        assert!(response.status == 400 && response.text().contains(text), "{response:?}");
+    }
+    assert!(!data_dir(&server).join("timeline").exists());
+}
