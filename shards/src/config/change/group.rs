@@ -374,14 +374,18 @@ impl Group {
         self.missing() > 0 && !self.is_uncertain && self.served_ms.is_some_and(is_due)
     }
 
-    /// How many of how many applications are gone, if a service with the new content has lost most.
+    /// How many of how many applications are gone, if that is most of a service or of its stage.
     /// One that deregisters on SIGTERM looks the same after a failed probe as in a scale-down.
     pub fn lost_majority(&self) -> Option<(u32, u32)> {
         let size = self.full_size();
         let gone = size.saturating_sub(self.members.len() as u32);
 
+        // A single stop proves nothing, even in a stage of one.
+        let gone_selected = gone.min(self.excess_stops.max(0) as u32);
+        let is_most = 2 * gone > size || gone_selected > self.expected.max(1);
+
         let is_reached_service = !self.is_config && self.served_ms.is_some();
-        (is_reached_service && 2 * gone > size).then_some((gone, size))
+        (is_reached_service && is_most).then_some((gone, size))
     }
 
     /// Whether replacements are being replaced. Both an autoscaler and a bad change can do that.

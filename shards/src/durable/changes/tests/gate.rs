@@ -415,6 +415,19 @@ fn stage_waits_while_most_applications_have_stopped() {
 }
 
 #[test]
+fn early_stage_waits_while_most_of_its_applications_have_stopped() {
+    let mut fleet = Fleet::new(plan(&[(4, 0), (0, 100)], 30));
+    fleet.start(16, "orders", Reaction::Works);
+    fleet.run(10);
+    fleet.apps.sort_by_key(|app| app.reached_at.is_none());
+    fleet.stop(3, true);
+    assert_eq!((fleet.finish(), fleet.reached()), (paused(Reason::InstancesLost), 1));
+
+    fleet.act(ChangeAction::Advance);
+    assert_eq!(fleet.finish(), COMPLETED);
+}
+
+#[test]
 fn stops_add_up_across_stages_and_elections() {
     let mut fleet = Fleet::new(plan(&[(0, 50), (0, 100)], 30));
     fleet.start(8, "orders", Reaction::Works);
