@@ -328,6 +328,14 @@ async function searchAndReplace(tab) {
   for (const text of ["//test-db/orders", "//prod-db/orders", "broken.yml"]) await see(text);
   await checkPage("The content has a syntax error.", "keys-search");
 
+  // Another spelling or profile is still the same key.
+  await publish("test", "pool.properties", "pool.maxActive=1\n", { type: "properties" });
+  await publish("test", "pool.yml", "spring.profiles: eu\npool.max-active: 2\n");
+  await fill("Key or prefix", "pool.max");
+  await page.keyboard.press("Enter");
+  for (const text of ["pool.properties", "Profile eu"]) await see(text);
+  assert.equal(await page.locator("main h2").count(), 1);
+
   await click("Replace a value", "link");
   await fill("Current value", "prod-db");
   await fill("New value", "new-db");

@@ -26,7 +26,7 @@ import {
 import { paramsOf } from "../configs/api";
 import { askForValue } from "./KeyDialog";
 import { idOfKey, keySearchUrl, labelOfKey, listKeys } from "./api";
-import { Outcome, ROWS_SHOWN, contains } from "./parts";
+import { Outcome, ROWS_SHOWN, anySpelling, contains } from "./parts";
 import { KeyLabel, Limited, Value, textReason } from "./review/parts";
 import { t as reviewTexts } from "./review/texts";
 import { t } from "./texts";
@@ -102,7 +102,9 @@ function KeyTable({ namespace, list: { file, keys }, submitLabel, onEdit }: Tabl
     { header: common.actions, kind: "actions", cell: actions },
   ];
 
-  const rows = keys.filter(({ key }) => contains(key, filter));
+  const rows = keys.filter(
+    ({ key }) => contains(key, filter) || contains(anySpelling(key), anySpelling(filter)),
+  );
   const empty = filter ? <NoResults onClear={() => setFilter("")} /> : <Empty title={t.noKeys} />;
   return (
     <>

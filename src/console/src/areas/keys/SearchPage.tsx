@@ -1,6 +1,5 @@
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import ListTree from "~icons/list-tree";
-import Replace from "~icons/replace";
 import SearchX from "~icons/search-x";
 import type { KeyEntry, KeyFile, KeyList } from "@/lib/messages";
 import { type PageProps, setQuery } from "@/lib/router";
@@ -9,9 +8,10 @@ import { common } from "@/lib/texts";
 import { Button, Card, Empty, Name, NamespaceBadge, SecretsToggle, TextField } from "@/ui";
 import { findUrl } from "../search/find";
 import { startReplacement } from "./ReplacePage";
-import { configOf, idOfKey, searchKeys, urlOfFile } from "./api";
-import { Form, KeysPage, NamespaceField, Skipped, groupBy } from "./parts";
+import { configOf, searchKeys, urlOfFile } from "./api";
+import { Form, KeysPage, NamespaceField, Skipped, anySpelling, groupBy } from "./parts";
 import { KeyLabel, Limited, Value } from "./review/parts";
+import { t as reviewTexts } from "./review/texts";
 import { ScanStatus, sum, useScan } from "./scan";
 import { t } from "./texts";
 
@@ -35,26 +35,30 @@ function Occurrence({ matches }: { matches: Matches }) {
   const canWrite = matches.some(({ file }) => me.canWrite(configOf(file), "configs"));
   // The form of a replacement would display a secret, and takes one line of plain text.
   const isPlain = !value.masked && value.kind !== "list" && /^.+$/.test(value.text);
-  const link = ({ file }: Match) => (
+  const link = ({ file, key, profile }: Match) => (
     <a
-      key={urlOfFile(file)}
+      key={JSON.stringify([urlOfFile(file), key, profile])}
       href={`${urlOfFile(file)}?${new URLSearchParams({ view: "keys", key })}`}
     >
-      <Name>{file.dataId}</Name> <span class="muted small name">{file.groupName}</span>
+      <Name>{file.dataId}</Name>{" "}
+      <span class="muted small name">
+        {file.groupName}
+        {profile && ` · ${reviewTexts.profile(profile)}`}
+      </span>
     </a>
   );
   return (
     <div class="key-occurrence">
-      <div class="row row-nowrap">
+      <div class="row">
         <Value value={value} />
         {canWrite && isPlain && (
           <Button
             small
-            variant="ghost"
-            icon={Replace}
             label={t.replaceThis}
             onClick={() => startReplacement({ find: value.text, key, namespace: file.namespaceId })}
-          />
+          >
+            {t.replace}
+          </Button>
         )}
       </div>
       <Limited rows={matches} limit={FILES_SHOWN}>
@@ -89,7 +93,7 @@ function KeyCard({ matches, namespaces }: { matches: Matches; namespaces: string
   }
 
   return (
-    <Card title={<KeyLabel name={matches[0]} />}>
+    <Card title={<KeyLabel name={{ key: matches[0].key, profile: "" }} />}>
       <Limited rows={columns} limit={NAMESPACES_SHOWN}>
         {(shown) => <dl class="key-columns">{shown.map(column)}</dl>}
       </Limited>
@@ -104,7 +108,7 @@ function Results({ prefix, namespace }: { prefix: string; namespace: string }) {
   );
   const { files, byKey } = useMemo(() => {
     const files = scan.pages.flatMap(({ configs }) => configs);
-    const byKey = [...groupBy(files.flatMap(matchesOf), idOfKey).values()];
+    const byKey = [...groupBy(files.flatMap(matchesOf), ({ key }) => anySpelling(key)).values()];
     return { files, byKey: byKey.sort(([a], [b]) => a.key.localeCompare(b.key)) };
   }, [scan.pages]);
   const namespaces = [...new Set(files.map(({ file }) => file.namespaceId))];
@@ -125,7 +129,7 @@ function Results({ prefix, namespace }: { prefix: string; namespace: string }) {
       <Limited rows={byKey} limit={KEYS_SHOWN}>
         {(shown) =>
           shown.map((matches) => (
-            <KeyCard key={idOfKey(matches[0])} matches={matches} namespaces={namespaces} />
+            <KeyCard key={matches[0].key} matches={matches} namespaces={namespaces} />
           ))
         }
       </Limited>

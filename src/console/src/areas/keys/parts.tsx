@@ -29,6 +29,12 @@ export function groupBy<T>(rows: T[], keyOf: (row: T) => string): Map<string, [T
 export const contains = (text: string, part: string) =>
   text.toLowerCase().includes(part.trim().toLowerCase());
 
+/** Equal for `max-active` and `maxActive`. It only groups and filters what the server has listed. */
+export const anySpelling = (key: string) =>
+  key.replace(/(?<=^|\])[^[]+/g, (outsideBrackets) =>
+    outsideBrackets.toLowerCase().replace(/[-_]/g, ""),
+  );
+
 export function describeProblem(problem: KeyProblem): string {
   const reason = t.refusals(problem.otherKey ?? "")[problem.code] ?? textReason(problem);
   return problem.key ? `${problem.key}: ${reason}` : reason;
