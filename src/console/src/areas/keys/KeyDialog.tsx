@@ -3,6 +3,7 @@ import type { KeyEdit, KeyEntry } from "@/lib/messages";
 import { secretsRevealed } from "@/lib/secrets";
 import { useStore } from "@/lib/store";
 import {
+  Alert,
   Checkbox,
   FormDialog,
   SecretsToggle,
@@ -85,6 +86,7 @@ function KeyDialog({ entry, existing, close, ...props }: Props & { close: () => 
         />
         <SecretsToggle text={isSecret ? undefined : value} />
       </div>
+      {!isList && value !== value.trim() && <Alert tone="warning">{t.outerSpace}</Alert>}
       {!entry && <Checkbox label={t.isList} checked={isList} onChange={setIsList} />}
     </FormDialog>
   );

@@ -228,6 +228,9 @@ export function ReplacePage() {
   );
   return (
     <KeysPage tab="replace" form={form}>
+      {fields.replacement !== fields.replacement.trim() && (
+        <Alert tone="warning">{t.outerSpace}</Alert>
+      )}
       {changes.map((change, index) => (
         <Outcome key={index} change={change} />
       ))}

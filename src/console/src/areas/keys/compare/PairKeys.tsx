@@ -95,7 +95,7 @@ export function PairKeys({ diff, onWritten }: Props) {
     const text = typed[idOf(row)]?.value;
     return (
       <>
-        {row.before ? <Value value={row.before} /> : "—"}
+        {row.before ? <Value value={row.before} /> : text == null && "—"}
         {text != null && (
           <div>
             <Badge tone="info">{t.newValue}</Badge>{" "}
@@ -154,7 +154,7 @@ export function PairKeys({ diff, onWritten }: Props) {
       {section(otherProfiles, t.otherProfiles, t.otherProfilesHint)}
       {section(extra, configTexts.onlyIn(nameOf(target)))}
       <p class="muted">
-        {t.sameKeys(diff.same)} {!canWrite && t.cannotPromote}
+        {diff.same > 0 && t.sameKeys(diff.same)} {!canWrite && t.cannotPromote}
       </p>
       {diff.changes.some(hasSecret) && <SecretsToggle />}
       {canWrite && chosen.length > 0 && (
