@@ -93,14 +93,20 @@ export const addressOf = ({ ip, port }: { ip: string; port: number }) =>
 export const instanceKey = (instance: Instance) => `${addressOf(instance)} ${instance.clusterName}`;
 
 /** Nacos' list is cheaper, but needs the whole namespace, and drops services that are down. */
-export const listServices = (namespace: string, query: Values, signal: AbortSignal) =>
-  api.get<Paged<ServiceSummary>>(
-    currentUser.get()?.readsPartly(namespace, "services") || hasOutages(namespace)
-      ? "console/nacre/services"
-      : `${SERVICE_PATH}/list`,
-    { namespaceId: namespace, ignoreCase: true, ...query },
-    { signal },
-  );
+export function listServices(namespace: string, query: Values, signal: AbortSignal) {
+  const values = { namespaceId: namespace, ignoreCase: true, ...query };
+  const get = (path: string) => api.get<Paged<ServiceSummary>>(path, values, { signal });
+  const listed = () => get(`${SERVICE_PATH}/list`);
+  const readable = () => get("console/nacre/services");
+  if (currentUser.get()?.readsPartly(namespace, "services")) return readable();
+  if (!hasOutages(namespace)) return listed();
+
+  // This counts as a search, and during an outage many people open the console at the same time.
+  return readable().catch((error: unknown) => {
+    if (error instanceof ApiError && error.status === 503) return listed();
+    throw error;
+  });
+}
 
 export const getService = (key: ResourceKey, signal?: AbortSignal) =>
   api.get<Service>(SERVICE_PATH, { ...serviceParams(key), withInstances: false }, { signal });

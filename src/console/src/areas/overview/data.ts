@@ -2,6 +2,7 @@ import { type Paged, api, orIfForbidden } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import type { Me } from "@/lib/session";
 import { loadNodes } from "../cluster/data";
+import { listServices } from "../naming/api";
 
 const CHANGES = 8;
 
@@ -28,13 +29,14 @@ export async function loadOverview(namespaceId: string, me: Me, signal: AbortSig
           .get<T>(`console/${path}`, { namespaceId, pageNo: 1, pageSize: 1, ...query }, { signal })
           .catch(orIfForbidden(null))
       : null;
-  const listPath = (kind: "services" | "configs", whole: string) =>
-    me.readsPartly(namespaceId, kind) ? `nacre/${kind}` : whole;
+  const configsPath = me.readsPartly(namespaceId, "configs") ? "nacre/configs" : "cs/config/list";
   const [hasServices, hasConfigs] = [me.isEnabled("services"), me.isEnabled("configs")];
   const [services, troubles, configs, changes, nodes] = await Promise.all([
-    get<Paged<unknown>>(hasServices, listPath("services", "ns/service/list")),
+    hasServices
+      ? listServices(namespaceId, { pageNo: 1, pageSize: 1 }, signal).catch(orIfForbidden(null))
+      : null,
     get<Troubles>(hasServices, "nacre/troubles", { pageNo: null, pageSize: null }),
-    get<Paged<unknown>>(hasConfigs, listPath("configs", "cs/config/list"), {
+    get<Paged<unknown>>(hasConfigs, configsPath, {
       search: "blur",
       dataId: "",
       groupName: "",

@@ -1,5 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import Boxes from "~icons/boxes";
+import ChartGantt from "~icons/chart-no-axes-gantt";
 import FileCog from "~icons/file-cog";
 import List from "~icons/list";
 import ListTree from "~icons/list-tree";
@@ -14,7 +15,9 @@ import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
 import { DownBadge } from "../timeline/outages/DownBadge";
-import { type Hit, clientsUrl, find, findUrl, hostOf, rankedHits } from "./find";
+import { t as outageTexts } from "../timeline/outages/texts";
+import { timelineUrl } from "../timeline/urls";
+import { type Hit, clientsUrl, find, findUrl, hostOf, rankedHits, withDownServices } from "./find";
 import { t } from "./texts";
 import "./search.css";
 
@@ -39,7 +42,7 @@ async function search(text: string, namespace: string, signal: AbortSignal): Pro
     find({ text, pageSize: CANDIDATES }, signal),
   ]);
   const others = rankedHits(all, text).filter((hit) => hit.namespace !== namespace);
-  return [...rankedHits(own, text), ...others];
+  return withDownServices([...rankedHits(own, text), ...others], text);
 }
 
 function Palette({ namespace, close }: { namespace: string; close: () => void }) {
@@ -63,7 +66,14 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   if (hits.length > SHOWN)
     options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
   const host = hostOf(text);
-  if (host) options.push({ url: clientsUrl(host), icon: Plug, name: t.clientsAt(host) });
+  if (host) {
+    options.push({ url: clientsUrl(host), icon: Plug, name: t.clientsAt(host) });
+    options.push({
+      url: timelineUrl({ address: host }),
+      icon: ChartGantt,
+      name: outageTexts.eventsOf(host),
+    });
+  }
   if (isDottedKey(text) && me.isEnabled("configs"))
     options.push({ url: keySearchUrl(text), icon: ListTree, name: keyTexts.findKey(text) });
   if (text && me.isEnabled("configs"))

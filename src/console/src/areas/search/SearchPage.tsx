@@ -26,8 +26,18 @@ import {
 import { isDottedKey, keySearchUrl } from "../keys/api";
 import { t as keyTexts } from "../keys/review/texts";
 import { DownBadge } from "../timeline/outages/DownBadge";
+import { useOutages } from "../timeline/outages/store";
 import { Excerpt } from "./Excerpt";
-import { type Found, clientsUrl, configHit, find, findUrl, hostOf, rankedHits } from "./find";
+import {
+  type Found,
+  clientsUrl,
+  configHit,
+  find,
+  findUrl,
+  hostOf,
+  rankedHits,
+  withDownServices,
+} from "./find";
 import { t } from "./texts";
 
 const PAGE_SIZE = 50;
@@ -36,13 +46,15 @@ function NameResults({ text }: { text: string }) {
   const me = useMe();
   const query = useQuery((signal) => find({ text, pageSize: PAGE_SIZE }, signal), [text]);
   const host = hostOf(text);
+  // The results include the services that are down.
+  useOutages();
   return (
     <Async query={query}>
       {(found) => (
         <>
           <Table
             label={common.search}
-            rows={rankedHits(found, text)}
+            rows={withDownServices(rankedHits(found, text), text)}
             rowKey={(hit) => hit.url}
             empty={<NoResults />}
             columns={[

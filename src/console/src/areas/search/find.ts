@@ -2,6 +2,9 @@ import { type Values, api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import { configUrl, serviceUrl } from "@/lib/router";
 import { addressOf } from "../naming/api";
+import { downServices } from "../timeline/outages/store";
+
+const DOWN_HITS_MAX = 50;
 
 /** Only a search in contents sets the fields that follow the name. */
 export type ConfigMatch = Required<messages.ConfigMatch>;
@@ -61,4 +64,13 @@ export function rankedHits({ configs, services = [], instances = [] }: Found, te
     (a, b) =>
       isPrefix(b) - isPrefix(a) || a.name.length - b.name.length || a.name.localeCompare(b.name),
   );
+}
+
+/** Puts the matching services that are down first. The server finds only registered ones. */
+export function withDownServices(hits: Hit[], text: string): Hit[] {
+  const down = downServices()
+    .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
+    .slice(0, DOWN_HITS_MAX)
+    .map((key): Hit => ({ ...key, kind: "service", url: serviceUrl(key) }));
+  return [...down, ...hits.filter((hit) => !down.some(({ url }) => url === hit.url))];
 }

@@ -44,6 +44,9 @@ export const useOutages = () => useStore(outages);
 export const hasOutages = (namespace: string) =>
   outages.get().rows.some(({ namespaceId }) => namespaceId === namespace);
 
+export const downServices = (): ResourceKey[] =>
+  outages.get().rows.flatMap((row) => row.services.map((it) => keyOf(row.namespaceId, it)));
+
 /** A preview of another user's view is loaded with the administrator's permissions. */
 function isShown({ namespaceId }: OpenOutage): boolean {
   const readable = currentUser.get()?.namespaces ?? [];

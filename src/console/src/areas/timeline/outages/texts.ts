@@ -3,6 +3,7 @@ import { defineTexts, plural } from "@/lib/i18n";
 export const t = defineTexts(
   {
     timeline: "Timeline",
+    eventsOf: (host: string) => `Events of ${host}`,
     outages: "Current outages",
     headline: (n: number) => (n === 1 ? "Service down" : plural(n, "outage")),
     downFor: (span: string) => `Down for ${span}`,
@@ -16,6 +17,7 @@ export const t = defineTexts(
   },
   {
     timeline: "时间线",
+    eventsOf: (host) => `${host} 的事件`,
     outages: "当前的服务中断",
     headline: (n) => (n === 1 ? "服务中断" : `${n} 起服务中断`),
     downFor: (span) => `已中断 ${span}`,
