@@ -7,8 +7,8 @@ import { common } from "@/lib/texts";
 import { Alert, Badge, Button, Card, Empty, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
 import { DownBadge } from "../timeline/outages/DownBadge";
+import { outageUrl } from "../timeline/outages/store";
 import { t as outageTexts } from "../timeline/outages/texts";
-import { serviceTimelineUrl } from "../timeline/urls";
 import { type AttentionRow, useAttentionRows } from "./attentionRows";
 import type { Overview, Trouble } from "./data";
 import { t } from "./texts";
@@ -41,7 +41,7 @@ function Service({ service, outage }: AttentionRow) {
   ];
   return (
     <>
-      <a href={outage ? serviceTimelineUrl(service) : serviceUrl(service)}>
+      <a href={outage ? outageUrl(outage) : serviceUrl(service)}>
         <Name>{service.name}</Name>
       </a>{" "}
       {others > 0 && <span class="muted">{outageTexts.otherServices(others)}</span>}

@@ -1,7 +1,6 @@
 // The server's time. Events have its timestamps, and the browser's clock may be wrong.
 
-import { useEffect, useState } from "preact/hooks";
-import { Store } from "@/lib/store";
+import { Store, useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 
 export const SECOND = 1000;
@@ -22,13 +21,13 @@ export function observeServerTime(now: number, latencyMs: number): void {
   if (Math.abs(now - serverNow()) > TOLERANCE_MS + latencyMs) clockOffset.set(now - Date.now());
 }
 
+// One timer, so that all durations on a page agree.
+const ticks = new Store(0);
+setInterval(() => ticks.set(ticks.get() + 1), SECOND);
+
 /** The server's time. Renders the component again every second. */
 export function useNow(): number {
-  const [, setTicks] = useState(0);
-  useEffect(() => {
-    const timer = setInterval(() => setTicks((ticks) => ticks + 1), SECOND);
-    return () => clearInterval(timer);
-  }, []);
+  useStore(ticks);
   return serverNow();
 }
 

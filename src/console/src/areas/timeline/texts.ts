@@ -93,6 +93,7 @@ export const t = defineTexts(
       `In the ${span} before, configurations that its providers listened to had ${plural(n, "change")}.`,
     noChangesBefore: (span: string) =>
       `In the ${span} before, no change is recorded to a configuration that its providers listened to and that you may read.`,
+    changesUnknown: "It is unknown whether a configuration of its providers changed before.",
     orderIsNoCause: "This is the order of events. It does not prove a cause.",
     onlyLatest: "Of the service's own events, only the last ones are listed.",
     uncertainChanges: (n: number) => `${plural(n, "change")} that may have reached its providers`,
@@ -186,6 +187,7 @@ export const t = defineTexts(
     beforeOutage: "中断之前",
     changesBefore: (n, span) => `中断前 ${span}内，提供者监听的配置有 ${n} 次变更。`,
     noChangesBefore: (span) => `中断前 ${span}内，提供者监听且您有权查看的配置没有变更记录。`,
+    changesUnknown: "无法确定中断前提供者监听的配置是否有过变更。",
     orderIsNoCause: "以上只是事件的先后顺序，不代表因果关系。",
     onlyLatest: "服务自身的事件只列出了最后几条。",
     uncertainChanges: (n) => `另有 ${n} 次变更可能涉及其提供者`,

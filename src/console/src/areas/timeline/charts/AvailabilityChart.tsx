@@ -29,6 +29,7 @@ function Bars({ history, peak }: { history: AvailabilityHistory; peak: number })
             <g key={index}>
               {bar(lowest === 0 ? "outage" : "known", index, peak)}
               {lowest === 0 ? bar("zero", index, peak / 16) : bar("available", index, lowest)}
+              {lowest > 0 && <path class="timechart-level" d={`M${index} ${peak - lowest}h1`} />}
             </g>
           ),
       )}

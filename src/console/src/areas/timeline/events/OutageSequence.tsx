@@ -38,6 +38,14 @@ async function load(service: ResourceKey, start: number, signal: AbortSignal) {
   };
 }
 
+function summarize({ rows, uncertain, truncated, silent }: RelatedChanges): string {
+  const lookback = formatSpan(LOOKBACK_MS);
+  if (rows.length > 0) return t.changesBefore(rows.length, lookback);
+
+  const isComplete = !truncated && uncertain.length === 0 && silent.length === 0;
+  return isComplete ? t.noChangesBefore(lookback) : t.changesUnknown;
+}
+
 /** States what a list of related changes may lack. */
 export function ChangeCaveats({
   changes: { uncertain, truncated },
@@ -60,22 +68,17 @@ export function ChangeCaveats({
 }
 
 export function OutageSequence({ service, start }: { service: ResourceKey; start: number }) {
-  // The nodes may still be storing the events of an outage that has just begun.
+  // The nodes may still be storing the events of a new outage, and a missing node may return.
   const query = useQuery((signal) => load(service, start, signal), [start], {
-    live: serverNow() - start < MINUTE && POLL_MS,
+    live: serverNow() - start < MINUTE ? POLL_MS : MINUTE,
   });
-  const lookback = formatSpan(LOOKBACK_MS);
   const everything = timelineUrl({ since: start - LOOKBACK_MS, until: start + MINUTE });
   return (
     <div class="timeline-sequence">
       <Async query={query}>
         {({ events, changes, hasMore, silent }) => (
           <>
-            <p>
-              {changes.rows.length > 0
-                ? t.changesBefore(changes.rows.length, lookback)
-                : t.noChangesBefore(lookback)}
-            </p>
+            <p>{summarize(changes)}</p>
             <EventList events={events} namespace={service.namespace} origin={start} />
             <ChangeCaveats changes={changes} namespace={service.namespace} />
             <MissingNodes nodes={silent} />

@@ -4,14 +4,11 @@ import type { OpenOutage } from "@/lib/messages";
 import { useMe } from "@/lib/session";
 import { Button, Name } from "@/ui";
 import { formatSpan, useNow } from "../clock";
-import { serviceTimelineUrl } from "../urls";
-import { mainService, useOutagePolling, useOutages } from "./store";
+import { mainService, outageUrl, useOutagePolling, useOutages } from "./store";
 import { t } from "./texts";
 import "./outages.css";
 
 const SHOWN = 3;
-
-const urlOf = (outage: OpenOutage) => serviceTimelineUrl(mainService(outage));
 
 function Item({ outage, now }: { outage: OpenOutage; now: number }) {
   const me = useMe();
@@ -19,7 +16,7 @@ function Item({ outage, now }: { outage: OpenOutage; now: number }) {
   const others = outage.services.length - 1;
   return (
     <li>
-      <a href={urlOf(outage)}>
+      <a href={outageUrl(outage)}>
         {me.namespaceName(namespace)} / <Name>{name}</Name>
       </a>{" "}
       {others > 0 && `${t.otherServices(others)} `}
@@ -48,10 +45,10 @@ export function OutageBanner({ namespace }: { namespace: string }) {
           <strong role="alert">{t.headline(rows.length)}</strong>
           <ul>
             {rows.slice(0, SHOWN).map((outage) => (
-              <Item key={urlOf(outage)} outage={outage} now={now} />
+              <Item key={outageUrl(outage)} outage={outage} now={now} />
             ))}
           </ul>
-          <Button small href={rows.length > 1 ? "#/" : urlOf(first)}>
+          <Button small href={rows.length > 1 ? "#/" : outageUrl(first)}>
             {rows.length > 1 ? t.viewAll : t.investigate}
           </Button>
         </section>

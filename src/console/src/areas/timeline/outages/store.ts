@@ -7,7 +7,8 @@ import type { Query } from "@/lib/query";
 import { type ResourceKey, serviceUrl } from "@/lib/router";
 import { currentUser, useMe, viewingAs } from "@/lib/session";
 import { Store, useStore } from "@/lib/store";
-import { observeServerTime } from "../clock";
+import { MINUTE, observeServerTime } from "../clock";
+import { serviceTimelineUrl } from "../urls";
 
 const OUTAGES_URL = "v3/console/nacre/timeline/outages";
 const POLL_MS = 3000;
@@ -26,6 +27,10 @@ export function mainService({
   const main = services.find(({ name }) => !name.includes(":")) ?? services[0];
   return keyOf(namespaceId, main ?? { groupName: "", name: "" });
 }
+
+/** The service's timeline, from shortly before the outage. */
+export const outageUrl = (outage: OpenOutage) =>
+  serviceTimelineUrl(mainService(outage), { since: outage.since - 30 * MINUTE });
 
 function indexed(rows: OpenOutage[]) {
   const byUrl = new Map<string, OpenOutage>();
