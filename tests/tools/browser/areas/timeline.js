@@ -101,10 +101,14 @@ module.exports = {
 
       const provider = await startProvider(server, "127.0.0.11");
       await banner.waitFor({ state: "detached" });
+      await stored(tab, { kind: "service-recovered" });
+      await open("#/");
+      await see("Outages that ended in the last 24 hours");
       await open("#/timeline?since=15m");
       await rows(page, /Service recovered.*after \d/).waitFor();
       await rows(page, "Service down").getByText("Before the outage").click();
       await sequence.filter({ hasText: order }).waitFor();
+      await sequence.evaluate((element) => element.scrollIntoView({ block: "end" }));
       await checkPage(tab, "timeline");
 
       await open(`#/clients/${encodeURIComponent(provider.id)}`);

@@ -12,6 +12,7 @@ import { FindingText } from "../reasons/onDemand";
 import { WaitingChanges } from "../changes/WaitingChanges";
 import { useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
+import { EndedOutages } from "../timeline";
 import { useOutages, useWithoutOutages } from "../timeline/outages/store";
 import { Attention } from "./Attention";
 import { Charts } from "./Charts";
@@ -141,6 +142,7 @@ export function OverviewPage({ namespace }: PageProps) {
               {!hasOutages && (data.troubles || data.nodes) && attention}
               {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
             </div>
+            <EndedOutages />
           </>
         )}
       </Async>

@@ -3,6 +3,7 @@ import type { ResourceKey } from "@/lib/router";
 import { useStore } from "@/lib/store";
 import { Async, Card } from "@/ui";
 import { listEvents } from "./api";
+import { DAY, MINUTE, serverNow } from "./clock";
 import { EventList } from "./events/EventList";
 import { timelineEnabled } from "./outages/store";
 import { MissingNodes } from "./parts";
@@ -52,4 +53,25 @@ export function ConfigEvents({ config }: { config: ResourceKey }) {
 export function AddressEvents({ address }: { address?: string }) {
   if (!useStore(timelineEnabled) || !address) return null;
   return <RecentEvents title={t.recentEventsOf(address)} filter={{ address }} />;
+}
+
+/** The latest outages that have ended. Renders nothing if there were none. */
+export function EndedOutages() {
+  const isEnabled = useStore(timelineEnabled);
+  const request = { kind: "service-recovered", pageSize: SHOWN };
+  const { data } = useQuery(
+    async (signal) =>
+      isEnabled ? listEvents({ ...request, since: serverNow() - DAY }, signal) : null,
+    [isEnabled],
+    { live: MINUTE },
+  );
+  if (!data?.rows.length) return null;
+  return (
+    <Card
+      title={t.endedOutages}
+      actions={<a href={timelineUrl({ kind: "outage" })}>{t.openTimeline}</a>}
+    >
+      <EventList events={data.rows} />
+    </Card>
+  );
 }
