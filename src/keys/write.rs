@@ -7,7 +7,7 @@ mod render;
 mod update;
 
 use crate::text::{self, Splice};
-use crate::tree::{TEXT_BYTES_MAX, Tree};
+use crate::tree::{Format, TEXT_BYTES_MAX, Tree};
 use std::cell::Cell;
 use std::ops::Range;
 
@@ -62,6 +62,14 @@ impl<'t, 'a> Writer<'t, 'a> {
     }
 
     pub fn splice(&mut self, range: Range<usize>, new: String) {
+        // SnakeYAML accepts a tab only after a value without quotes or brackets.
+        let is_plain = new.trim_start().starts_with(|it| !"\"'[{,|".contains(it));
+        let rest = &self.text[range.end..];
+        let blanks = &rest[..rest.len() - rest.trim_start_matches([' ', '\t']).len()];
+        if self.tree.format == Format::Yaml && !is_plain && blanks.contains('\t') {
+            self.splices.push((range.end..range.end + blanks.len(), " ".repeat(blanks.len())));
+        }
+
         self.splices.push((range, new));
     }
 

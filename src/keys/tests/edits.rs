@@ -40,6 +40,8 @@ fn yaml_keeps_its_layout() {
             ],
             ["a.b: 1", "a.c=2", "a.b: 1\na.c: 2"],
             ["a: {}", "a=2", "a: 2"],
+            ["a: 1\t# c", "a=2", "a: 2\t# c"],
+            ["a: 1\t# c", "a=007", "a: \"007\" # c"],
             ["a: { b: 1 } # c\n", "a.c=x,y", "a: { b: 1, c: \"x,y\" } # c\n"],
             ["a: | # c\n  x\n\nb: 1\n", "a=y\nz\n", "a: | # c\n  y\n  z\n\nb: 1\n"],
             ["a: |\n  x", "b=1", "b: 1\na: |\n  x"],

@@ -194,7 +194,8 @@ pub fn check_edits(samples: &[Sample], seeds: std::ops::Range<u64>, load: Loader
 
 /// A new key only adds bytes, a removal only deletes some, and an update stays within its lines.
 fn keeps_other_bytes(config: &Config<'_>, edit: &Edit, new: &str) -> bool {
-    let old = config.tree.text;
+    // A tab after a quoted value becomes a space.
+    let [old, new] = &[config.tree.text, new].map(|it| it.replace('\t', " "));
     let is_subsequence = |short: &str, long: &str| {
         let mut rest = long.bytes();
         short.bytes().all(|byte| rest.any(|it| it == byte))

@@ -25,7 +25,8 @@ spring:
     shared[1]:
       data-id: redis.yml
 types: {octal: 010, hex: 0x1F, time: 12:30, big: 1_000, small: 0.00001, switch: on, none: ~}
-date: 2024-01-01
+date: 2024-01-01	# after a tab
+tabs: {a: "1", b: 2	}
 codes:
   404: missing
   "[/a.b]": path
