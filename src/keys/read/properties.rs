@@ -1,9 +1,9 @@
 //! Properties as Spring Boot reads them. Unlike `java.util.Properties`, it separates documents at
-//! `#---`, and reads `name[]=a,b` as a list. A byte order mark belongs to the first key.
+//! `#---`, and reads `name[]=a,b` as a list.
 
 use crate::error::Error;
 use crate::scalar::Style;
-use crate::text::{LineCounter, line_end, next_line};
+use crate::text::{BOM, LineCounter, bom_len, line_end, next_line};
 use crate::tree::{Body, Format, Member, NodeId, Tree};
 use std::borrow::Cow;
 use std::ops::Range;
@@ -17,7 +17,12 @@ struct Reader<'a> {
 }
 
 pub fn parse(text: &str) -> Result<Tree<'_>, Error> {
-    let mut reader = Reader { tree: Tree::new(Format::Properties, text), at: 0, line: 0 };
+    // Spring reads a byte order mark as part of the first key, whose relaxed name then ignores it.
+    // Before a blank, the mark is a key of its own, and the rest of the line is lost as its value.
+    let loses_line = text.strip_prefix(BOM).is_some_and(|rest| rest.starts_with(BLANKS));
+    let at = if loses_line { next_line(text, 0) } else { bom_len(text) };
+
+    let mut reader = Reader { tree: Tree::new(Format::Properties, text), at, line: 0 };
     let mut lines = LineCounter::default();
     let mut members = Vec::new();
     let mut previous_comment = None;

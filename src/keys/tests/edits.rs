@@ -67,6 +67,7 @@ fn properties_and_json_keep_their_layout() {
             ["a=1\na=2\n", "a=3", "a=1\na=3\n"],
             ["a=1\nb=1\na=2\n", "a", "b=1\n"],
             ["a\n", "a=1", "a=1\n"],
+            ["\u{feff}a=1\n", "a=2", "\u{feff}a=2\n"],
             ["a[0]=x\na[1]=y\nb=1\n", r#"a:=["z"]"#, "a[0]=z\nb=1\n"],
         ],
     );

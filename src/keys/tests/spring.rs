@@ -12,7 +12,15 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// Of the documents with one profile, later ones win. A list replaces the whole earlier one.
 fn merge(documents: Vec<BTreeMap<String, String>>) -> Properties {
     let mut all = Properties::new();
-    for document in documents {
+    for mut document in documents {
+        // A relaxed name ignores a byte order mark. Before a comment, it makes a key of no use.
+        for (name, text) in document.split_off("\u{feff}") {
+            let name = name.trim_start_matches('\u{feff}');
+            if name.starts_with(|it| it != '#' && it != '!') {
+                document.entry(name.to_owned()).or_insert(text);
+            }
+        }
+
         let selectors = document.iter().filter(|(name, _)| {
             matches!(
                 name.split('[').next(),

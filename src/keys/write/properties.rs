@@ -4,7 +4,7 @@ use super::render::needs_escape;
 use super::{Layout, Writer};
 use crate::flatten::Key;
 use crate::name;
-use crate::text::{BOM, indentation};
+use crate::text::indentation;
 use crate::tree::{Member, NodeId};
 use crate::value::{Leaf, Value};
 use std::collections::{HashMap, HashSet};
@@ -79,8 +79,7 @@ impl Writer<'_, '_> {
     /// Adds a key below the last one that shares the most of its name.
     pub(super) fn insert_properties(&mut self, documents: &[NodeId], name: &str, value: &Value) {
         let shared = |member: &&Member<'_>| {
-            let pairs =
-                name::segments(member.name.trim_start_matches(BOM)).zip(name::segments(name));
+            let pairs = name::segments(&member.name).zip(name::segments(name));
             pairs.take_while(|(left, right)| name::is_same(left, right)).count()
         };
 
