@@ -7,6 +7,7 @@ use crate::scalar::Kind;
 use crate::secrets;
 use crate::tree::Format;
 use nacre_messages::keys::{KeyChange, KeyDiff, KeyEntry, KeyProblem, KeyValue};
+use std::collections::HashMap;
 
 /// Whether a data ID selects an encryption plugin.
 pub fn is_encrypted(data_id: &str) -> bool {
@@ -72,6 +73,38 @@ pub fn changes(before: &Config<'_>, after: &Config<'_>, masking: Masking) -> Vec
 
     let removed = before.keys().iter().filter(|key| after.counterpart(key, before).is_none());
     added.into_iter().chain(removed.map(|it| change(it, Some(it), None))).chain(changed).collect()
+}
+
+/// Like [`changes`], for two environments. A profile does not lack a key that it receives from
+/// another document, because a copy would override the target's own value.
+pub fn differences(target: &Config<'_>, source: &Config<'_>, masking: Masking) -> Vec<KeyChange> {
+    let mut by_profile = HashMap::new();
+    for key in target.keys() {
+        by_profile.extend(profile_names(&key.profile).map(|name| ((name, &key.canonical), key)));
+    }
+
+    let mut all = changes(target, source, masking);
+    all.retain_mut(|change| {
+        let is_candidate = change.before.is_none() && !change.profile.is_empty();
+        let key = source
+            .find(&change.profile, &change.key)
+            .filter(|it| is_candidate && !it.selects_profile());
+        let Some(key) = key else { return true };
+
+        let mut names = profile_names(&key.profile).chain([""]);
+        let inherited = names.find_map(|name| by_profile.get(&(name, &key.canonical)));
+        change.before = inherited.map(|it| masking.value(it));
+        inherited.is_none_or(|it| !it.value.equals(&key.value, false))
+    });
+    all.sort_by_key(|change| (change.before.is_some(), change.after.is_some()));
+    all
+}
+
+/// The names in a profile expression. A negation may apply to any profile, as the empty name does.
+fn profile_names(profile: &str) -> impl Iterator<Item = &str> {
+    const NAMES_MAX: usize = 16;
+    let names = profile.split([',', '|', '&', '@']).map(|it| it.trim_matches([' ', '(', ')']));
+    names.map(|name| if name.starts_with('!') { "" } else { name }).take(NAMES_MAX)
 }
 
 /// A name without a value is not missing from a config that has keys below it.

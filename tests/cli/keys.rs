@@ -199,6 +199,22 @@ fn a_linked_config_is_overridden_with_all_its_keys_and_gray_releases_stay() {
 }
 
 #[test]
+fn inherited_keys_and_profiles_of_the_source_are_not_missing() {
+    let (_server, cli) = start();
+    let target = "pwd: own\n---\nspring.profiles: prod\n";
+    cli.put_config(
+        "a.yml",
+        "spring.profiles: test\nb: 1\n---\nspring.profiles: prod\npwd: x\nc: 1\n",
+    );
+    cli.put_config("b.yml", target);
+
+    cli.ok("config promote a.yml --to-data-id b.yml");
+    assert_eq!(cli.get_config("b.yml"), format!("{target}c: 1\n"));
+    let output = cli.ok("config compare a.yml --to-data-id b.yml");
+    assert_contains(&output, "only the source has the profile test\n  1 different value");
+}
+
+#[test]
 fn long_results_are_paged_and_configs_past_a_limit_are_named() {
     let (server, cli) = start();
     cli.ok("namespace create prod");

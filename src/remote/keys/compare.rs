@@ -9,6 +9,7 @@ use crate::namespace::check_referenced_namespace;
 use crate::output::{note, pluralize};
 use nacre_messages::keys::{KeyComparison, KeyDiff, KeyDiffRequest, KeyProblem};
 use nacre_messages::to_json;
+use nacre_runtime::escape;
 use nacre_shards::key::DEFAULT_GROUP;
 
 pub fn run(session: &Session, args: &CompareArgs) -> Result<u8, Error> {
@@ -130,8 +131,14 @@ pub fn compare_config(
     Ok(pair)
 }
 
+/// Whether the target has a profile. One that only the source has belongs to its environment.
+pub fn has_profile(pair: &KeyDiff, profile: &String) -> bool {
+    profile.is_empty() || pair.before.profiles.contains(profile)
+}
+
 fn lacks_something(pair: &KeyDiff) -> bool {
-    !pair.before.exists || pair.changes.iter().any(|change| change.before.is_none())
+    !pair.before.exists
+        || pair.changes.iter().any(|it| it.before.is_none() && has_profile(pair, &it.profile))
 }
 
 fn problem(pair: &KeyDiff) -> Option<&KeyProblem> {
@@ -160,10 +167,13 @@ fn describe(pair: &KeyDiff, with_values: bool) -> String {
         return format!("{text}  differs as text: {}\n", problem.text);
     }
 
-    let changes = pair.changes.iter();
+    let changes = pair.changes.iter().filter(|it| with_values || has_profile(pair, &it.profile));
     let (listed, folded): (Vec<_>, Vec<_>) =
         changes.partition(|it| with_values || it.before.is_none() || it.after.is_none());
     text.extend(listed.into_iter().map(change_line));
+    for profile in pair.after.profiles.iter().filter(|it| !has_profile(pair, it)) {
+        text += &format!("  only the source has the profile {}\n", escape::one_line(profile));
+    }
     if !folded.is_empty() {
         text += &format!("  {} (--values)\n", pluralize(folded.len(), "different value"));
     }

@@ -84,7 +84,7 @@ pub fn promote(session: &mut Session, args: &PromoteArgs) -> Result<(), Error> {
 fn missing_keys(pair: &KeyDiff, only_profile: Option<&str>) -> Vec<KeyEdit> {
     let is_selected = |profile: &String| match only_profile {
         Some(only) => only == profile,
-        None => profile.is_empty() || !pair.before.exists || pair.before.profiles.contains(profile),
+        None => !pair.before.exists || compare::has_profile(pair, profile),
     };
     for profile in
         pair.after.profiles.iter().filter(|it| only_profile.is_none() && !is_selected(it))

@@ -67,7 +67,10 @@ fn diff(job: &Job, before: &mut Source, after: &mut Source) -> KeyDiff {
         ..KeyDiff::default()
     };
     if let (Ok(old), Ok(new)) = (old, new) {
-        diff.changes = report::changes(&old, &new, job.masking(&[before, after]));
+        // A supplied text is a version under review, in which every new key is an addition.
+        let compare =
+            if before.is_stored && after.is_stored { report::differences } else { report::changes };
+        diff.changes = compare(&old, &new, job.masking(&[before, after]));
         diff.same = new.keys().len() - diff.changes.iter().filter(|it| it.after.is_some()).count();
     }
     diff
