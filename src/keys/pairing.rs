@@ -27,6 +27,8 @@ const ENVIRONMENTS: [&str; 21] = [
     "online",
 ];
 
+const PRODUCTION: [&str; 5] = ["pro", "prd", "prod", "production", "online"];
+
 /// A group and a data ID.
 pub type Name<'a> = (&'a str, &'a str);
 
@@ -34,6 +36,8 @@ pub type Name<'a> = (&'a str, &'a str);
 pub struct Side<'a> {
     namespace: &'a str,
     names: BTreeSet<Name<'a>>,
+    /// The same names by group, for lookups with a temporary text.
+    data_ids: BTreeMap<&'a str, BTreeSet<&'a str>>,
 }
 
 /// Two data IDs. One of them may not exist, and is then the name that the config would get.
@@ -53,7 +57,11 @@ struct Parts<'a> {
 
 impl<'a> Side<'a> {
     pub fn new(namespace: &'a str, names: &[Name<'a>]) -> Self {
-        Self { namespace, names: names.iter().copied().collect() }
+        let mut data_ids: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for &(group, data_id) in names {
+            data_ids.entry(group).or_default().insert(data_id);
+        }
+        Self { namespace, data_ids, names: names.iter().copied().collect() }
     }
 
     fn split(&self, data_id: &'a str) -> Parts<'a> {
@@ -94,28 +102,63 @@ impl<'a> Side<'a> {
     }
 }
 
-/// Returns sorted pairs in which each config occurs once. Equal names are paired first. Where
-/// several names would fit, none is chosen.
+/// Finds the target's own version of a config that both sides have. After a clone, production
+/// may hold an unused `x-test.yml` beside its `x-prod.yml`.
+fn own_version<'a>(
+    [source, target]: [&Side<'a>; 2],
+    [from, to]: [Option<&str>; 2],
+    (group, data_id): Name<'a>,
+) -> Option<&'a str> {
+    let Parts { stem, environment, extension } = source.split(data_id);
+    if from != Some(environment)
+        || environment == target.namespace
+        || PRODUCTION.contains(&environment)
+    {
+        return None;
+    }
+
+    let mut words = std::iter::once(target.namespace)
+        .chain(to)
+        .chain(PRODUCTION)
+        .filter(|it| *it != environment);
+    words.find_map(|word| {
+        let extensions = [extension, ".yml", ".yaml"]
+            .into_iter()
+            .filter(|it| Format::detect(it, "") == Format::detect(extension, ""));
+        let mut names = extensions.map(|extension| format!("{stem}{word}{extension}"));
+        let own = names.find_map(|name| target.data_ids.get(group)?.get(&*name).copied())?;
+        (word == target.namespace || !source.names.contains(&(group, own))).then_some(own)
+    })
+}
+
+/// Returns sorted pairs in which each config of the source occurs once. Where several names would
+/// fit, none is chosen.
 pub fn pair<'a>(source: &Side<'a>, target: &Side<'a>) -> Vec<Pair> {
     let new_pair = |group: &str, [source, target]: [&str; 2]| Pair {
         group: group.to_owned(),
         source: source.to_owned(),
         target: target.to_owned(),
     };
-    let common = source.names.intersection(&target.names);
-    let mut pairs = Vec::from_iter(common.map(|(group, name)| new_pair(group, [name, name])));
-
     let sides = [source, target];
+    let environments = sides.map(Side::environment);
+
+    let mut pairs = Vec::new();
+    let mut paired = BTreeSet::new();
+    for &(group, data_id) in source.names.intersection(&target.names) {
+        let counterpart = own_version(sides, environments, (group, data_id)).unwrap_or(data_id);
+        pairs.push(new_pair(group, [data_id, counterpart]));
+        paired.extend([(group, data_id), (group, counterpart)]);
+    }
+
     let mut similar: BTreeMap<_, [Vec<&str>; 2]> = BTreeMap::new();
-    for (this, other) in [(0, 1), (1, 0)] {
-        for &(group, data_id) in sides[this].names.difference(&sides[other].names) {
+    for this in [0, 1] {
+        for &(group, data_id) in sides[this].names.difference(&paired) {
             let Parts { stem, extension, .. } = sides[this].split(data_id);
             let extension = Format::detect(extension, "").is_none().then_some(extension);
             similar.entry((group, stem, extension)).or_default()[this].push(data_id);
         }
     }
 
-    let environments = sides.map(Side::environment);
     for ((group, ..), candidates) in similar {
         let chosen = source.choose(&candidates[0]).zip(target.choose(&candidates[1]));
         let chosen = chosen.map(<[&str; 2]>::from);

@@ -101,3 +101,12 @@ fn configs_are_paired_across_environments() {
     ];
     assert_eq!(Vec::from_iter(pairs), expected);
 }
+
+#[test]
+fn a_cloned_leftover_does_not_hide_the_config_of_production() {
+    for namespace in ["prod", "8f3a"] {
+        let prod = Side::new(namespace, &[("G", "a-test.yml"), ("G", "a-prod.yaml")]);
+        let pairs = pair(&Side::new("test", &[("G", "a-test.yml")]), &prod);
+        assert_eq!(Vec::from_iter(pairs.iter().map(|it| &it.target)), ["a-prod.yaml"]);
+    }
+}
