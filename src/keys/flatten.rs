@@ -26,7 +26,7 @@ pub struct Key {
     pub(crate) canonical: String,
     pub(crate) value: Value,
     pub(crate) line: usize,
-    /// Whether this is a `value` that follows the name of a secret.
+    /// Whether another name marks it as secret: that of an alias, or the one before a `value`.
     pub(crate) is_named_secret: bool,
     /// Where the value is written. Only a list with indexes in its keys has several definitions.
     pub(crate) definitions: Vec<Definition>,
@@ -82,6 +82,7 @@ pub fn flatten(
     let mut keys: Vec<Key> = Vec::new();
     let mut profiles = Vec::new();
     let mut positions: HashMap<_, usize> = HashMap::new();
+    let aliased_secrets = secrets::aliased_secrets(tree);
 
     for &document in &tree.documents {
         let mut walk = Walk { tree, wanted, document, path: String::new(), found: Vec::new() };
@@ -94,6 +95,9 @@ pub fn flatten(
 
         for mut key in found {
             key.profile.clone_from(&profile);
+            key.is_named_secret |= !aliased_secrets.is_empty()
+                && key.value.leaves("").iter().any(|leaf| aliased_secrets.contains(leaf.text));
+
             match positions.entry((profile.clone(), key.name.clone())) {
                 Entry::Vacant(entry) => {
                     entry.insert(keys.len());

@@ -3,7 +3,9 @@
 use crate::name;
 use crate::scalar::{Scalar, Style};
 use crate::text;
+use crate::tree::{NodeId, Tree};
 use crate::value::Value;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 pub const MASK: &str = "******";
@@ -85,6 +87,27 @@ fn looks_generated(text: &str) -> bool {
     token.clone().count() >= 16 && token.into_iter().any(|it| it.is_ascii_digit())
 }
 
+/// The values that an anchor shares between a secret key and other keys.
+pub fn aliased_secrets(tree: &Tree<'_>) -> HashSet<String> {
+    let mut known = HashMap::new();
+    let mut is_secret = |node: NodeId| {
+        *known.entry(node).or_insert_with(|| {
+            let members = std::iter::successors(tree[node].parent, |id| tree[id.map].parent);
+            let mut names = Vec::from_iter(members.map(|id| &*tree.member(id).name));
+            names.reverse();
+            is_secret_path(&name::join(&names))
+        })
+    };
+
+    let mut secrets = HashSet::new();
+    for (_, target) in
+        tree.aliases().filter(|(alias, target)| is_secret(*alias) || is_secret(*target))
+    {
+        secrets.extend(tree.value(target).leaves("").iter().map(|leaf| leaf.text.to_owned()));
+    }
+    secrets
+}
+
 /// Returns the value of the key `path` with its secrets masked.
 pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
     match value {
@@ -117,7 +140,7 @@ pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
 }
 
 /// Masks the secrets that are recognized by their form; `None` if there are none.
-fn mask_inside(text: &str) -> Option<String> {
+pub fn mask_inside(text: &str) -> Option<String> {
     if text.contains("PRIVATE KEY-----") {
         return Some(MASK.to_owned());
     }

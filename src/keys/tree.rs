@@ -179,6 +179,11 @@ impl<'a> Tree<'a> {
         duplicate.map_or(Ok(()), |pair| Err(Error::DuplicateKey(pair[1].line)))
     }
 
+    /// Each alias, and the node that it names.
+    pub fn aliases(&self) -> impl Iterator<Item = (NodeId, NodeId)> {
+        (0..self.nodes.len()).map(|id| (id, self.resolve(id))).filter(|(id, target)| id != target)
+    }
+
     /// Follows an alias.
     pub fn resolve(&self, node: NodeId) -> NodeId {
         if let Body::Alias(target) = self[node].body { target } else { node }

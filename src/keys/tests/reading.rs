@@ -72,6 +72,8 @@ fn secrets_are_masked() {
         ("auth: {url: 'http://auth:80/a@b'}", "http://auth:80/a@b"),
         ("routing-key: a", "a"),
         ("token-ttl: 5", "5"),
+        ("password: &p S3\nother: *p", "%"),
+        ("a: &p S3\npassword: *p\nb: [*p]", "[\"%\"]"),
     ] {
         let config = Config::parse(Yaml, text).unwrap();
         let entry = report::entry(config.keys().last().unwrap(), Masking::default());
