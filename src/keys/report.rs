@@ -4,10 +4,10 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::flatten::Key;
 use crate::scalar::Kind;
-use crate::secrets;
 use crate::tree::Format;
+use crate::{secrets, text};
 use nacre_messages::keys::{KeyChange, KeyDiff, KeyEntry, KeyProblem, KeyValue};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// Whether a data ID selects an encryption plugin.
 pub fn is_encrypted(data_id: &str) -> bool {
@@ -118,6 +118,34 @@ pub fn is_equal(diff: &KeyDiff) -> bool {
     diff.before.exists == diff.after.exists
         && diff.changes.is_empty()
         && (diff.same_text || !is_text)
+}
+
+/// The text of a config with its secrets masked. It is for display, and may not parse.
+pub fn masked_text(config: &Config<'_>, is_encrypted: bool) -> String {
+    let tree = &config.tree;
+    let mut masks = BTreeMap::new();
+    for key in config.keys() {
+        for definition in key.definitions.iter().chain(&key.overridden) {
+            let node = tree.member(definition.member).value;
+            let value = tree.value(node);
+            // Only the whole list shows whether an item's `name` marks its `value` as secret.
+            let is_item_value = definition.name != key.name && definition.name.ends_with(".value");
+            let is_secret = is_encrypted || key.is_named_secret || is_item_value;
+            let masked = secrets::mask(&definition.name, &value, is_secret).display();
+            if masked != value.display() {
+                masks.insert(node, (tree[node].span.clone(), masked));
+            }
+        }
+    }
+    text::apply(tree.text, masks.into_values().collect())
+}
+
+/// Masks the secrets that can be recognized in one line of any format.
+pub fn masked_line(line: &str, is_encrypted: bool) -> String {
+    match is_encrypted {
+        true => secrets::MASK.to_owned(),
+        false => secrets::mask_inside(line).unwrap_or_else(|| line.to_owned()),
+    }
 }
 
 /// Describes an error of a whole config, or of the edit of `key`.

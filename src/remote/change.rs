@@ -25,7 +25,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
         ChangeCommand::List { all } => return list_changes(session, *all),
-        ChangeCommand::Show { id, keys } => return show_change(session, *id, *keys),
+        ChangeCommand::Show { id, show_secrets } => {
+            return show_change(session, *id, *show_secrets);
+        }
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait } => {
             let change = send_action(session, target, if *bypass { "bypass" } else { "publish" })?;
@@ -131,7 +133,7 @@ fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     session.output.print(&to_json(&changes), || table(header, changes.iter().map(row)))
 }
 
-fn show_change(session: &Session, id: u64, only_keys: bool) -> Result<(), Error> {
+fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Error> {
     let mut change = get_change(session, id)?;
     let contents = change.items.iter().map(|item| fetch_item(session, &change, item));
     let contents = contents.collect::<Result<Vec<_>, _>>()?;
@@ -143,21 +145,14 @@ fn show_change(session: &Session, id: u64, only_keys: bool) -> Result<(), Error>
     let mut summary = String::new();
     let mut diffs = String::new();
     for (index, (item, contents)) in change.items.iter().zip(&contents).enumerate() {
-        let keys =
-            key_text::review(&item.data_id, [contents.before.as_ref(), contents.after.as_ref()]);
-        summary += &format!("{}/{}\n", item.group_name, item.data_id);
-        match &keys {
-            Ok(keys) if keys.is_empty() => summary += "  no key changes\n",
-            Ok(keys) => summary.extend(keys.iter().map(key_text::change_line)),
-            Err(reason) => summary += &format!("  handled as text: {reason}\n"),
-        }
+        let review = key_text::Review::new(&item.data_id, contents, show_secrets);
+        summary += &format!("{}/{}\n{}", item.group_name, item.data_id, review.summary());
+        diffs += &item_diff(item, contents, &review.hunks);
 
-        json["items"][index]["keys"] = to_json(&keys.ok());
-        if !only_keys {
-            let diff = item_diff(item, contents);
-            diffs += &diff;
-            json["items"][index]["diff"] = diff.into();
-        }
+        // Programs rely on the exact diff.
+        json["items"][index]["diff"] =
+            item_diff(item, contents, &key_text::unmasked_hunks(contents)).into();
+        json["items"][index]["keys"] = to_json(&review.keys.ok());
     }
 
     session.output.print(&json, || {
@@ -207,15 +202,18 @@ fn fetch_item(
 }
 
 /// Returns the unified diff of one item of a change, followed by its modified attributes.
-fn item_diff(item: &ChangeItem, ItemContents { before, after, .. }: &ItemContents) -> String {
+fn item_diff(
+    item: &ChangeItem,
+    ItemContents { before, after, .. }: &ItemContents,
+    hunks: &str,
+) -> String {
     let label = |side: &Option<ItemVersion>| match side {
         None => "/dev/null".to_owned(),
         Some(_) => format!("{}/{}", item.group_name, item.data_id),
     };
     let stale = if item.stale { " (stale: the config has changed since)" } else { "" };
     let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
-    let [old, new] = [before, after].map(|side| side.as_ref().map_or("", |it| &it.content));
-    text += &nacre_reconcile::diff::unified_diff(old, new);
+    text += hunks;
 
     let (before, after) = (to_json(before), to_json(after));
     for (name, new) in after.as_object().into_iter().flatten() {

@@ -2,9 +2,10 @@
 
 use crate::output::note;
 use nacre_keys::report::{self, Masking};
-use nacre_keys::{Config, Format};
-use nacre_messages::changes::ItemVersion;
+use nacre_keys::{Config, Error, Format};
+use nacre_messages::changes::{ItemContents, ItemVersion};
 use nacre_messages::keys::{KeyChange, KeyFile, KeyValue};
+use nacre_reconcile::diff::unified_diff;
 use nacre_runtime::escape;
 
 pub fn file_name(file: &KeyFile) -> String {
@@ -46,22 +47,63 @@ pub fn note_skipped(files: &[KeyFile]) {
     }
 }
 
-/// The masked changes of the keys between two versions of a config, of which one may be absent.
-pub fn review(
-    data_id: &str,
-    versions: [Option<&ItemVersion>; 2],
-) -> Result<Vec<KeyChange>, nacre_keys::Error> {
-    let [before, after] = versions.map(|version| match version {
-        None => Config::parse(Format::Yaml, ""),
-        Some(it) if !it.encrypted_data_key.is_empty() && !data_id.starts_with("cipher-aes-") => {
-            Err(nacre_keys::Error::ClientEncrypted)
-        }
-        Some(it) => {
-            let format = Format::detect(data_id, &it.r#type).ok_or(nacre_keys::Error::Format)?;
-            Config::parse(format, &it.content)
-        }
-    });
+/// What one item of a change does to its config.
+pub struct Review {
+    pub keys: Result<Vec<KeyChange>, Error>,
+    /// The unified diff of the texts.
+    pub hunks: String,
+}
 
-    let masking = Masking { shows_secrets: false, is_encrypted: report::is_encrypted(data_id) };
-    Ok(report::changes(&before?, &after?, masking))
+impl Review {
+    pub fn new(data_id: &str, contents: &ItemContents, shows_secrets: bool) -> Self {
+        let is_encrypted = report::is_encrypted(data_id);
+        let parsed = parse(data_id, contents.before.as_ref())
+            .and_then(|old| Ok([old, parse(data_id, contents.after.as_ref())?]));
+
+        let hunks = match &parsed {
+            _ if shows_secrets => unmasked_hunks(contents),
+            Ok(configs) => {
+                let [old, new] = configs.each_ref().map(|it| report::masked_text(it, is_encrypted));
+                mask_lines(&unified_diff(&old, &new), false, |line| {
+                    line.trim_start().starts_with(['#', '!', '/'])
+                })
+            }
+            Err(_) => mask_lines(&unmasked_hunks(contents), is_encrypted, |_| true),
+        };
+
+        let masking = Masking { shows_secrets, is_encrypted };
+        Self { keys: parsed.map(|[old, new]| report::changes(&old, &new, masking)), hunks }
+    }
+
+    pub fn summary(&self) -> String {
+        match &self.keys {
+            Ok(keys) if keys.is_empty() => "  no key changes\n".to_owned(),
+            Ok(keys) => keys.iter().map(change_line).collect(),
+            Err(reason) => format!("  handled as text: {reason}\n"),
+        }
+    }
+}
+
+pub fn unmasked_hunks(ItemContents { before, after, .. }: &ItemContents) -> String {
+    let [old, new] = [before, after].map(|side| side.as_ref().map_or("", |it| &it.content));
+    unified_diff(old, new)
+}
+
+/// Masks the lines of a diff that are no keys: comments, or all lines of a text.
+fn mask_lines(hunks: &str, is_encrypted: bool, is_text: fn(&str) -> bool) -> String {
+    let mask = |line: &str| match line.split_at_checked(1) {
+        Some((sign @ (" " | "+" | "-"), text)) if is_text(text) => {
+            format!("{sign}{}\n", report::masked_line(text, is_encrypted))
+        }
+        _ => format!("{line}\n"),
+    };
+    hunks.split_terminator('\n').map(mask).collect()
+}
+
+fn parse<'a>(data_id: &str, version: Option<&'a ItemVersion>) -> Result<Config<'a>, Error> {
+    let Some(version) = version else { return Config::parse(Format::Yaml, "") };
+    if !version.encrypted_data_key.is_empty() && !data_id.starts_with("cipher-aes-") {
+        return Err(Error::ClientEncrypted);
+    }
+    Config::parse(Format::detect(data_id, &version.r#type).ok_or(Error::Format)?, &version.content)
 }

@@ -93,7 +93,6 @@ fn no_output_has_a_secret_unless_it_is_requested() {
         (1, "config compare -n test --to prod --values"),
         (0, "config replace hunter2 hunter5 -n prod"),
         (0, "config promote a-test.yml db.password -n test --to prod --propose"),
-        (0, "change show 1 -n prod --keys"),
         (0, "config set cipher-aes-b.yml -n prod db.user=hunter6"),
         (0, "change list -n prod --all"),
         (2, "config set a-prod.yml -n prod hunter7"),
@@ -107,6 +106,8 @@ fn no_output_has_a_secret_unless_it_is_requested() {
     }
 
     assert_contains(&cli.ok("change show 1 -n prod"), "****** -> ****** (the secret differs)");
+    assert!(!cli.ok("change show 1 -n prod").contains("hunter"));
+    assert_contains(&cli.ok("change show 1 -n prod --show-secrets"), "+    password: hunter1");
     assert_contains(&cli.ok("config search db.pass --show-secrets"), "hunter2");
     assert_eq!(cli.get_config("cipher-aes-b.yml -n prod"), "db.name: hunter3\ndb.user: hunter6\n");
 }

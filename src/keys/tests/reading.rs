@@ -78,6 +78,7 @@ fn secrets_are_masked() {
         let config = Config::parse(Yaml, text).unwrap();
         let entry = report::entry(config.keys().last().unwrap(), Masking::default());
         assert_eq!(entry.value.text, shown.replace('%', "******"), "{text}");
+        assert!(!report::masked_text(&config, false).contains("S3"), "{text}");
     }
 }
 

@@ -16,9 +16,9 @@ pub enum ChangeCommand {
     Show {
         /// ID of the change
         id: u64,
-        /// Omit the diff of the texts, in which secrets are not masked
+        /// Print secrets instead of masks. The diff in --json is never masked
         #[arg(long)]
-        keys: bool,
+        show_secrets: bool,
     },
     /// Approve the version of a change that has this digest
     #[command(mut_arg("digest", |digest| digest.required(true)))]
