@@ -138,6 +138,7 @@ export function EventText({ event, namespace, isFlapping }: EventTextProps) {
   const { kind, namespaceId, time, user, source, addresses, subscribers, configs } = event;
   const isAboutInstances = kind.startsWith("instance-") || kind === "deployment";
   const config = kind.startsWith("config-") && configs.length === 1 && configs[0];
+  const granted = kind === "operator-action" && /resource=([^:*\s]+):/.exec(event.detail)?.[1];
 
   const headline = [
     ...subjectsOf(event),
@@ -158,6 +159,7 @@ export function EventText({ event, namespace, isFlapping }: EventTextProps) {
   ];
   const details = [
     namespaceId && namespaceId !== namespace && me.namespaceName(namespaceId),
+    granted && granted !== namespaceId && me.namespaceName(granted),
     addresses.length > 0 && kind !== "deployment" && (
       <Some
         items={addresses.map((address) => (
