@@ -2,6 +2,7 @@
 
 use crate::problems::Permission;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -21,6 +22,8 @@ pub struct UserSession {
     pub function_mode: Option<String>,
     pub ai_enabled: bool,
     pub namespaces: Vec<NamespaceAccess>,
+    /// For a user on call, the names of the other namespaces, by ID.
+    pub other_namespaces: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize)]

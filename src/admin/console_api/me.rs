@@ -14,6 +14,7 @@ use nacre_messages::session::{NamespaceAccess, NamespaceGrants, UserSession};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
 use nacre_shards::message::result::{CallError, ErrorKind};
+use std::collections::BTreeMap;
 
 /// Describes the caller's permissions. An administrator may name another user in `username`.
 pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSession>, CallError> {
@@ -42,7 +43,9 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSess
         None => caller.map(|caller| identities.permissions_of(caller)),
     };
     let all = lookups::load_namespaces(control(api)).await?;
+    let is_on_call = granted.as_ref().is_none_or(UserPermissions::is_on_call);
     let mut namespaces = Vec::new();
+    let mut other_namespaces = BTreeMap::new();
     let is_visible = |id: &str| other.is_some() || input.namespace_access.may_read_in(id);
     for (id, namespace, _) in all.iter().filter(|(id, ..)| is_visible(id)) {
         if let Some(grants) = namespace_grants(granted.as_ref(), id) {
@@ -52,6 +55,8 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSess
                 protected: !api.tables.changes().policies(id).is_empty(),
                 grants,
             });
+        } else if is_on_call {
+            other_namespaces.insert(id.to_string(), namespace.name.to_string());
         }
     }
     let known_passwords = match caller.is_some_and(|caller| identities.is_administrator(caller)) {
@@ -67,13 +72,14 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSess
         username: user.map(str::to_owned),
         known_passwords,
         administrator: is_administrator,
-        on_call: granted.as_ref().is_none_or(UserPermissions::is_on_call),
+        on_call: is_on_call,
         observe_mode: api.authenticator.policy().observations.is_some(),
         unenforced,
         logins_on: api.authenticator.is_enabled_for(Scope::Console),
         function_mode: api.function_mode().name().map(str::to_owned),
         ai_enabled: api.has_ai_routes(),
         namespaces,
+        other_namespaces,
     }))
 }
 

@@ -3194,6 +3194,12 @@ export interface UserSession {
    */
   onCall: boolean;
   /**
+   * For a user on call, the names of the other namespaces, by ID.
+   */
+  otherNamespaces: {
+    [k: string]: string;
+  };
+  /**
    * For an administrator, the namespaces that the observe mode does not enforce yet.
    */
   unenforced: string[];

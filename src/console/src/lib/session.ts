@@ -31,7 +31,11 @@ function covers(resource: string, { namespace, group, name }: ResourceKey, kind:
 }
 
 function mayCoverKind(resource: string, kind: ResourceKind) {
-  const prefix = partsOf(resource)[1]?.split(/[*/]/)[0] ?? "";
+  const [groups = "*", names = "*"] = partsOf(resource);
+  const isUngrouped = kind === "ai" || kind === "locks";
+  if (isUngrouped && !matchesPattern(groups, "DEFAULT_GROUP")) return false;
+
+  const prefix = names.split(/[*/]/)[0] ?? "";
   return RESOURCE_KINDS[kind].startsWith(prefix);
 }
 
@@ -44,6 +48,8 @@ interface ListedNamespace {
 function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
   const mirrorOf = (id: string) => mirrors.find(({ namespace }) => namespace === id)?.mirrorOf;
   const find = (id: string) => me.namespaces.find(({ namespace }) => namespace === id);
+  const otherNames = new Map(Object.entries({ ...me.otherNamespaces }));
+  const namespaceName = (id: string) => find(id)?.name || otherNames.get(id) || id;
   // Other users cannot tell a missing namespace from one that they may not read.
   const isMissing = (id: string) => me.administrator && !find(id);
   const isEnabled = (kind: Module) =>
@@ -79,11 +85,13 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
       readsAll(namespace, kind) || readableParts(namespace, kind).length > 0,
     isEnabled,
     mirrorOf,
-    namespaceName: (id: string) => find(id)?.name || id,
+    namespaceName,
+    /** For a user on call, these include the unreadable namespaces. */
+    namespaceIds: [...me.namespaces.map(({ namespace }) => namespace), ...otherNames.keys()],
     /** The name with the ID, which is what clients must use. */
     namespaceTitle(id: string): string {
       if (isMissing(id)) return common.missingNamespace(id);
-      const name = find(id)?.name || id;
+      const name = namespaceName(id);
       return name === id ? id : common.namespaceWithId(name, id);
     },
     isMissingNamespace: isMissing,

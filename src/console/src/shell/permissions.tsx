@@ -24,7 +24,7 @@ export function sectionDenial(section: Section | undefined, namespace: string, m
 function scopeText(section: Section, namespace: string, me: Me): string | null {
   const { url, module } = SECTIONS[section];
   if (section === "clients" || section === "problems") return me.onCall ? null : t.visibleClients;
-  if (section === "drains") return t.visibleServices;
+  if (["drains", "keys", "timeline"].includes(section)) return t.visibleNames;
   // These pages have a notice of their own, or no list in a namespace.
   if (["configs", "compare", "policies"].includes(section)) return null;
   if (section !== "overview" && (url || !module)) return null;

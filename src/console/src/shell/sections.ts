@@ -99,5 +99,6 @@ export const isListed = (section: Section, me: Me) =>
   isEnabled(section, me) &&
   (me.administrator || !SECTIONS[section].adminOnly) &&
   (me.onCall || !SECTIONS[section].onCallOnly) &&
+  (section !== "ai" || me.namespaces.some(({ namespace }) => me.canReadIn(namespace, "ai"))) &&
   (section !== "locks" || me.canReadIn("public", "locks")) &&
   (section !== "enforcement" || me.observeMode === true);

@@ -59,7 +59,7 @@ export const t = defineTexts(
     notices: "Notices",
     visibleClients:
       "You see only the clients that use services or configurations that you may read.",
-    visibleServices: "You see only the services that you may read.",
+    visibleNames: "You see only the services and configurations that you may read.",
     visibleParts: (resources: string) => `You see only what you may read: ${resources}`,
     nothingVisible: (name: string, resource: string) =>
       `You may not read the services and configurations of ${name}. Missing permission: read on ${resource}`,
@@ -160,7 +160,7 @@ export const t = defineTexts(
     viewingAs: (name) => `正在以 ${name} 的视角查看。请求仍使用您自己的权限。`,
     notices: "提示",
     visibleClients: "仅显示使用了你有权读取的服务或配置的客户端。",
-    visibleServices: "仅显示你有权读取的服务。",
+    visibleNames: "仅显示你有权读取的服务和配置。",
     visibleParts: (resources) => `仅显示你有权读取的内容：${resources}`,
     nothingVisible: (name, resource) =>
       `你无权读取 ${name} 的服务和配置。缺少权限：${resource} 的读权限`,

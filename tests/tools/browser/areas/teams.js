@@ -120,6 +120,7 @@ module.exports = {
       await tab.logIn("sre");
       const texts = await visitAll(tab);
       assert.match(texts, /shop-app/);
+      assert.match(texts, /Production/);
       assert.doesNotMatch(texts, /shop\.yml|Add rule|Add site/);
       await click("Cluster", "link");
       await open("#/people");

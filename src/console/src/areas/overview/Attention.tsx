@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
 import CircleCheck from "~icons/circle-check";
+import { readDenial } from "@/lib/errors";
 import { formatNumber } from "@/lib/format";
 import { listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Badge, Button, Card, Empty, Name, Table } from "@/ui";
+import { Alert, Badge, Button, Card, Empty, ErrorState, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
 import { DownBadge } from "../timeline/outages/DownBadge";
 import { outageUrl } from "../timeline/outages/store";
@@ -74,6 +75,10 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
+  const denial =
+    me.isEnabled("services") &&
+    !me.canReadIn(namespace, "services") &&
+    readDenial(`${namespace}:*:naming/*`);
   const allWell = total + silent.length === 0 && isHealthy && (
     <Empty icon={CircleCheck} tone="success" title={hasProblems ? t.servicesHealthy : t.allHealthy}>
       {t.allHealthyHint}
@@ -100,7 +105,7 @@ export function Attention({
         rows={[...outages.slice(0, outagesShown), ...others.slice(0, SHOWN)]}
         rowKey={(row) => serviceUrl(row.service)}
         rowClass={(row) => row.outage && "outage-row"}
-        empty={<>{allWell}</>}
+        empty={denial ? <ErrorState error={denial} /> : <>{allWell}</>}
         columns={[
           { header: t.service, kind: "name", cell: (row) => <Service {...row} /> },
           {

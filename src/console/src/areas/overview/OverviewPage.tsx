@@ -104,7 +104,7 @@ function Findings({ query }: { query: Query<ClusterHealth> }) {
 
 export function OverviewPage({ namespace }: PageProps) {
   const me = useMe();
-  const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.administrator], {
+  const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.onCall], {
     live: true,
   });
   // Of all namespaces: a client that uses the wrong one is not in the selected one.

@@ -42,7 +42,7 @@ export async function loadOverview(namespaceId: string, me: Me, signal: AbortSig
       groupName: "",
     }),
     get<Change[]>(hasConfigs, "cs/history/recent", { pageSize: CHANGES }),
-    me.administrator ? loadNodes(signal).catch(orIfForbidden(null)) : null,
+    me.onCall ? loadNodes(signal).catch(orIfForbidden(null)) : null,
   ]);
   return {
     services: services?.totalCount ?? null,

@@ -69,7 +69,7 @@ function Result({ verdict, problems, codedProblems, services, unusedCount }: Fai
 export function FailoverCard({ mirrors }: { mirrors: Mirror[] }) {
   const me = useMe();
   const [selected, setSelected] = useState<string>();
-  const ids = me.namespaces.map(({ namespace }) => namespace).filter((id) => !me.mirrorOf(id));
+  const ids = me.namespaceIds.filter((id) => !mirrors.some((it) => it.namespaceId === id));
   const using = mirrors.flatMap(({ links, consumers }) => [
     ...links.map(namespaceOfLink),
     ...consumers,
