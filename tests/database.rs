@@ -42,6 +42,7 @@ mod relay;
 mod rows;
 mod stalls;
 mod starts;
+mod timeline;
 mod times;
 
 use access::*;
@@ -58,6 +59,7 @@ use older::*;
 use rows::*;
 use stalls::*;
 use starts::*;
+use timeline::*;
 
 for_each_engine! {
     publish_writes_the_same_rows_as_nacos
@@ -66,6 +68,7 @@ for_each_engine! {
     node_with_an_approval_policy_does_not_start
     external_changes_arrive_within_a_second
     nodes_see_each_others_writes
+    timeline_shows_the_writes_of_all_servers
     ai_writes_succeed_on_a_node_with_stale_state
     gray_releases_sync_both_ways
     empty_and_public_tenant_are_one_namespace
