@@ -99,7 +99,13 @@ function Lines({ diff: { before: target, after: source } }: { diff: KeyDiff }) {
     (signal) => Promise.all([contentOf(target, signal), contentOf(source, signal)]),
     [],
   );
-  const canCopy = source.exists && !source.linkedFrom && me.canWrite(configOf(target), "configs");
+  // Clients choose the parser by the target's name, and only `cipher-` names are encrypted.
+  const isEncrypted = ({ dataId }: KeyFile) => dataId.startsWith("cipher-");
+  const isSameKind =
+    (!target.exists || source.format === target.format) &&
+    isEncrypted(source) === isEncrypted(target);
+  const canCopy =
+    isSameKind && source.exists && !source.linkedFrom && me.canWrite(configOf(target), "configs");
   const copy = () =>
     confirmCopy(configOf(source), configOf(target), me.namespaceName(target.namespaceId));
   return (
