@@ -260,6 +260,33 @@ async function copyFiles(tab) {
   assert.equal(await tab.content("db.yml"), TEST);
 }
 
+/** Production has no configuration of its own, and receives its password through a link. */
+async function linkedTarget(tab) {
+  const { server, open, see, click, submit, publish } = tab;
+  const scope = { kind: "config", groupName, pattern: "db.yml" };
+  const share = (kind, namespaceId, fields) =>
+    server.sendJson(
+      "PUT",
+      `v3/console/core/sharing/${kind}`,
+      { namespaceId, name: "db" },
+      { ...scope, ...fields },
+    );
+  await publish("public", "db.yml", PROD);
+  await publish("test", "db.yml", TEST);
+  await share("export", "public", { consumers: ["prod"] });
+  await share("link", "prod", { sources: [{ namespaceId: "public" }] });
+
+  await open("#/ns/test/compare/prod?view=files");
+  await click("Copy to prod: db.yml");
+  await tab.acknowledge("Overwrite these secrets");
+  await click("Promote only new keys", "link");
+  await see("Promoting overrides it with a copy.");
+  await click("Promote 2 keys");
+  await see("2 keys added, 0 changed");
+  await submit("Publish");
+  assert.equal(await tab.content("db.yml"), PROD + NEW_KEYS);
+}
+
 async function editTable(tab) {
   const { page, open, see, click, fill, submit, publish, content, checkPage } = tab;
   const withCrlf = (text) => text.replaceAll("\n", "\r\n");
@@ -400,6 +427,7 @@ module.exports = {
   "choosing keys": journey(chooseKeys),
   "several configurations": journey(promoteMany),
   "whole files": journey(copyFiles),
+  "linked target": journey(linkedTarget),
   table: journey(editTable),
   "search and replacement": journey(searchAndReplace),
   "large results": journey(largeResults),

@@ -11,7 +11,7 @@ import { GraysStay, editOf, proposeEdits } from "../changes/ProposeDialog";
 import { useNeedsApproval } from "../changes/policies";
 import { EndsRollout } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
-import { CopyGuard, changedSecrets } from "../keys/review/CopyGuard";
+import { CopyGuard, changedSecrets, linkedContent } from "../keys/review/CopyGuard";
 import { KeyReview, summarizeKeys } from "../keys/review/KeyReview";
 import { WriteImpact } from "../sharing/parts";
 import { type Choices, resolve } from "./Conflicts";
@@ -79,15 +79,16 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       const pieces = promotes ? await mergeRelease(target, promotes, current, signal) : null;
       const content = pieces ? resolve(pieces, choicesFor(current)) : version.content;
       const type = formatToCheck(version.type, version.dataKey);
+      const replaced = current ?? (props.promoteUrl ? await linkedContent(target) : null);
       const reviewed =
         content === null
           ? null
           : {
               content,
-              keys: await summarizeKeys(target.name, current, { ...version, content }, signal),
+              keys: await summarizeKeys(target.name, replaced, { ...version, content }, signal),
               ...(await review(target, { content, type, before: current?.content ?? "" }, signal)),
             };
-      return { current, delivery, version, pieces, reviewed };
+      return { current, replaced, delivery, version, pieces, reviewed };
     },
     [chosen],
   );
@@ -147,7 +148,7 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       <WriteImpact config={target} />
       <CommentField value={comment} onChange={setComment} />
       <Async query={query}>
-        {({ current, delivery, version, pieces, reviewed }) => (
+        {({ current, replaced, delivery, version, pieces, reviewed }) => (
           <>
             {needsApproval ? (
               <Alert>{changeTexts.policyApplies}</Alert>
@@ -175,9 +176,9 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
                 {t.problem(reviewed.problems[0])}
               </Alert>
             )}
-            {props.promoteUrl && current && reviewed && (
+            {props.promoteUrl && replaced && reviewed && (
               <CopyGuard
-                key={current.md5}
+                key={current?.md5}
                 namespace={target.namespace}
                 secrets={changedSecrets(target.name, reviewed.keys)}
                 promoteUrl={props.promoteUrl}

@@ -72,13 +72,13 @@ export const deleteRule = (type: "export" | "link", rule: Rule, force = false) =
   api.delete(`${PATH}/${type}`, { ...keyOf(rule), force });
 
 /** `null` from a node of an earlier release, which lacks these routes. */
-const read = <T>(path: string, query: Values, signal: AbortSignal) =>
+const read = <T>(path: string, query: Values, signal?: AbortSignal) =>
   api.get<T>(path, query, { signal }).catch(nullIfNotFound);
 
 export const listLinked = (kind: Kind, query: Values, signal: AbortSignal) =>
   read<LinkedNames>(`${KIND_PATHS[kind]}/linked`, query, signal);
 
-export const getConfigSources = (key: ResourceKey, signal: AbortSignal) =>
+export const getConfigSources = (key: ResourceKey, signal?: AbortSignal) =>
   read<ConfigSources>(`${KIND_PATHS.config}/sources`, paramsOf(key), signal);
 
 export const getServiceSources = (key: ResourceKey, signal: AbortSignal) =>

@@ -1,10 +1,13 @@
 // What every copy between environments shows before it overwrites the target's own values.
 
+import type { ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert } from "@/ui";
 import type { Edit } from "../../changes/api";
+import { keyOfRow } from "../../configs/api";
+import { getConfigSources } from "../../sharing/api";
 import { compareUrl, labelOfKey } from "../api";
-import { type KeySummary, changesSecret, summarizeKeys } from "./KeyReview";
+import { type Content, type KeySummary, changesSecret, summarizeKeys } from "./KeyReview";
 import { t } from "./texts";
 
 /** The secrets that a copy changes: their keys, or the data ID if the content has no keys. */
@@ -15,6 +18,12 @@ export function changedSecrets(dataId: string, summary: KeySummary | undefined):
   const changes = summary.diff instanceof Error ? [] : (summary.diff?.changes ?? []);
   const keys = changes.filter(changesSecret).map(labelOfKey);
   return [keys.length > 0 ? `${dataId}: ${keys.join(", ")}` : dataId];
+}
+
+/** What clients receive through a link. A new configuration of that name replaces it for them. */
+export async function linkedContent(key: ResourceKey): Promise<Content | null> {
+  const sources = await getConfigSources(key);
+  return sources?.content ? { content: sources.content, type: sources.type ?? undefined } : null;
 }
 
 interface Props {
@@ -63,15 +72,16 @@ export function CopyGuard({ promoteUrl, ...props }: Props & { promoteUrl?: strin
 
 /** The guard of a proposal that copies whole configurations; nothing if it only creates some. */
 export async function guardCopies(source: string, target: string, edits: Edit[]) {
-  const overwrites = edits.filter(
-    ({ before, after }) => before && before.content !== after?.content,
-  );
+  const overwrites = [];
+  for (const edit of edits) {
+    const before = edit.before ?? (await linkedContent(keyOfRow(target, edit)));
+    if (!before || before.content === edit.after?.content) continue;
+    overwrites.push(
+      changedSecrets(edit.dataId, await summarizeKeys(edit.dataId, before, edit.after)),
+    );
+  }
   if (overwrites.length === 0) return null;
 
-  const secrets = [];
-  for (const { dataId, before, after } of overwrites)
-    secrets.push(...changedSecrets(dataId, await summarizeKeys(dataId, before, after)));
-
   const promoteUrl = source === target ? undefined : compareUrl(source, target);
-  return <CopyGuard namespace={target} secrets={secrets} promoteUrl={promoteUrl} />;
+  return <CopyGuard namespace={target} secrets={overwrites.flat()} promoteUrl={promoteUrl} />;
 }
