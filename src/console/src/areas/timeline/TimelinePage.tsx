@@ -1,3 +1,4 @@
+import { useLayoutEffect } from "preact/hooks";
 import { type PageProps, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { useStore } from "@/lib/store";
@@ -66,6 +67,13 @@ export function TimelinePage({ query }: PageProps) {
   const range = useRange(query);
   const filter = filterOf(query);
   const oldestFirst = query.has("oldestFirst");
+
+  // A link in a row changes only the query, and the new filters must be in view.
+  const search = query.toString();
+  useLayoutEffect(() => {
+    if (!document.activeElement?.closest(".toolbar")) scrollTo(0, 0);
+  }, [search]);
+
   if (!useStore(timelineEnabled)) {
     return (
       <Page title={t.title}>
@@ -78,7 +86,7 @@ export function TimelinePage({ query }: PageProps) {
     <Button onClick={clearFilters}>{common.clearFilters}</Button>
   );
   return (
-    <Page title={t.title} subtitle={t.subtitle} actions={clear}>
+    <Page title={t.title} actions={clear}>
       <Card flush>
         <RangePicker range={range} />
         <EventChart filter={filter} range={range} />

@@ -3,8 +3,6 @@ import { defineTexts, plural } from "@/lib/i18n";
 export const t = defineTexts(
   {
     title: "Timeline",
-    subtitle:
-      "What happened to the services and configurations that you may read, and to the nodes.",
     disabled: "The timeline is turned off",
     disabledHint: "An administrator can turn it on with nacre.timeline.enabled.",
     missingNodes: (nodes: string) =>
@@ -103,7 +101,6 @@ export const t = defineTexts(
   },
   {
     title: "时间线",
-    subtitle: "您有权查看的服务和配置，以及各节点上发生过的事件。",
     disabled: "时间线未开启",
     disabledHint: "管理员可以通过 nacre.timeline.enabled 开启。",
     missingNodes: (nodes) => `缺少节点 ${nodes} 记录的事件：节点无响应，或未开启时间线。`,

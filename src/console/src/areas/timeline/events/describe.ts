@@ -75,7 +75,7 @@ function optionalFacts(event: TimelineEvent): (string | false)[] {
     case "service-down":
       return [!!total && t.availableBefore(total), count !== null && t.subscribers(count)];
     case "service-recovered":
-      return [t.after(duration), !!total && t.availableAgain(total)];
+      return [t.after(duration)];
     case "service-retired":
       return [t.retired(duration)];
     case "config-published":
