@@ -23,10 +23,21 @@ pub struct Masking {
 }
 
 impl Masking {
+    /// Returns the masked text, and the secrets that it hides.
+    fn mask(self, key: &Key) -> (String, Vec<String>) {
+        let mut hidden = Vec::new();
+        let is_secret = self.is_encrypted || key.is_named_secret;
+        let masked = secrets::mask(&key.name, &key.value, is_secret, &mut hidden);
+        (masked.display(), hidden)
+    }
+
+    fn secrets_differ(self, old: &Key, new: &Key) -> bool {
+        self.mask(old).1 != self.mask(new).1
+    }
+
     fn value(self, key: &Key) -> KeyValue {
         let text = key.value.display();
-        let masked = secrets::mask(&key.name, &key.value, self.is_encrypted || key.is_named_secret);
-        let masked = Some(masked.display()).filter(|masked| *masked != text);
+        let masked = Some(self.mask(key).0).filter(|masked| *masked != text);
         let kind = match key.value.kind() {
             Kind::String => "string",
             Kind::Number => "number",
@@ -58,6 +69,7 @@ pub fn changes(before: &Config<'_>, after: &Config<'_>, masking: Masking) -> Vec
         key: key.name.clone(),
         before: old.map(|it| masking.value(it)),
         after: new.map(|it| masking.value(it)),
+        secret_changed: old.zip(new).is_some_and(|(old, new)| masking.secrets_differ(old, new)),
     };
 
     let mut added = Vec::new();
@@ -94,6 +106,7 @@ pub fn differences(target: &Config<'_>, source: &Config<'_>, masking: Masking) -
         let mut names = profile_names(&key.profile).chain([""]);
         let inherited = names.find_map(|name| by_profile.get(&(name, &key.canonical)));
         change.before = inherited.map(|it| masking.value(it));
+        change.secret_changed = inherited.is_some_and(|it| masking.secrets_differ(it, key));
         inherited.is_none_or(|it| !it.value.equals(&key.value, false))
     });
     all.sort_by_key(|change| (change.before.is_some(), change.after.is_some()));
@@ -131,7 +144,8 @@ pub fn masked_text(config: &Config<'_>, is_encrypted: bool) -> String {
             // Only the whole list shows whether an item's `name` marks its `value` as secret.
             let is_item_value = definition.name != key.name && definition.name.ends_with(".value");
             let is_secret = is_encrypted || key.is_named_secret || is_item_value;
-            let masked = secrets::mask(&definition.name, &value, is_secret).display();
+            let masked =
+                secrets::mask(&definition.name, &value, is_secret, &mut Vec::new()).display();
             if masked != value.display() {
                 masks.insert(node, (tree[node].span.clone(), masked));
             }
@@ -144,7 +158,7 @@ pub fn masked_text(config: &Config<'_>, is_encrypted: bool) -> String {
 pub fn masked_line(line: &str, is_encrypted: bool) -> String {
     match is_encrypted {
         true => secrets::MASK.to_owned(),
-        false => secrets::mask_inside(line).unwrap_or_else(|| line.to_owned()),
+        false => secrets::mask_inside(line, &mut Vec::new()).unwrap_or_else(|| line.to_owned()),
     }
 }
 

@@ -108,15 +108,18 @@ pub fn aliased_secrets(tree: &Tree<'_>) -> HashSet<String> {
     secrets
 }
 
-/// Returns the value of the key `path` with its secrets masked.
-pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
+/// Returns the value of the key `path` with its secrets masked, and adds those to `hidden`.
+pub fn mask(path: &str, value: &Value, is_secret: bool, hidden: &mut Vec<String>) -> Value {
     match value {
         Value::Scalar(scalar) if is_harmless(&scalar.text) => value.clone(),
         Value::Scalar(Scalar { text, .. }) => {
             let is_key = path.rsplit('.').next() == Some("key") && looks_generated(text);
             let masked = match is_secret || is_key || is_secret_path(path) {
-                true => Some(MASK.to_owned()),
-                false => mask_inside(text),
+                true => {
+                    hidden.push(text.clone());
+                    Some(MASK.to_owned())
+                }
+                false => mask_inside(text, hidden),
             };
             masked.map_or_else(
                 || value.clone(),
@@ -124,7 +127,7 @@ pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
             )
         }
         Value::List(items) => {
-            Value::List(items.iter().map(|it| mask(path, it, is_secret)).collect())
+            Value::List(items.iter().map(|it| mask(path, it, is_secret, hidden)).collect())
         }
         Value::Map(members) => {
             // As in Kubernetes: `name: DB_PASSWORD`, and `value: …`.
@@ -132,7 +135,7 @@ pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
             let names_secret = scalars.any(|it| is_secret_name(&it.text));
             let member = |(name, value): &(String, Value)| {
                 let is_secret = is_secret || names_secret && name == "value";
-                (name.clone(), mask(&name::join(&[path, name]), value, is_secret))
+                (name.clone(), mask(&name::join(&[path, name]), value, is_secret, hidden))
             };
             Value::Map(members.iter().map(member).collect())
         }
@@ -140,8 +143,10 @@ pub fn mask(path: &str, value: &Value, is_secret: bool) -> Value {
 }
 
 /// Masks the secrets that are recognized by their form; `None` if there are none.
-pub fn mask_inside(text: &str) -> Option<String> {
-    if text.contains("PRIVATE KEY-----") {
+pub fn mask_inside(text: &str, hidden: &mut Vec<String>) -> Option<String> {
+    // A gateway's filter separates a header from its value with a comma.
+    if text.contains("PRIVATE KEY-----") || text.contains("Authorization,") {
+        hidden.push(text.to_owned());
         return Some(MASK.to_owned());
     }
 
@@ -166,6 +171,7 @@ pub fn mask_inside(text: &str) -> Option<String> {
         ranges.push(range);
     }
 
+    hidden.extend(ranges.iter().map(|range| text[range.clone()].to_owned()));
     let splices = Vec::from_iter(ranges.into_iter().map(|range| (range, MASK.to_owned())));
     (!splices.is_empty()).then(|| text::apply(text, splices))
 }

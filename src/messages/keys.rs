@@ -105,6 +105,9 @@ pub struct KeyChange {
     pub key: String,
     pub before: Option<KeyValue>,
     pub after: Option<KeyValue>,
+    /// Whether the masked parts of the two values differ.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub secret_changed: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

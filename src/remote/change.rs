@@ -145,13 +145,16 @@ fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Err
     let mut summary = String::new();
     let mut diffs = String::new();
     for (index, (item, contents)) in change.items.iter().zip(&contents).enumerate() {
+        let exact = key_text::unmasked_hunks(contents);
         let review = key_text::Review::new(&item.data_id, contents, show_secrets);
         summary += &format!("{}/{}\n{}", item.group_name, item.data_id, review.summary());
         diffs += &item_diff(item, contents, &review.hunks);
+        if review.hunks != exact {
+            diffs += "# masks may hide differences; see --show-secrets\n";
+        }
 
         // Programs rely on the exact diff.
-        json["items"][index]["diff"] =
-            item_diff(item, contents, &key_text::unmasked_hunks(contents)).into();
+        json["items"][index]["diff"] = item_diff(item, contents, &exact).into();
         json["items"][index]["keys"] = to_json(&review.keys.ok());
     }
 

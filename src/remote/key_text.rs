@@ -27,7 +27,7 @@ pub fn change_line(change: &KeyChange) -> String {
     let line = match (&change.before, &change.after) {
         (Some(old), Some(new)) => {
             let remark = match old.text == new.text {
-                true if old.masked.is_some() => " (the secret differs)",
+                _ if change.secret_changed => " (the secret differs)",
                 true => " (the type differs)",
                 false => "",
             };

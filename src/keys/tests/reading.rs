@@ -113,3 +113,12 @@ fn a_cloned_leftover_does_not_hide_the_config_of_production() {
         assert_eq!(Vec::from_iter(pairs.iter().map(|it| &it.target)), ["a-prod.yaml"]);
     }
 }
+
+#[test]
+fn a_changed_secret_is_marked_beside_a_visible_change() {
+    let before = Config::parse(Yaml, "{a: 'x://u:p@h1', b: 'x://u:p@h1'}").unwrap();
+    let after = Config::parse(Yaml, "{a: 'x://u:q@h2', b: 'x://u:p@h2'}").unwrap();
+
+    let changes = report::changes(&before, &after, Masking::default());
+    assert_eq!(Vec::from_iter(changes.iter().map(|it| it.secret_changed)), [true, false]);
+}

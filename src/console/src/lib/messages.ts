@@ -1742,6 +1742,10 @@ export interface KeyChange {
   before: KeyValue | null;
   key: string;
   profile: string;
+  /**
+   * Whether the masked parts of the two values differ.
+   */
+  secretChanged?: boolean;
 }
 export interface KeyValue {
   kind: "string" | "number" | "boolean" | "null" | "list";
