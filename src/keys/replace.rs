@@ -62,7 +62,8 @@ impl Replacement {
         text.match_indices(&*self.find).map(|(at, _)| at).filter(move |at| {
             let is_inside_word = starts_word && continues(text[..*at].bytes().rev())
                 || ends_word && continues(text[at + self.find.len()..].bytes());
-            !is_inside_word && !self.find.is_empty()
+            let is_driver = text[..*at].ends_with("jdbc:") && self.find.bytes().all(is_word);
+            !is_inside_word && !is_driver && !self.find.is_empty()
         })
     }
 
@@ -79,7 +80,17 @@ impl Replacement {
         let Self { scope, .. } = self;
         let is_in_scope =
             scope.is_empty() || key.canonical == *scope || name::is_below(&key.canonical, scope);
-        is_in_scope && !key.selects_profile()
+        is_in_scope && !key.selects_profile() && !self.is_other_password(key)
+    }
+
+    /// A password matches only as a whole, because `mysql@2024` does not name the host `mysql`.
+    fn is_other_password(&self, key: &Key) -> bool {
+        let is_password =
+            ["password", "passwd", "pwd", "secret"].iter().any(|it| key.canonical.ends_with(it));
+        let is_other = |Scalar { text, .. }: &Scalar| {
+            *text != self.find && !text.contains("${") && !text.contains("://")
+        };
+        is_password && key.value.as_scalar().is_some_and(is_other)
     }
 
     /// Returns the new text, or `None` if nothing changes.

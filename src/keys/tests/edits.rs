@@ -155,3 +155,13 @@ fn a_replacement_changes_only_whole_words_in_values() {
     assert_eq!(replace(Yaml, "a: 10.0.0.12", ""), Ok(None));
     assert_eq!(replace(Yaml, "a: &x %\nb: *x\n", "a"), Err(Error::OtherKey("b".into())));
 }
+
+#[test]
+fn a_host_name_matches_neither_a_driver_nor_a_part_of_a_password() {
+    let text = "url=jdbc:mysql://%/a\npassword=mysql@2024\n";
+    let old = text.replace('%', "mysql");
+
+    let replacement = Replacement::new("mysql", "db", "").unwrap();
+    let new = replacement.apply(&Config::parse(Properties, &old).unwrap());
+    assert_eq!(new, Ok(Some(text.replace('%', "db"))));
+}
