@@ -108,8 +108,13 @@ impl Config<'_> {
     fn require(&self, profile: &str, name: &str) -> Result<&Key, Error> {
         self.find(profile, name).ok_or_else(|| {
             let canonical = name::canonical(name);
-            let list = self.related(profile, &canonical).find(|it| contains_item(it, &canonical));
-            list.map_or(Error::NoKey, |list| Error::InsideList(list.name.clone()))
+            let reason = |other: &Key| match name::is_below(&other.canonical, &canonical) {
+                true => Some(Error::IsSection(other.name.clone())),
+                false => {
+                    contains_item(other, &canonical).then(|| Error::InsideList(other.name.clone()))
+                }
+            };
+            self.related(profile, &canonical).find_map(reason).unwrap_or(Error::NoKey)
         })
     }
 

@@ -31,6 +31,8 @@ pub enum Error {
     OtherKey(String),
     #[error("a key cannot be both a value and a section, and {0} exists")]
     Section(String),
+    #[error("this is a section; name its keys, such as {0}")]
+    IsSection(String),
     #[error("a list is one value; edit {0} as a whole")]
     InsideList(String),
     #[error("the value is a list; give the new one as JSON")]
@@ -72,7 +74,7 @@ impl Error {
             Self::ProfileKey => "profile-key",
             Self::Alias => "alias",
             Self::OtherKey(_) => "other-key",
-            Self::Section(_) => "section",
+            Self::Section(_) | Self::IsSection(_) => "section",
             Self::InsideList(_) => "inside-list",
             Self::IsList => "is-list",
             Self::Ambiguous(_) => "ambiguous",

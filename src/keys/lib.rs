@@ -29,6 +29,7 @@ mod write;
 pub use config::Config;
 pub use error::Error;
 pub use flatten::Key;
+pub use name::is_same as is_same_name;
 pub use replace::Replacement;
 pub use search::Query;
 pub use tree::{Format, TEXT_BYTES_MAX};

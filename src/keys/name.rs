@@ -64,6 +64,7 @@ pub fn canonical(name: &str) -> String {
     String::from_utf8(canonical_bytes(name).collect()).expect("only ASCII was changed")
 }
 
+/// Whether two names are spellings of one key.
 pub fn is_same(left: &str, right: &str) -> bool {
     canonical_bytes(left).eq(canonical_bytes(right))
 }
@@ -81,6 +82,7 @@ pub fn is_valid(name: &str) -> bool {
     };
     (1..=1024).contains(&name.len())
         && !name.starts_with('.')
+        && !name.contains(": ")
         && !name.contains(char::is_control)
         && segments(name).all(is_valid_segment)
 }

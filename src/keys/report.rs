@@ -164,11 +164,11 @@ pub fn masked_line(line: &str, is_encrypted: bool) -> String {
 
 /// Describes an error of a whole config, or of the edit of `key`.
 pub fn problem(error: &Error, key: Option<&str>) -> KeyProblem {
-    use Error::{Ambiguous, DuplicateKey, InsideList, OtherKey, Section, Syntax};
+    use Error::{Ambiguous, DuplicateKey, InsideList, IsSection, OtherKey, Section, Syntax};
 
     let (line, other_key) = match error {
         Syntax(line) | DuplicateKey(line) => (Some(*line), None),
-        OtherKey(key) | Section(key) | InsideList(key) | Ambiguous(key) => {
+        OtherKey(key) | Section(key) | IsSection(key) | InsideList(key) | Ambiguous(key) => {
             (None, Some(key.clone()))
         }
         _ => (None, None),

@@ -177,6 +177,7 @@ fn a_missing_target_is_created_only_on_request() {
     cli.fails(2, "config compare -n tset --to prod", "no configs to compare");
     cli.fails(2, "config set b.yml -n prdo --create a=1", "namespace prdo does not exist");
     cli.exits(1, "config unset b-prod.yml -n prod absent");
+    cli.fails(2, "config unset a-prod.yml -n prod db", "is a section");
 }
 
 #[test]
@@ -213,6 +214,13 @@ fn inherited_keys_and_profiles_of_the_source_are_not_missing() {
     assert_eq!(cli.get_config("b.yml"), format!("{target}c: 1\n"));
     let output = cli.ok("config compare a.yml --to-data-id b.yml");
     assert_contains(&output, "only the source has the profile test\n  1 different value");
+
+    cli.fails(
+        0,
+        "config promote a.yml --to-data-id b.yml --profile prod",
+        "pwd keeps the target's",
+    );
+    cli.fails(0, "config set b.yml c=2", "profile prod has its own c");
 }
 
 #[test]

@@ -97,6 +97,7 @@ fn unsafe_edits_are_refused_with_their_reason() {
         ("a-b: 1\naB: 2\n", "a-b=3", Error::Ambiguous("aB".into())),
         ("a: 1\n", "a=redis://:******@h", Error::Mask),
         ("a: 1\n", "b..c=1", Error::InvalidKey),
+        ("a: 1\n", "b: c==", Error::InvalidKey),
         ("a: 1\n", "a:={}", Error::InvalidValue),
         ("a: 1\n", "b", Error::NoKey),
         ("a: 1\n", "spring.profiles=dev", Error::ProfileKey),

@@ -9,7 +9,7 @@ use crate::error::{Error, format_list};
 use crate::key_text::{file_name, key_name, note_skipped};
 use crate::output::{note, pluralize};
 use nacre_messages::keys::{
-    KeyAction, KeyDiff, KeyEdit, KeyEditRequest, KeyEditResult, KeyFile, KeyProblem,
+    KeyAction, KeyDiff, KeyEdit, KeyEditRequest, KeyEditResult, KeyFile, KeyList, KeyProblem,
     KeyReplaceRequest, KeyReplacement, KeySource,
 };
 
@@ -33,7 +33,7 @@ pub fn set(
 ) -> Result<(), Error> {
     let action = if is_json { KeyAction::SetJson } else { KeyAction::Set };
     let edits = assignments.iter().map(|assignment| {
-        let (key, value) = assignment.split_once('=')?;
+        let (key, value) = assignment.split_once('=').filter(|(key, _)| !key.contains(": "))?;
         Some(KeyEdit {
             value: Some(value.to_owned()),
             ..new_edit(action, args.profile.as_deref(), key)
@@ -92,6 +92,12 @@ fn missing_keys(pair: &KeyDiff, only_profile: Option<&str>) -> Vec<KeyEdit> {
         note(&format!("the target has no profile {profile}; to copy its keys, add --profile"));
     }
 
+    for change in pair.changes.iter().filter(|it| only_profile == Some(&*it.profile)) {
+        if change.before.is_some() && change.after.is_some() {
+            note(&format!("{} keeps the target's value; to copy it, name the key", change.key));
+        }
+    }
+
     let missing = pair.changes.iter().filter(|it| it.before.is_none() && is_selected(&it.profile));
     missing.map(|it| new_edit(KeyAction::Copy, Some(&it.profile), &it.key)).collect()
 }
@@ -109,6 +115,10 @@ fn edit_config(
     }
     api::require_keys(&result.file)?;
     check_refusals(&result)?;
+    if result.item.as_ref().is_some_and(|item| item.content.trim().is_empty()) {
+        return Err(Error::Input("a config cannot be empty; use nacre config delete".to_owned()));
+    }
+    note_overrides(session, &result, args)?;
 
     for change in result.changes.iter().filter(|_| request.source.is_some()) {
         if change.after.as_ref().is_some_and(|value| value.masked.is_some()) {
@@ -124,6 +134,26 @@ fn edit_config(
         keys = pluralize(request.edits.len(), "key");
     }
     submit(session, vec![result], &[], &format!("{verb} {keys}"), args)
+}
+
+/// Names the profiles that have their own value for an edited default.
+fn note_overrides(
+    session: &Session,
+    result: &KeyEditResult,
+    args: &SubmitArgs,
+) -> Result<(), Error> {
+    if result.file.profiles.len() < 2 {
+        return Ok(());
+    }
+
+    let list: KeyList = api::post(session, "list", &api::same_version(&result.file), args.secrets)?;
+    for entry in list.keys.iter().filter(|it| !it.profile.is_empty()) {
+        let mut defaults = result.changes.iter().filter(|it| it.profile.is_empty());
+        if defaults.any(|it| nacre_keys::is_same_name(&it.key, &entry.key)) {
+            note(&format!("profile {} has its own {}; see --profile", entry.profile, entry.key));
+        }
+    }
+    Ok(())
 }
 
 fn check_creation(session: &Session, file: &KeyFile, may_create: bool) -> Result<(), Error> {
