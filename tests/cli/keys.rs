@@ -175,6 +175,9 @@ fn a_missing_target_is_created_only_on_request() {
     assert_contains(&cli.ok(promote), "unchanged");
 
     cli.fails(2, "config compare -n tset --to prod", "no configs to compare");
+    cli.put_config("c -n test", "a=1");
+    cli.put_config("c -n prod", "b=1");
+    cli.fails(2, "config compare c -n test --to prod", "could not be compared");
     cli.fails(2, "config set b.yml -n prdo --create a=1", "namespace prdo does not exist");
     cli.exits(1, "config unset b-prod.yml -n prod absent");
     cli.fails(2, "config unset a-prod.yml -n prod db", "is a section");

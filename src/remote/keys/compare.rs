@@ -147,8 +147,13 @@ fn problem(pair: &KeyDiff) -> Option<&KeyProblem> {
 
 /// Whether the source may have keys that the target lacks. A plain text or a list has none.
 fn has_unknown_keys(pair: &KeyDiff) -> bool {
-    let has_no_keys =
-        pair.after.problem.as_ref().is_some_and(|it| matches!(&*it.code, "format" | "not-a-map"));
+    // Spring reads a data ID without an extension as properties.
+    let has_extension = pair.after.data_id.contains('.');
+    let has_no_keys = pair
+        .after
+        .problem
+        .as_ref()
+        .is_some_and(|it| it.code == "not-a-map" || it.code == "format" && has_extension);
     pair.after.exists && !has_no_keys && problem(pair).is_some()
 }
 
