@@ -8,6 +8,7 @@ use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::{Config, Error, report};
 use nacre_messages::changes::ItemRequest;
 use nacre_messages::keys::{KeyAction, KeyEdit, KeyEditRequest, KeyEditResult, KeyProblem};
+use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Counter;
 use nacre_shards::message::result::CallError;
 use serde::Deserialize;
@@ -63,7 +64,8 @@ pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encode
 }
 
 fn apply_edits(job: &Job, target: &Source, source: Option<&Source>, edits: &[KeyEdit]) -> Outcome {
-    if source.is_some_and(Source::is_encrypted) && !target.is_encrypted() {
+    let stays_encrypted = encryption::uses_encryption(&target.file.data_id);
+    if source.is_some_and(Source::is_encrypted) && !stays_encrypted {
         return Err(refusal(Error::EncryptedSource));
     }
     let format = target.format().map_err(refusal)?;
