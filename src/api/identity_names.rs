@@ -23,7 +23,9 @@ pub fn validate_names(change: &IdentityChange<'_>) -> Result<(), ValidationError
         | IdentityChange::RemovePermission { role, resource, .. } => {
             [("role", role), ("resource", resource)]
         }
-        IdentityChange::CreateFirstAdmin { .. } | IdentityChange::InitKey { .. } => {
+        IdentityChange::CreateFirstAdmin { .. }
+        | IdentityChange::InitKey { .. }
+        | IdentityChange::IfAdministrator { .. } => {
             return change.validate();
         }
     };

@@ -49,7 +49,14 @@ fn removed_administrator_loses_its_session_and_its_stream_on_every_node() {
         events.output().stdout.contains("before.yaml")
     });
 
-    ann.ok("role unassign ROLE_ADMIN nacos");
+    // Requests that were authorized before the removal must not undo it.
+    let regain = || send(&nodes.nodes[2], "PUT", ADMINISTRATOR, "username=nacos", &first_token);
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| until("a denial", || regain().status == 403));
+        }
+        ann.ok("role unassign ROLE_ADMIN nacos");
+    });
     await_status(&first_token, 403);
     ann.put_config("after.yaml", "a: 1");
     assert_ne!(events.wait_exit_code(), Some(0));

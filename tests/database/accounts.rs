@@ -161,6 +161,14 @@ pub fn administrators_are_shared_and_the_last_one_stays(engine: &mut DatabaseSer
     assert_eq!(send(&nodes[0], &first, "PUT", "administrator?username=ann"), 200);
     until("the other server has the role", || is_administrator(&nodes[1], &ann));
 
+    // The other server has not read the removal yet, so only its transaction can reject these.
+    assert_eq!(send(&nodes[0], &first, "DELETE", "administrator?username=ann"), 200);
+    assert_eq!(send(&nodes[1], &ann, "PUT", "administrator?username=ann"), 403);
+    assert_eq!(send(&nodes[1], &ann, "POST", "role?role=any&username=ann"), 403);
+    until("the other server has the removal", || !is_administrator(&nodes[1], &ann));
+    assert_eq!(send(&nodes[0], &first, "PUT", "administrator?username=ann"), 200);
+    until("the other server has the role again", || is_administrator(&nodes[1], &ann));
+
     let mut statuses = std::thread::scope(|scope| {
         let other = scope.spawn(|| send(&nodes[1], &ann, "DELETE", "administrator?username=ann"));
         [send(&nodes[0], &first, "DELETE", "administrator?username=nacos"), other.join().unwrap()]

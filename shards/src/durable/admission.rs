@@ -214,14 +214,14 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         | Command::UpdateNamespace(_)
         | Command::SetCapacity(_)
         | Command::SetSwitch { .. }
-        | Command::CreateToken { .. }
-        | Command::Identity(
+        | Command::CreateToken { .. } => UsageImpact::Global,
+        Command::Identity(change) => match change.unconditional() {
             IdentityChange::CreateUser { .. }
             | IdentityChange::AddRole { .. }
-            | IdentityChange::AddPermission { .. },
-        ) => UsageImpact::Global,
-        Command::Identity(_)
-        | Command::Lock(_)
+            | IdentityChange::AddPermission { .. } => UsageImpact::Global,
+            _ => UsageImpact::Essential,
+        },
+        Command::Lock(_)
         | Command::RevokeToken { .. }
         | Command::SetEnforcement { .. }
         | Command::DeleteNamespace { .. }

@@ -44,6 +44,28 @@ const USER: u8 = 1;
 const ROLE: u8 = 2;
 const SIGNING_KEY: u8 = 3;
 
+/// Makes a change of users, roles or permissions fail unless `name` is an administrator when it is
+/// applied. Returns any other command unchanged.
+pub fn require_administrator(command: Bytes, name: &str) -> Bytes {
+    let Ok(Command::Identity(change)) = Command::decode(&command) else { return command };
+    let mut writer = Writer::default();
+    change.write(&mut writer);
+    Command::Identity(IdentityChange::IfAdministrator { name, change: &writer.finish() }).encode()
+}
+
+/// Removes that condition for a cluster version that cannot remove administrators.
+pub fn adapt_to_version(command: Bytes, cluster_version: u16) -> Bytes {
+    if cluster_version < version::ADMINISTRATORS
+        && let Ok(Command::Identity(change)) = Command::decode(&command)
+    {
+        let plain = Command::Identity(change.unconditional());
+        if plain.required_version() < version::ADMINISTRATORS {
+            return plain.encode();
+        }
+    }
+    command
+}
+
 fn invalid_reply(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
     CommandReply::rejected(Code::InvalidParam, text)
 }
@@ -61,15 +83,25 @@ impl ResourceKind for IdentityState {
 
     fn required_version(command: &Command<'_>) -> u16 {
         match command {
-            Command::Identity(IdentityChange::SetAdministrator { .. }) => version::ADMINISTRATORS,
+            Command::Identity(
+                IdentityChange::SetAdministrator { .. } | IdentityChange::IfAdministrator { .. },
+            ) => version::ADMINISTRATORS,
             _ => Self::MIN_VERSION,
         }
     }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Identity(change) = command else { return kind::unhandled_reply() };
+        if let IdentityChange::IfAdministrator { name, .. } = change
+            && !self.working.user(name).is_some_and(|user| user.is_administrator())
+        {
+            let text = format!("{name} is no longer an administrator");
+            return CommandReply::rejected(Code::AccessDenied, text);
+        }
+
         let records = &mut cx.records;
-        let result = match *change {
+        let result = match change.unconditional() {
+            IdentityChange::IfAdministrator { .. } => return kind::unhandled_reply(),
             IdentityChange::CreateFirstAdmin { hash } => self.create_first_admin(hash.0, records),
             IdentityChange::CreateUser { name, hash } => self.create_user(name, hash.0, records),
             IdentityChange::SetPassword { name, hash } => self.set_password(name, hash.0, records),

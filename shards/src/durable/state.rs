@@ -96,7 +96,12 @@ impl ReplicatedState {
                 namespace_cleanup::delete_dependents(&mut self.kinds.configs, id, &mut self.cx);
                 self.cx.done_reply()
             }
-            (CommandReply::Done { .. }, Command::Identity(_) | Command::RevokeToken { .. }) => {
+            (CommandReply::Done { .. }, Command::Identity(change)) => {
+                let applied = Command::Identity(change.unconditional());
+                self.kinds.configs.void_revoked_approvals(&applied, &mut self.cx);
+                self.cx.done_reply()
+            }
+            (CommandReply::Done { .. }, Command::RevokeToken { .. }) => {
                 self.kinds.configs.void_revoked_approvals(command, &mut self.cx);
                 self.cx.done_reply()
             }

@@ -1,7 +1,9 @@
 //! The first administrator, users, roles and permissions.
 
 use nacre_api::denial::{denial_to_error, missing_administrator};
-use nacre_api::http_api::identity::{hash_password, propose, validate_identity_names};
+use nacre_api::http_api::identity::{
+    hash_password, propose, propose_as_administrator, validate_identity_names,
+};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
 use nacre_api::http_api::route::Version;
@@ -76,7 +78,7 @@ pub(super) async fn set_administrator(api: &Api, input: &Input<'_>) -> Result<Va
 
     let change = IdentityChange::SetAdministrator { name, is_administrator };
     validate_identity_names(&change)?;
-    propose(api, change).await.map(|()| true.into())
+    propose_as_administrator(api, input, change).await.map(|()| true.into())
 }
 
 pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcome {
@@ -93,14 +95,19 @@ pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcom
             validate_identity_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
             require_local_user(api, name)?;
             let hash = hash_password(api, input.required("password")?).await?;
-            propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;
+            propose_as_administrator(
+                api,
+                input,
+                IdentityChange::CreateUser { name, hash: Secret(&hash) },
+            )
+            .await?;
             Ok(success_reply(input, "create user ok!"))
         }
         Method::PUT => set_password(api, input).await,
         Method::DELETE => {
             let change = IdentityChange::DeleteUser { name: name()? };
             validate_identity_names(&change)?;
-            propose(api, change).await?;
+            propose_as_administrator(api, input, change).await?;
             Ok(success_reply(input, "delete user ok!"))
         }
         _ => Err(unsupported_method()),
@@ -116,7 +123,12 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     let hash = hash_password(api, input.required("newPassword")?).await?;
     // Recheck the caller, so that a revocation during hashing cannot be undone.
     authorize_password_change(api, input, name)?;
-    propose(api, IdentityChange::SetPassword { name, hash: Secret(&hash) }).await?;
+
+    let change = IdentityChange::SetPassword { name, hash: Secret(&hash) };
+    match input.claims.as_ref().is_some_and(|claims| *claims.user.name == *name) {
+        true => propose(api, change).await?,
+        false => propose_as_administrator(api, input, change).await?,
+    }
     Ok(success_reply(input, "update user ok!"))
 }
 
@@ -165,14 +177,14 @@ pub(super) async fn handle_roles_request(api: &Api, input: &Input<'_>) -> Outcom
             let (role, user) = (input.required("role")?, input.required("username")?);
             let change = IdentityChange::AddRole { role, user };
             validate_identity_names(&change)?;
-            propose(api, change).await?;
+            propose_as_administrator(api, input, change).await?;
             Ok(success_reply(input, "add role ok!"))
         }
         Method::DELETE => {
             let (role, user) = (input.required("role")?, input.get("username"));
             let change = IdentityChange::RemoveRole { role, user: user.unwrap_or_default() };
             validate_identity_names(&change)?;
-            propose(api, change).await?;
+            propose_as_administrator(api, input, change).await?;
             Ok(success_reply(
                 input,
                 &format!("delete role of user {} ok!", user.unwrap_or_default()),
@@ -234,7 +246,7 @@ pub(super) async fn handle_permissions_request(api: &Api, input: &Input<'_>) -> 
     if input.method == Method::POST {
         ensure_oidc_role(api, role).await?;
     }
-    propose(api, change).await?;
+    propose_as_administrator(api, input, change).await?;
     Ok(success_reply(input, text))
 }
 

@@ -1,7 +1,7 @@
 //! `POST /v3/auth/user/import`: creates a user with the password hash of another server, or
 //! compares that hash with the stored one. Nacos has no such route. No response contains a hash.
 
-use nacre_api::http_api::identity::{propose, validate_identity_names};
+use nacre_api::http_api::identity::{propose_as_administrator, validate_identity_names};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_auth::password::{self, IMPORT_PLACEHOLDER_PREFIX};
@@ -103,5 +103,5 @@ async fn store(
         }
         _ => return Ok(()),
     };
-    propose(api, change).await
+    propose_as_administrator(api, input, change).await
 }

@@ -2,8 +2,9 @@
 //! through the mesh, in bounded steps. Cores that time out are listed in the response.
 
 use super::display::plural;
-use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWriter};
+use super::wire::{CommandError, CommandResult, MemberChange, Request, ResponseWriter, UserChange};
 use super::{audit, backup, events, lists, staleness, status, trace, users, webhooks};
+use nacre_api::http_api::identity::on_behalf_of;
 use nacre_auth::AuthPolicy;
 use nacre_auth::known_passwords::KnownPasswords;
 use nacre_control::context::Context;
@@ -111,12 +112,7 @@ impl AdminHandler {
                 self.raft_group()?;
                 users::list_users(&self.context.replica.tables, out).await
             }
-            Request::User(change) => {
-                self.raft_group()?;
-                let replica = &self.context.replica;
-                let put = async |command| replica.execute(command).await;
-                users::apply_change(&replica.tables, put, &change).await
-            }
+            Request::User(change) => self.change_user(&change, None).await,
             Request::Member(change) => {
                 audit::audit_member_change(&change);
                 change_members(&self.raft_group()?, &change).await
@@ -138,6 +134,18 @@ impl AdminHandler {
             Request::Timeline(request) => read_timeline(&self.context.control, &request).await,
             Request::Events(filter) => events::stream_events(self, &filter, out).await,
         }
+    }
+
+    /// Changes a user. A remote request has an `administrator`, who must still be one by then.
+    pub async fn change_user(
+        &self,
+        change: &UserChange,
+        administrator: Option<&str>,
+    ) -> CommandResult {
+        self.raft_group()?;
+        let replica = &self.context.replica;
+        let put = async |command| replica.execute(on_behalf_of(administrator, command)).await;
+        users::apply_change(&replica.tables, put, change).await
     }
 
     /// Returns the Raft group. Fails until the store is open.

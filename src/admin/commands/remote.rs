@@ -39,13 +39,14 @@ pub async fn serve(
 
 async fn respond(handler: AdminHandler, call: AdminCall, permit: Option<Rc<()>>) {
     let AdminCall { request, caller, response } = call;
+    let user = caller.as_ref().map(|caller| caller.user.clone());
     let audited = caller.and_then(|caller| audit::start_remote_record(&request, caller));
     let mut out = ChannelWriter(response);
 
     let metrics = &handler.context.core_metrics;
     let result = if permit.is_some() {
         metrics.inc(Counter::OperatorQuestions);
-        scope(audited.clone(), pin!(handle(&handler, request, &mut out))).await
+        scope(audited.clone(), pin!(handle(&handler, request, user.as_deref(), &mut out))).await
     } else {
         metrics.inc(Counter::LimitOperators);
         Err(CommandError::cannot_run(format!(
@@ -61,12 +62,14 @@ async fn respond(handler: AdminHandler, call: AdminCall, permit: Option<Rc<()>>)
 async fn handle(
     handler: &AdminHandler,
     request: Request,
+    user: Option<&str>,
     out: &mut ChannelWriter,
 ) -> CommandResult {
     match request {
         Request::User(UserChange::Admin { .. }) => Err(CommandError::cannot_run(
             "the first administrator is created on a node's host, with --data",
         )),
+        Request::User(change) => handler.change_user(&change, user).await,
         Request::Backup => {
             let data = handler.context.settings.data.clone();
             let origin = executor::run_blocking(move || backup::Origin::read(&data)).await?;

@@ -7,7 +7,9 @@ pub use crate::denial::{
     denial_to_error, missing_administrator, missing_on_call, missing_permission,
 };
 use crate::identity_names;
+use bytes::Bytes;
 use nacre_auth::authenticator::Grant;
+use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_proto::code::Code;
@@ -15,6 +17,7 @@ use nacre_shards::auth::Denial;
 use nacre_shards::auth::identities::Secret;
 use nacre_shards::durable::answer;
 use nacre_shards::durable::identity::change::IdentityChange;
+use nacre_shards::durable::identity::require_administrator;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_transport::http1::StatusCode;
@@ -123,7 +126,35 @@ pub async fn hash_password(api: &Api, password: &str) -> Result<String, CallErro
 
 /// Writes a change to the replicated log. When this returns, every core sees the change.
 pub async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallError> {
-    let submit = async |command| match api.call_shard(Call::Propose(command)).await? {
+    commit(api, None, change).await
+}
+
+/// Like [`propose`], for a request that needs an administrator. Fails if its user no longer is one
+/// when the change is applied.
+pub async fn propose_as_administrator(
+    api: &Api,
+    input: &Input<'_>,
+    change: IdentityChange<'_>,
+) -> Result<(), CallError> {
+    commit(api, input.claims.as_ref().map(|claims| &*claims.user.name), change).await
+}
+
+/// Makes a change of accounts depend on its administrator's stored role. An administrator from an
+/// identity provider has none.
+pub fn on_behalf_of(administrator: Option<&str>, command: Bytes) -> Bytes {
+    match administrator.filter(|name| !name.starts_with(oidc::PREFIX)) {
+        Some(name) => require_administrator(command, name),
+        None => command,
+    }
+}
+
+async fn commit(
+    api: &Api,
+    administrator: Option<&str>,
+    change: IdentityChange<'_>,
+) -> Result<(), CallError> {
+    let call = |command| Call::Propose(on_behalf_of(administrator, command));
+    let submit = async |command| match api.call_shard(call(command)).await? {
         CallResult::Proposed(Ok(answer)) => Ok(answer),
         CallResult::Proposed(Err(uncommitted)) => Err(CallError::from(uncommitted)),
         other => Err(unexpected_result(&other)),
@@ -132,6 +163,7 @@ pub async fn propose(api: &Api, change: IdentityChange<'_>) -> Result<(), CallEr
         answer::CommandReply::Done { .. } | answer::CommandReply::Lock(_) => Ok(()),
         answer::CommandReply::Rejected(rejection) => {
             let reason = match rejection.code {
+                Code::AccessDenied => return Err(missing_administrator()),
                 Code::Conflict => ErrorKind::Conflict,
                 _ => ErrorKind::Invalid,
             };

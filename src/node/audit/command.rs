@@ -112,7 +112,7 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
         }
         Command::Sharing { request } => describe_sharing_edit(sharing::decode(request).ok()?),
         Command::Site { edit } => describe_site_edit(sharing::decode(edit).ok()?),
-        Command::Identity(change) => describe_identity_change(change)?,
+        Command::Identity(change) => describe_identity_change(change.unconditional())?,
         Command::Naming(change) => describe_naming_change(change)?,
         // Do not audit the stored credential baselines: they are derived from password hashes.
         Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
@@ -282,7 +282,7 @@ fn describe_identity_change(change: IdentityChange<'_>) -> Option<ChangeDescript
             let operation = if is_administrator { "role.grant" } else { "role.revoke" };
             role(operation, ROLE_ADMIN, format!("user={name}"))
         }
-        IdentityChange::InitKey { .. } => return None,
+        IdentityChange::InitKey { .. } | IdentityChange::IfAdministrator { .. } => return None,
     })
 }
 

@@ -23,6 +23,7 @@ use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::answer::{self, CommitError};
 use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::command::Command;
+use nacre_shards::durable::identity::adapt_to_version;
 use nacre_shards::durable::locks::{self, Locks};
 use nacre_shards::durable::query::{Lookup, StateQuery, StateReply};
 use nacre_shards::durable::state::{ConfigChange, Removal, ReplicatedState, StateScope};
@@ -406,6 +407,7 @@ impl ReplicaHandle {
         let Some(group) = self.raft_group() else {
             return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
+        let command = adapt_to_version(command, self.cluster_version());
         let version = match Command::decode(&command) {
             Ok(command) => {
                 // A sole member raises the version now, so that the command has its full effect.

@@ -100,6 +100,14 @@ pub fn change_accounts(
             let (first, second) = (remove(short)?, remove(&format!("{PUBLIC}{short}"))?);
             Ok(if second.rows.is_empty() { first } else { second })
         }
+        IdentityChange::IfAdministrator { name, .. } => {
+            // The lock delays a removal until this transaction has ended.
+            session.read(sql::ROLE_LOCKED, &[ROLE_ADMIN.into()])?;
+            match read(session)?.users.get(name).is_some_and(User::is_administrator) {
+                true => change_accounts(session, scratch, tenants, change.unconditional()),
+                false => apply(session, scratch, change),
+            }
+        }
         IdentityChange::SetAdministrator { .. } => {
             // Without the lock, two servers could each remove one of the last two administrators.
             session.read(sql::ROLE_LOCKED, &[ROLE_ADMIN.into()])?;

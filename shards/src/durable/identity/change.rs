@@ -13,6 +13,8 @@ pub const RESOURCE_UNITS_MAX: usize = 512;
 /// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
+const CONDITION_TAG: u8 = 12;
+
 /// A change of users, roles or permissions. Call [`Self::validate`] before proposing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
@@ -59,6 +61,12 @@ pub enum IdentityChange<'a> {
         name: &'a str,
         is_administrator: bool,
     },
+    /// Applies the encoded `change` only if the user is still an administrator. The node that has
+    /// authorized the request may not have known of a removal yet.
+    IfAdministrator {
+        name: &'a str,
+        change: &'a [u8],
+    },
 }
 
 /// Why a name or resource is invalid. The client receives it with status 400.
@@ -88,6 +96,7 @@ impl<'a> IdentityChange<'a> {
             IdentityChange::InitKey { .. } => 9,
             IdentityChange::SetAdministrator { is_administrator: true, .. } => 10,
             IdentityChange::SetAdministrator { is_administrator: false, .. } => 11,
+            IdentityChange::IfAdministrator { .. } => CONDITION_TAG,
         }
     }
 
@@ -104,6 +113,7 @@ impl<'a> IdentityChange<'a> {
             IdentityChange::AddRole { role, user: name } => {
                 check_role(role).and_then(|()| check_user(name))
             }
+            IdentityChange::IfAdministrator { change, .. } => Self::read_nested(change)?.validate(),
             IdentityChange::RemoveRole { role, user: "" } => check_role(role),
             IdentityChange::RemoveRole { role, user: name } => {
                 check_role(role).and_then(|()| check_user(name))
@@ -112,6 +122,24 @@ impl<'a> IdentityChange<'a> {
             | IdentityChange::RemovePermission { role, resource, .. } => check_role(role)
                 .and_then(|()| check_field(resource, "resource", RESOURCE_UNITS_MAX)),
         }
+    }
+
+    /// The change inside [`Self::IfAdministrator`], or else this one.
+    pub fn unconditional(self) -> Self {
+        match self {
+            Self::IfAdministrator { change, .. } => Self::read_nested(change).unwrap_or(self),
+            other => other,
+        }
+    }
+
+    fn read_nested(change: &'a [u8]) -> Result<Self, DecodeError> {
+        if change.first() == Some(&CONDITION_TAG) {
+            return Err("a condition inside a condition");
+        }
+
+        let mut reader = Reader::new(change);
+        let change = Self::read(&mut reader)?;
+        reader.finish().map(|()| change)
     }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
@@ -137,6 +165,10 @@ impl<'a> IdentityChange<'a> {
                 writer.u8(action as u8);
             }
             IdentityChange::InitKey { key } => writer.bytes(key),
+            IdentityChange::IfAdministrator { name, change } => {
+                writer.text(name);
+                writer.bytes(change);
+            }
         }
     }
 
@@ -162,6 +194,11 @@ impl<'a> IdentityChange<'a> {
                 name: reader.text()?,
                 is_administrator: kind == 10,
             },
+            CONDITION_TAG => {
+                let (name, change) = (reader.text()?, reader.bytes()?);
+                Self::read_nested(change)?;
+                IdentityChange::IfAdministrator { name, change }
+            }
             _ => return Err("unknown identity change type"),
         })
     }

@@ -259,3 +259,28 @@ fn administrator_commands_keep_their_encoding() {
         assert_eq!(Command::decode(&bytes), Ok(command));
     }
 }
+
+#[test]
+fn change_of_a_removed_administrator_is_rejected() {
+    let promote = IdentityChange::SetAdministrator { name: "bob", is_administrator: true };
+    let encoded = require_administrator(Command::Identity(promote).encode(), "bob");
+    assert_eq!(encoded, &b"\x01\x10\x0c\x03bob\x05\x0a\x03bob"[..]);
+    assert!(Command::decode(&require_administrator(encoded, "bob")).is_err());
+
+    let promoted_by = |name| IdentityChange::IfAdministrator { name, change: b"\x0a\x03bob" };
+    let mut fixture = Fixture::new();
+    fixture.apply_ok(FIRST_ADMIN);
+    fixture.apply_ok(CREATE_BOB);
+    assert_eq!(fixture.apply_err(promoted_by("bob")).0, Code::AccessDenied.number());
+    fixture.apply_ok(promoted_by("nacos"));
+    assert_eq!(fixture.roles("bob"), [ROLE_ADMIN]);
+}
+
+#[test]
+fn earlier_cluster_version_gets_a_change_without_its_condition() {
+    let plain = Command::Identity(CREATE_BOB).encode();
+    let conditional = require_administrator(plain.clone(), "nacos");
+
+    assert_eq!(adapt_to_version(conditional.clone(), version::ADMINISTRATORS - 1), plain);
+    assert_eq!(adapt_to_version(conditional.clone(), version::ADMINISTRATORS), conditional);
+}
