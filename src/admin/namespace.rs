@@ -98,13 +98,14 @@ pub static OPERATIONS: &[Operation] = &[
     ),
 ];
 
-/// Lists the namespaces in which the user may read something. Used by the console.
+/// Lists the namespaces in which the user may read something, or all for a user on call.
 async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
     let mut all = list_with_masked_counts(api, input).await?;
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
     if let Some(claims) = &input.claims {
         let granted = api.authenticator.identities().load().permissions_of(&claims.user);
-        all.retain(|(id, ..)| granted.may_read_namespace(id));
+        let is_on_call = granted.is_on_call();
+        all.retain(|(id, ..)| is_on_call || granted.may_read_namespace(id));
     }
     Ok(list_response(api, input.version, &all))
 }

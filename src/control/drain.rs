@@ -240,7 +240,7 @@ pub async fn list(
     let mut report = DrainReport::default();
     for (key, drains) in &all {
         yield_if_slice_ended().await;
-        if caller.may_read(&for_service(key)) {
+        if caller.may_see_clients_of(&for_service(key)) {
             report.instances.extend(drains.iter().map(|(it, drain)| describe(key, it, drain)));
         }
     }

@@ -156,7 +156,7 @@ pub(super) async fn list(
         let all =
             Resource::Item { namespace: own, group: "", kind: ResourceKind::Naming, name: "" };
         namespace.is_none_or(|it| it == own)
-            && (caller.may_read(&all) || (is_known && caller.may_read_in(own)))
+            && (caller.may_see_clients_of(&all) || (is_known && caller.may_read_in(own)))
     };
 
     let table = cx.tables.services().maintenance();

@@ -211,7 +211,7 @@ impl View<'_> {
             (has_no_links || GROUPS.iter().all(has_group)).then_some(all)
         });
 
-        let sees_all = self.user.is_on_call && path.starts_with("nacre/problems");
+        let sees_all = self.user.is_on_call && ["nacre/problems?", "ns/drain?"].contains(&path);
         expected.retain(|[namespace, group, _]| sees_all || self.user.may_read(namespace, group));
         let Some(own) = own else {
             return assert!(expected.is_empty() && namespace != self.user.namespace, "{what}");
@@ -263,10 +263,15 @@ impl View<'_> {
         let configs = own("nacre/configs?")["totalCount"].take();
         assert_eq!(own("nacre/find?text=x")["total"], configs);
 
-        let listed = own("core/namespace/list?");
-        let counts =
-            array(&listed, "").iter().map(|it| json!([it["namespace"], it["configCount"]]));
-        assert_eq!(Value::from_iter(counts), json!([[STAGING, 0], [self.user.namespace, configs]]));
+        let count = |it: &Value| (text(it, "namespace").to_owned(), it["configCount"].clone());
+        let counts = |list: Value| Vec::from_iter(array(&list, "").iter().map(count));
+        let mut expected = counts(self.as_admin("core/namespace/list?"));
+        expected
+            .retain(|(id, _)| self.user.is_on_call || id == STAGING || id == self.user.namespace);
+        for (id, count) in &mut expected {
+            *count = if id == self.user.namespace { configs.clone() } else { json!(0) };
+        }
+        assert_eq!(counts(own("core/namespace/list?")), expected);
 
         let events = own("nacre/timeline?kind=config");
         let events = array(&events, "/rows").iter().filter_map(|it| it["configCount"].as_u64());

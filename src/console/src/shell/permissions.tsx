@@ -13,6 +13,11 @@ export function sectionDenial(section: Section | undefined, namespace: string, m
   if (section === "locks")
     return me.canReadIn("public", "locks") ? null : readDenial("public:*:lock/*");
 
+  const readsAny = (kind: Module) => me.namespaces.some((it) => me.canReadIn(it.namespace, kind));
+  if (section === "drains" && !me.onCall && !readsAny("services"))
+    return readDenial(`${namespace}:*:naming/*`);
+  if (section === "keys" && !readsAny("configs")) return readDenial(`${namespace}:*:config/*`);
+
   const module = section && !SECTIONS[section].url && SECTIONS[section].module;
   // A wildcard may cover a namespace that was never created, so there the server decides.
   const isKnown = namespace === "public" || me.namespaces.some((it) => it.namespace === namespace);
@@ -24,6 +29,7 @@ export function sectionDenial(section: Section | undefined, namespace: string, m
 function scopeText(section: Section, namespace: string, me: Me): string | null {
   const { url, module } = SECTIONS[section];
   if (section === "clients" || section === "problems") return me.onCall ? null : t.visibleClients;
+  if (section === "drains" && me.onCall) return null;
   if (["drains", "keys", "timeline"].includes(section)) return t.visibleNames;
   // These pages have a notice of their own, or no list in a namespace.
   if (["configs", "compare", "policies"].includes(section)) return null;

@@ -3,6 +3,7 @@ import Pencil from "~icons/pencil";
 import Plus from "~icons/plus";
 import Trash from "~icons/trash";
 import { type Paged, api } from "@/lib/api";
+import { readDenial } from "@/lib/errors";
 import { formatNumber } from "@/lib/format";
 import { refreshAll, useQuery } from "@/lib/query";
 import { type PageProps, listUrl, setQuery } from "@/lib/router";
@@ -15,6 +16,7 @@ import {
   Card,
   CopyButton,
   Dialog,
+  ErrorState,
   FormDialog,
   NoResults,
   Page,
@@ -144,8 +146,7 @@ export function NamespacesPage({ query }: PageProps) {
   const visible = (all: Namespace[]) =>
     all
       .filter(
-        (each) =>
-          me.administrator || me.namespaces.some(({ namespace }) => namespace === each.namespace),
+        (each) => me.onCall || me.namespaces.some(({ namespace }) => namespace === each.namespace),
       )
       .filter((each) =>
         `${nameOf(each)} ${each.namespace}`.toLowerCase().includes(filter.toLowerCase()),
@@ -196,7 +197,13 @@ export function NamespacesPage({ query }: PageProps) {
               label={t.title}
               rows={visible(all)}
               rowKey={(each) => each.namespace}
-              empty={<NoResults onClear={() => setFilter("")} />}
+              empty={
+                filter ? (
+                  <NoResults onClear={() => setFilter("")} />
+                ) : (
+                  <ErrorState error={readDenial("public:*:*")} />
+                )
+              }
               columns={[
                 {
                   header: common.name,
