@@ -341,6 +341,31 @@ async function editTable(tab) {
   assert.equal(await page.getByRole("button", { name: /^(Edit|Remove|Add) / }).count(), 0);
 }
 
+/** Secrets that only the server recognizes, in changed lines and in their context. */
+async function maskedLines(tab) {
+  const { dialog, open, click, fill, publish } = tab;
+  const cases = [
+    ["cipher-aes-db.yml", "yaml", "dsn", "dsn: s3cret\npem: |\n  s3cret==\nplain: true\n"],
+    ["anchor.yml", "yaml", "aes.key", "a: &a s3cret\npwd: *a\naes:\n  key: s3cret\nb: plain\n"],
+    ["jwt", "properties", "jwt.token.value", "jwt.token.value=s3cret\\\n  s3cret\nb=plain\n"],
+  ];
+  for (const [dataId, type, key, content] of cases) {
+    await publish("prod", dataId, content, { type });
+    await open(`${configPage("prod", dataId)}?view=keys`);
+    await click(`Edit ${key}`);
+    await fill("Value", "new-s3cret");
+    await click("Review");
+    await dialog.locator(".diff").getByText("plain").waitFor();
+    assert.match(await dialog.textContent(), /Secret changed/);
+    assert.doesNotMatch(await dialog.textContent(), /s3cret/);
+
+    await tab.submit("Publish");
+    await tab.page.locator(".alert", { hasText: "is published" }).getByRole("link").click();
+    await tab.page.locator(".diff").getByText("plain").waitFor();
+    assert.doesNotMatch(await tab.page.content(), /s3cret/);
+  }
+}
+
 async function searchAndReplace(tab) {
   const { page, open, see, click, fill, submit, publish, content, checkPage } = tab;
   for (const name of ["report.yml", "audit.yml"]) await publish("test", name, "host: prod-db\n");
@@ -428,6 +453,7 @@ module.exports = {
   "several configurations": journey(promoteMany),
   "whole files": journey(copyFiles),
   "linked target": journey(linkedTarget),
+  "masked lines": journey(maskedLines),
   table: journey(editTable),
   "search and replacement": journey(searchAndReplace),
   "large results": journey(largeResults),

@@ -37,7 +37,12 @@ export function EditDiff({ namespace, load }: Props) {
   async function check(signal: AbortSignal) {
     const { before, after, ...name } = await load(signal);
     const type = after ? formatToCheck(after.type, after.dataKey) : "text";
-    const request = { content: after?.content ?? "", before: before?.content ?? "", type };
+    const request = {
+      content: after?.content ?? "",
+      before: before?.content ?? "",
+      type,
+      sides: { before, after },
+    };
     const keys = await summarizeKeys(name.dataId, before, after, signal);
     return { before, after, keys, ...(await review(keyOfRow(namespace, name), request, signal)) };
   }

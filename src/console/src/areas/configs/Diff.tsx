@@ -3,7 +3,7 @@ import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Async, Masked, SecretsToggle } from "@/ui";
-import { type Changes, type Details, type DiffLine, review } from "./api";
+import { type Changes, type Details, type DiffLine, type Sides, review } from "./api";
 import { t } from "./texts";
 
 const LINE_CLASSES = { "+": "diff-added", "-": "diff-removed", " ": undefined };
@@ -64,13 +64,15 @@ export function ContentDiff({
   config,
   before,
   after,
+  sides,
 }: {
   config: ResourceKey;
   before: string;
   after: string;
+  sides: Sides;
 }) {
   const query = useQuery(
-    (signal) => review(config, { content: after, before, type: "text" }, signal),
+    (signal) => review(config, { content: after, before, type: "text", sides }, signal),
     [before, after],
   );
   return <Async query={query}>{({ changes }) => <Diff changes={changes} />}</Async>;

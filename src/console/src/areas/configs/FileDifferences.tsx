@@ -112,7 +112,12 @@ async function showDifference(title: string, here: ResourceKey, there: ResourceK
   void openDialog((close) => (
     <Dialog wide title={title} onClose={close}>
       {before && after && <FieldChanges changes={changedDetails(before, after)} />}
-      <ContentDiff config={here} before={before?.content ?? ""} after={after?.content ?? ""} />
+      <ContentDiff
+        sides={{ before, after }}
+        config={here}
+        before={before?.content ?? ""}
+        after={after?.content ?? ""}
+      />
     </Dialog>
   ));
 }

@@ -30,7 +30,12 @@ export const grayEditUrl = (key: ResourceKey, gray: string) =>
 const showChanges = (key: ResourceKey, config: Config | null, gray: Gray) =>
   openDialog((close) => (
     <Dialog wide title={t.grayChanges(gray.grayName)} onClose={close}>
-      <ContentDiff config={key} before={config?.content ?? ""} after={gray.content} />
+      <ContentDiff
+        sides={{ before: config, after: gray }}
+        config={key}
+        before={config?.content ?? ""}
+        after={gray.content}
+      />
     </Dialog>
   ));
 

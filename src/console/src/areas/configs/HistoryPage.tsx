@@ -110,6 +110,7 @@ function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
           {change.comment && <p class="config-comment">{translateStored(change.comment)}</p>}
           {!isGray && after && <FieldChanges changes={changedDetails(before, after)} />}
           <ContentDiff
+            sides={{ before, after }}
             key={tab}
             config={key}
             before={before?.content ?? ""}

@@ -86,7 +86,11 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
           : {
               content,
               keys: await summarizeKeys(target.name, replaced, { ...version, content }, signal),
-              ...(await review(target, { content, type, before: current?.content ?? "" }, signal)),
+              ...(await review(
+                target,
+                { content, type, before: current?.content ?? "", sides: { before: current } },
+                signal,
+              )),
             };
       return { current, replaced, delivery, version, pieces, reviewed };
     },

@@ -3,7 +3,8 @@
 import { ApiError, type Paged, api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import type { PageProps, ResourceKey } from "@/lib/router";
-import { type Range, secretsByLine } from "@/lib/secrets";
+import type { Range } from "@/lib/secrets";
+import { masksByLine } from "../keys/review/lineMasks";
 import { t } from "./texts";
 
 /** As the expected MD5 of a publish, it creates the configuration and never replaces one. */
@@ -168,11 +169,23 @@ export const publishConfig = (
 /** The format to check a content against. Ciphertext has none. */
 export const formatToCheck = (type: string, dataKey?: string) => (dataKey ? "text" : type);
 
+/** What selects the format of each side of a diff, if not the reviewed name and type. */
+export type Sides = Partial<Record<"before" | "after", { dataId?: string; type?: string } | null>>;
+
 /** Searches the whole contents, because the key of a multi-line secret may be outside the hunk. */
-function markSecrets({ hunks }: Changes, before: string, after: string): void {
-  const [inBefore, inAfter] = [secretsByLine(before), secretsByLine(after)];
-  for (const line of hunks.flat())
-    line.secrets = inAfter.get(line.after ?? 0) ?? inBefore.get(line.before ?? 0);
+async function markSecrets(
+  { hunks }: Changes,
+  side: keyof Sides,
+  source: Parameters<typeof masksByLine>[0],
+  signal?: AbortSignal,
+) {
+  const lines = hunks.flat();
+  const masks = await masksByLine(
+    source,
+    lines.flatMap((line) => line[side] ?? []),
+    signal,
+  );
+  for (const line of lines) line.secrets ??= masks.get(line[side] ?? 0);
 }
 
 /**
@@ -181,13 +194,17 @@ function markSecrets({ hunks }: Changes, before: string, after: string): void {
  */
 export async function review(
   key: ResourceKey,
-  request: {
+  {
+    sides,
+    ...request
+  }: {
     content: string;
     type: string;
     before?: string;
     base?: string;
     baseMd5?: string;
     grayName?: string;
+    sides?: Sides;
   },
   signal?: AbortSignal,
 ): Promise<Review> {
@@ -200,8 +217,13 @@ export async function review(
     { ...paramsOf(key), ...request },
     { signal },
   );
-  if (result.changes && request.before !== undefined)
-    markSecrets(result.changes, request.before, request.content);
+  if (!result.changes || request.before === undefined) return result;
+
+  const contents = { before: request.before, after: request.content };
+  for (const side of ["after", "before"] as const) {
+    const { dataId = key.name, type = request.type } = sides?.[side] ?? {};
+    await markSecrets(result.changes, side, { dataId, type, content: contents[side] }, signal);
+  }
   return result;
 }
 

@@ -22,7 +22,7 @@ const post = <T>(route: string, body: object, signal?: AbortSignal) =>
     signal,
   });
 
-export const listKeys = (source: messages.KeySource, signal: AbortSignal) =>
+export const listKeys = (source: messages.KeySource, signal?: AbortSignal) =>
   post<messages.KeyList>("list", source, signal);
 
 export const diffKeys = (request: messages.KeyDiffRequest, signal?: AbortSignal) =>

@@ -108,6 +108,7 @@ function EditSection(props: { namespace: string; edit: KeyedEdit; isOnly: boolea
       <KeyChanges changes={edit.changes} />
       {showsLines ? (
         <ContentDiff
+          sides={edit}
           config={config}
           before={edit.before?.content ?? ""}
           after={edit.after?.content ?? ""}

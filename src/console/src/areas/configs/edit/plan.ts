@@ -88,6 +88,7 @@ export async function makePlan(session: Session, draft: Draft): Promise<Plan> {
     type: formatToCheck(fields.type, (latest.gray ?? latest.config)?.dataKey),
     before: base?.content ?? "",
     baseMd5,
+    sides: { before: base },
   };
   const [reviewed, delivery, keys] = await Promise.all([
     review(target, request),

@@ -36,7 +36,12 @@ export interface Overwrite {
 }
 
 async function compare(key: Parameters<typeof review>[0], before: Config, after: Content) {
-  const request = { content: after.content, type: "text", before: before.content };
+  const request = {
+    content: after.content,
+    type: "text",
+    before: before.content,
+    sides: { before, after },
+  };
   return {
     config: before,
     fields: changedDetails(before, after),

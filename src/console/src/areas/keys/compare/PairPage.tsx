@@ -93,6 +93,8 @@ async function contentOf(file: KeyFile, signal: AbortSignal): Promise<string> {
   return (await read(configOf(file), signal))?.content ?? "";
 }
 
+const sideOf = ({ dataId, format }: KeyFile) => ({ dataId, type: format });
+
 function Lines({ diff: { before: target, after: source } }: { diff: KeyDiff }) {
   const me = useMe();
   const query = useQuery(
@@ -116,7 +118,12 @@ function Lines({ diff: { before: target, after: source } }: { diff: KeyDiff }) {
       </div>
       <Async query={query}>
         {([before, after]) => (
-          <ContentDiff config={configOf(source)} before={before} after={after} />
+          <ContentDiff
+            sides={{ before: sideOf(target), after: sideOf(source) }}
+            config={configOf(source)}
+            before={before}
+            after={after}
+          />
         )}
       </Async>
     </Card>
