@@ -13,6 +13,7 @@ import type { Period } from "./range";
 
 const PATH = "console/nacre/timeline";
 const REQUESTS_MAX = 8;
+const OUTAGES_MAX = 1000;
 
 export const POLL_MS = 5000;
 
@@ -51,3 +52,17 @@ export const getRelatedChanges = (
     { ...serviceParams(service), since, until },
     { signal },
   );
+
+/** The periods of a service's first outages that ended after `since`. */
+export async function getEndedOutages(
+  service: ResourceKey,
+  since: number,
+  signal: AbortSignal,
+): Promise<Period[]> {
+  const filter = { ...serviceParams(service), kind: "service-recovered,service-retired", since };
+  const { rows } = await listEvents(
+    { ...filter, oldestFirst: true, pageSize: OUTAGES_MAX },
+    signal,
+  );
+  return rows.map(({ time, durationMs }) => ({ since: time - (durationMs ?? 0), until: time }));
+}

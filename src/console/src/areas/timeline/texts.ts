@@ -62,7 +62,7 @@ export const t = defineTexts(
     changed: (names: string) => `changed: ${names}`,
     legend: {
       available: "Fewest available",
-      outage: "None available",
+      outage: "Outage",
       change: "Configuration change",
       unknown: "Not recorded",
     },
@@ -159,7 +159,7 @@ export const t = defineTexts(
     changed: (names) => `配置变更：${names}`,
     legend: {
       available: "最少可用数",
-      outage: "无可用实例",
+      outage: "服务中断",
       change: "配置变更",
       unknown: "没有记录",
     },

@@ -3,16 +3,29 @@ import type { AvailabilityHistory, TimelineEvent } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { Async } from "@/ui";
-import { getAvailability, getRelatedChanges } from "../api";
+import { getAvailability, getEndedOutages, getRelatedChanges } from "../api";
 import { EventList } from "../events/EventList";
 import { ChangeCaveats } from "../events/OutageSequence";
 import { Disclosure, MissingNodes } from "../parts";
-import { type Range, chartPollMs, intervalsOf } from "../range";
+import { type Period, type Range, chartPollMs, intervalsOf } from "../range";
 import { t } from "../texts";
 import { TimeChart, percent } from "./TimeChart";
 
+interface PlotProps {
+  history: AvailabilityHistory;
+  changes: TimelineEvent[];
+  outages: Period[];
+}
+
 /** The bars show each interval's minimum, so that a short outage is visible in a week. */
-function Bars({ history, peak }: { history: AvailabilityHistory; peak: number }) {
+function Bars({ history, outages, peak }: Omit<PlotProps, "changes"> & { peak: number }) {
+  // A service also has no instances before its first start, which is no outage.
+  const isDown = (index: number) => {
+    const start = history.since + index * history.intervalMs;
+    const overlaps = ({ since, until }: Period) =>
+      since < start + history.intervalMs && until >= start;
+    return history.lowest[index] === 0 && outages.some(overlaps);
+  };
   const bar = (name: string, index: number, height: number) => (
     <rect class={`timechart-${name}`} x={index} y={peak - height} width={1} height={height} />
   );
@@ -27,9 +40,11 @@ function Bars({ history, peak }: { history: AvailabilityHistory; peak: number })
         (lowest, index) =>
           lowest !== null && (
             <g key={index}>
-              {bar(lowest === 0 ? "outage" : "known", index, peak)}
-              {lowest === 0 ? bar("zero", index, peak / 16) : bar("available", index, lowest)}
-              {lowest > 0 && <path class="timechart-level" d={`M${index} ${peak - lowest}h1`} />}
+              {bar(isDown(index) ? "outage" : "known", index, peak)}
+              {isDown(index) ? bar("zero", index, peak / 16) : bar("available", index, lowest)}
+              {!isDown(index) && (
+                <path class="timechart-level" d={`M${index} ${peak - lowest}h1`} />
+              )}
             </g>
           ),
       )}
@@ -37,7 +52,7 @@ function Bars({ history, peak }: { history: AvailabilityHistory; peak: number })
   );
 }
 
-function Plot({ history, changes }: { history: AvailabilityHistory; changes: TimelineEvent[] }) {
+function Plot({ history, changes, outages }: PlotProps) {
   const { since, intervalMs, lowest, last } = history;
   const peak = Math.max(1, ...last.map((value) => value ?? 0));
   const positionOf = ({ time }: TimelineEvent) => (time - since) / intervalMs;
@@ -65,7 +80,7 @@ function Plot({ history, changes }: { history: AvailabilityHistory; changes: Tim
       describe={describe}
       isNotable={(at) => at === 0 || describe(at, at + 1) !== describe(at - 1, at)}
     >
-      <Bars history={history} peak={peak} />
+      <Bars history={history} outages={outages} peak={peak} />
       {changes.map((change) => (
         <span
           key={change.id}
@@ -90,7 +105,7 @@ export const AvailabilityLegend = () => (
 interface AvailabilityChartProps {
   service: ResourceKey;
   range: Range;
-  /** The chart is reloaded when an outage begins or ends. */
+  /** The start of the current outage. */
   downSince?: number;
 }
 
@@ -101,16 +116,18 @@ export function AvailabilityChart({ service, range, downSince }: AvailabilityCha
       return Promise.all([
         getAvailability(service, intervals, signal),
         getRelatedChanges(service, intervals, signal),
+        getEndedOutages(service, intervals.since, signal),
       ]);
     },
     [range.key, downSince],
     { live: chartPollMs(range) },
   );
+  const open = downSince ? [{ since: downSince, until: Infinity }] : [];
   return (
     <Async query={query}>
-      {([history, changes]) => (
+      {([history, changes, ended]) => (
         <>
-          <Plot history={history} changes={changes.rows} />
+          <Plot history={history} changes={changes.rows} outages={[...ended, ...open]} />
           <div class="timechart-notes">
             {changes.rows.length > 0 && (
               <Disclosure label={t.markedChanges(changes.rows.length)}>
