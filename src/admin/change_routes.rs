@@ -7,6 +7,7 @@ mod policies;
 use crate::config::batch::{namespace, parse_apply, parse_item};
 use crate::controllers::control;
 use nacre_api::changes::{self, ChangeDraft, ChangeSession, parse_action, parse_digest};
+use nacre_api::denial::missing_permission;
 use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
@@ -20,7 +21,8 @@ use nacre_node::reactor::proposal;
 use nacre_node::{jobs, memory};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
-use nacre_shards::auth::Action;
+use nacre_shards::auth::resource::for_all;
+use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::config::change::{Change, ChangeState};
 use nacre_shards::durable::changes::request::ChangeRef;
 use nacre_shards::message::config::ConfigBatchRequest;
@@ -209,6 +211,13 @@ async fn list_changes(
     input: &Input<'_>,
 ) -> Result<Encoded<Vec<message::Change>>, CallError> {
     let session = open_session(api, input, Action::Read).await?;
+    let kind = ResourceKind::Config;
+    let granted =
+        input.claims.as_ref().map(|it| api.tables.identities().load().permissions_of(&it.user));
+    if granted.is_some_and(|it| !it.may_read_some(kind, session.namespace)) {
+        return Err(missing_permission(Action::Read, &for_all(kind, session.namespace)));
+    }
+
     let (all, mut rows) = (session.list(input.flag("open")? == Some(true)).await, Vec::new());
     for_each(all, |stored| rows.push((session.permitted_actions(&stored.change), stored))).await;
     let tables = api.tables.clone();

@@ -8,7 +8,7 @@ use nacre_api::http_api::{Api, permissions};
 use nacre_control::caller::Caller;
 use nacre_control::context::Context;
 use nacre_control::query::{Gathered, NodeQuery, gather_with};
-use nacre_shards::auth::resource::for_service;
+use nacre_shards::auth::resource::{ResourcePattern, for_service};
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::key::ServiceKey;
 use nacre_shards::message::result::CallError;
@@ -37,6 +37,22 @@ pub(crate) async fn gather<Q: NodeQuery<State = Api>>(
 pub(crate) struct RequestCaller<'a> {
     pub api: &'a Api,
     pub input: &'a Input<'a>,
+}
+
+impl RequestCaller<'_> {
+    /// Whether the user has a permission for some resources of this kind, in any namespace.
+    pub fn has_any_permission(&self, action: Action, kind: ResourceKind) -> bool {
+        let Some(claims) = &self.input.claims else { return true };
+        let identities = self.api.tables.identities().load();
+        let roles: Vec<_> = identities.roles_of(&claims.user).collect();
+
+        self.is_administrator()
+            || identities.permissions().any(|(role, resource, granted)| {
+                roles.contains(&role)
+                    && granted.includes(action)
+                    && ResourcePattern::new(resource).may_cover_kind(kind)
+            })
+    }
 }
 
 impl Caller for RequestCaller<'_> {

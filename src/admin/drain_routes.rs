@@ -12,8 +12,11 @@ use nacre_messages::drains::{DEADLINE_SECONDS_MAX, DrainReport, WAIT_SECONDS_MAX
 use nacre_messages::verdict::Verdict;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
+use nacre_shards::auth::denial::describe_missing;
+use nacre_shards::auth::resource::for_all;
+use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::message::inspection::drain::DrainAddress;
-use nacre_shards::message::result::CallError;
+use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::replicated::{Drain, STOP_DEADLINE_SECONDS};
 use nacre_transport::http1::limits::RESPONSE_SECONDS;
 use nacre_transport::http1::{StatusCode, reply};
@@ -180,7 +183,17 @@ async fn end(
         namespace: input.get("namespaceId"),
         includes_maintenance: requester == Requester::Operator,
     };
-    let report = drain::end(control(api), &RequestCaller { api, input }, &request).await?;
+    let caller = RequestCaller { api, input };
+    let report = drain::end(control(api), &caller, &request).await?;
+
+    // An empty report would suggest that the address is in service.
+    let kind = ResourceKind::Naming;
+    if requester == Requester::Operator && !caller.has_any_permission(Action::Write, kind) {
+        let all = for_all(kind, request.namespace.unwrap_or("*"));
+        let missing = describe_missing(Action::Write, &all);
+        let text = format!("no permission to write any service. {missing}");
+        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
+    }
     Ok(to_sorted_json(report).await)
 }
 

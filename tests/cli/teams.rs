@@ -188,6 +188,12 @@ fn denial_names_the_permission_except_for_other_clients() {
     dev.fails(4, "service list", "read on public:*:naming/*");
     dev.fails(4, "trace service orders", "required permission: on-call");
 
+    // An empty result must not stand for a missing permission.
+    let watcher = cli_as(&auth.server, &auth.create_user("watcher", "public:*:naming/*", "r"));
+    watcher.fails(4, "config search a", "read on *:*:config/*");
+    watcher.fails(4, "change list", "read on public:*:config/*");
+    dev.fails(4, "undrain 127.0.0.9", "write on *:*:naming/*");
+
     for path in ["v1/cs/configs?dataId=a&group=G", "v3/admin/cs/config/list"] {
         let response = auth.send("GET", &format!("/nacos/{path}"), "", &token);
         assert_eq!(response.json()["message"], FORBIDDEN, "{path}");

@@ -30,7 +30,7 @@ pub async fn get_listener_counts(
 ) -> HandlerResult<Json<ListenerCounts>> {
     let namespace = namespace_param(input);
     let reader = ReadAccess::new(api, input);
-    reader.require_namespace(input, namespace)?;
+    reader.require_configs(input, namespace)?;
 
     let mut names = BTreeSet::new();
     for (index, name) in input.required("configs")?.split(',').enumerate() {

@@ -46,7 +46,8 @@ impl<'a> Access<'a> {
     }
 
     pub fn denied_error(&self) -> Option<CallError> {
-        let key = self.denied.iter().find(|key| self.caller.may_read(&for_service(key)))?;
+        let key =
+            self.denied.iter().find(|key| self.caller.may_see_clients_of(&for_service(key)))?;
         let missing = describe_missing(Action::Write, &for_service(key));
         let text = format!("no permission to write {}. {missing}", label(key));
         Some(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text))

@@ -40,9 +40,9 @@ pub async fn compare_namespaces(
     input: &Input<'_>,
 ) -> HandlerResult<Encoded<KeyComparison>> {
     let reader = ReadAccess::new(api, input);
-    reader.require_namespace(input, namespace_param(input))?;
+    reader.require_configs(input, namespace_param(input))?;
     let with = input.required("with")?.trim();
-    reader.require_namespace(input, with)?;
+    reader.require_configs(input, with)?;
 
     let [group, source, target] = parse_cursor(input.get("from"))?;
     let scope = Scope {

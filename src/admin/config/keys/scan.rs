@@ -2,15 +2,16 @@
 
 use super::edit::{preview, refusal};
 use super::source::{Job, PageBudget, Source, parse_cursor, run_job};
+use crate::controllers::RequestCaller;
 use nacre_api::http_api::Api;
-use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::config::reader::ReadAccess;
+use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::{Error, Query, Replacement, report};
 use nacre_messages::keys::{KeyList, KeyReplaceRequest, KeyReplacement, KeySearchResult};
-use nacre_shards::auth::Action;
-use nacre_shards::auth::resource::for_config_name;
+use nacre_shards::auth::resource::{for_all, for_config_name};
+use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::message::result::CallError;
 use std::collections::BTreeSet;
 
@@ -26,7 +27,12 @@ impl Scope {
     fn authorize(&self, api: &Api, input: &Input<'_>) -> HandlerResult<()> {
         let reader = ReadAccess::new(api, input);
         for namespace in &self.namespaces {
-            reader.require_namespace(input, namespace)?;
+            reader.require_configs(input, namespace)?;
+        }
+
+        let (caller, kind) = (RequestCaller { api, input }, ResourceKind::Config);
+        if !caller.has_any_permission(Action::Read, kind) {
+            return Err(HandlerError::forbidden(input, Action::Read, &for_all(kind, "*")));
         }
         Ok(())
     }

@@ -20,7 +20,7 @@ export function sectionDenial(section: Section | undefined, namespace: string, m
 
   const module = section && !SECTIONS[section].url && SECTIONS[section].module;
   // A wildcard may cover a namespace that was never created, so there the server decides.
-  const isKnown = namespace === "public" || me.namespaces.some((it) => it.namespace === namespace);
+  const isKnown = namespace === "public" || me.namespaceIds.includes(namespace);
   if (!module || !isKnown || me.canReadIn(namespace, module) || me.canWriteIn(namespace, module))
     return null;
   return readDenial(`${namespace}:*:${RESOURCE_KINDS[module]}/*`);

@@ -100,10 +100,12 @@ function Occurrence({ ongoing, count, firstTime, lastTime }: ClientProblem) {
 }
 
 function ExplainButton(problem: ClientProblem) {
+  const me = useMe();
   const { resource, reportedAddress, address } = problem;
   const type = typeOf(problem);
   if (!type || !resource?.name) return null;
   const key = { namespace: resource.namespaceId, group: resource.groupName, name: resource.name };
+  if (me.onCall && !me.canRead(key, type === "config" ? "configs" : "services")) return null;
   return (
     <Button
       small

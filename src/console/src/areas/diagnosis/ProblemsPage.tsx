@@ -14,7 +14,7 @@ export function ProblemsPage({ query }: PageProps) {
   const [namespaceId, client] = [query.get("namespaceId") ?? "", query.get("client") ?? ""];
   const problems = useProblems({ namespaceId, client: client.trim() });
   const filter = (changes: Parameters<typeof setQuery>[0]) => setQuery(changes, { replace: true });
-  const ids = new Set(["", ...me.namespaces.map(({ namespace }) => namespace), namespaceId]);
+  const ids = new Set(["", ...me.namespaceIds, namespaceId]);
   const options = [...ids].map((id) => ({
     value: id,
     label: id ? me.namespaceTitle(id) : t.allNamespaces,

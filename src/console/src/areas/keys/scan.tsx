@@ -1,7 +1,7 @@
 // Searches and comparisons cover a part of the configurations per request.
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { toError } from "@/lib/errors";
+import { ApiError, toError } from "@/lib/errors";
 import { Button, ErrorAlert } from "@/ui";
 import { t } from "./texts";
 
@@ -63,6 +63,9 @@ interface StatusProps {
 }
 
 export function ScanStatus({ scan, summary }: StatusProps) {
+  if (scan.error instanceof ApiError && scan.error.isForbidden)
+    return <ErrorAlert error={scan.error} />;
+
   const searched = sum(scan.pages, (page) => page.searched);
   const describe = scan.isComplete ? summary : scan.isRunning ? t.scanning : t.incomplete;
   return (

@@ -9,8 +9,9 @@ export function UnknownNamespace({ namespace, section }: { namespace: string; se
   if (me.namespaces.some((each) => each.namespace === namespace)) return null;
 
   const named = me.namespaces.find(({ name }) => name.toLowerCase() === namespace.toLowerCase());
-  // The page itself reports a namespace that the user may not read.
-  if (section && !named && !me.administrator) return null;
+  // The page itself reports a namespace that the user may not read, except in the AI registry.
+  const isReported = section && (section !== "ai" || me.namespaceIds.includes(namespace));
+  if (isReported && !named && !me.administrator) return null;
 
   const open = section && named && (
     <Button small href={listUrl(named.namespace, section)}>

@@ -27,7 +27,7 @@ function filterOf(query: URLSearchParams): Filter {
 
 function NamespaceFilter({ selected = "" }: { selected?: string }) {
   const me = useMe();
-  const ids = new Set(["", ...me.namespaces.map(({ namespace }) => namespace), selected]);
+  const ids = new Set(["", ...me.namespaceIds, selected]);
   const labelOf = (id: string) => (id ? me.namespaceName(id) : t.allNamespaces);
   return (
     <SelectField
