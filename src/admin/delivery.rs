@@ -4,6 +4,7 @@
 pub mod all_nodes;
 pub mod polls;
 
+use crate::dead_services;
 use all_nodes::{WatchKind, delivery_status};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
@@ -50,8 +51,10 @@ pub(super) async fn get_service_delivery(
 ) -> Result<Encoded<DeliveryStatus>, CallError> {
     let name = input.service_name()?;
     let key = validated_key(&name, false)?;
-    // Called only to reject invalid names and unknown services.
-    api.call_shard(Call::Service { name, with_instances: false }).await?;
+    if dead_services::detail(api, &key).is_none() {
+        // Called only to reject invalid names and unknown services.
+        api.call_shard(Call::Service { name, with_instances: false }).await?;
+    }
     delivery_status(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
         .await
 }

@@ -21,6 +21,7 @@ pub mod commands;
 mod config;
 mod console_api;
 pub mod controllers;
+mod dead_services;
 mod delivery;
 mod drain_routes;
 mod namespace;

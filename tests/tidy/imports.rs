@@ -108,6 +108,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "sharing",
             "site_routes",
             "naming_clients",
+            "dead_services",
             "delivery",
             "drain_routes",
             "timeline_routes",

@@ -2,8 +2,8 @@
 //!
 //! The directory core returns a page of names; the owner cores are then queried in parallel.
 
-use super::dead_services;
 use super::service_pattern::{self, ServicePattern};
+use crate::dead_services;
 use crate::top_k::TopK;
 use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::document::Document;

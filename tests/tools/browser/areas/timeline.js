@@ -143,6 +143,10 @@ module.exports = {
       await rows(page, "Service down").waitFor();
       await checkPage(tab, "outage-removed");
 
+      await open(`#/ns/${NAMESPACE}/dependencies`);
+      await see("0 instances");
+      assert.doesNotMatch(await page.locator("main").innerText(), /not found/);
+
       await server.addUser("stranger", { public: "r" });
       await logIn("stranger");
       await open("#/timeline");

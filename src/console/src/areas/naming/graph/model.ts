@@ -117,7 +117,11 @@ export async function loadGraph(
 ): Promise<Graph> {
   const [delivery, instances] = await Promise.all([
     getDelivery(service, signal),
-    listInstances(service, { pageSize: INSTANCES_READ }, signal),
+    listInstances(service, { pageSize: INSTANCES_READ }, signal).catch((error: unknown) => {
+      // A service that is down has been cleaned up, but still has callers.
+      if (!(error instanceof ApiError && error.isNotFound)) throw error;
+      return { rows: [], counts: { all: 0 }, silent: [] };
+    }),
   ]);
   // Only a connection ties registrations to subscriptions.
   const providerOf = instances.rows.flatMap(({ livesBy, clientId }) =>
