@@ -81,7 +81,7 @@ impl Observer for ActionRecorder {
     }
 }
 
-/// Returns who may read an action, and what it is about. `None` for the AI registry.
+/// Returns who may read an action, and what it is about. `None` if it is not recorded.
 fn classify(action: Action<'_>) -> Option<(Scope, [&str; 3])> {
     match action.operation.split('.').next()? {
         "instance" | "host" | "service" | "cluster" => {
@@ -91,6 +91,8 @@ fn classify(action: Action<'_>) -> Option<(Scope, [&str; 3])> {
         "namespace" | "auth" | "change" | "policy" | "export" | "link" | "mirror" => {
             Some(namespace_scope(action.object.split('/').nth(1)?))
         }
+        // Configs, services and drains change only by commands, and this request had none.
+        "write" if action.object.contains(':') || action.object.ends_with("/ns/drain") => None,
         "member" | "raft" | "switch" | "log" | "locks" | "site" | "write" => {
             Some((Scope::OnCall, [""; 3]))
         }
