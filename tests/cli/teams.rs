@@ -59,7 +59,7 @@ fn removed_administrator_loses_its_session_and_its_stream_on_every_node() {
     });
     await_status(&first_token, 403);
     ann.put_config("after.yaml", "a: 1");
-    assert_ne!(events.wait_exit_code(), Some(0));
+    assert_eq!(events.wait_exit_code(), Some(4));
     assert!(!events.output().stdout.contains("after.yaml"));
     first.fails(4, "role assign ROLE_ADMIN nacos", "required permission: administrator");
     first.fails(4, "backup saved", "required permission: administrator");

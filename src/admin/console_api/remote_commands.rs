@@ -5,7 +5,7 @@ mod on_call;
 
 use crate::controllers::control;
 use bytes::Bytes;
-use futures_lite::StreamExt;
+use futures_lite::stream::{self, BoxedLocal, StreamExt};
 use nacre_api::http_api::identity::forbidden_reply;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, Outcome};
@@ -23,6 +23,11 @@ use nacre_transport::http1::header::HeaderName;
 use nacre_transport::http1::{DeadlineExtension, StatusCode, reply};
 
 const CONTENT_TYPE: &str = "application/octet-stream";
+
+const REVOKED_LINE: &str = concat!(
+    r#"{"refused":{"exit":4,"text":"access was revoked. Missing permission: administrator"}}"#,
+    "\n"
+);
 
 /// Runs a request on this node, or a read on the member that the parameter `node` names.
 pub async fn run(api: &Api, input: &Input<'_>) -> Outcome {
@@ -61,15 +66,28 @@ async fn respond(api: &Api, input: &Input<'_>) -> Outcome {
     }
 
     let (authenticator, deadline) = (api.authenticator.clone(), input.deadline.cloned());
-    // An event stream or a backup ends when its caller is no longer an administrator.
-    let is_authorized = move |_: &Bytes| {
-        deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
-        authenticator.check_not_revoked(&claims.user).is_ok()
-            && authenticator.is_administrator(&claims.user)
-    };
     let is_stream = matches!(request, Request::Events(_) | Request::Backup);
-    let chunks = start(control(api), request, Some(caller))?;
-    let chunks = chunks.take_while(move |chunk| is_authorized(chunk) || !is_stream).map(Ok);
+    let has_only_lines = matches!(request, Request::Events(_));
+
+    // An event stream or a backup ends when its caller is no longer an administrator.
+    let next = move |chunks: Option<_>| {
+        let deadline = deadline.clone();
+        let (authenticator, claims) = (authenticator.clone(), claims.clone());
+        async move {
+            let mut chunks: BoxedLocal<Bytes> = chunks?;
+            let chunk = chunks.next().await?;
+            deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
+            let is_authorized = authenticator.check_not_revoked(&claims.user).is_ok()
+                && authenticator.is_administrator(&claims.user);
+
+            match is_authorized || !is_stream {
+                true => Some((chunk, Some(chunks))),
+                false => has_only_lines.then(|| (Bytes::from(REVOKED_LINE), None)),
+            }
+        }
+    };
+    let chunks = start(control(api), request, Some(caller))?.boxed_local();
+    let chunks = stream::unfold(Some(chunks), next).map(Ok).boxed_local();
 
     let response = reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks);
     Ok(reply::with_header(response, HeaderName::from_static("x-accel-buffering"), "no"))
