@@ -31,7 +31,7 @@ pub struct AccountDiff {
     pub passwords: PasswordDiff,
     /// See [`Accounts::take_orphans`].
     pub orphans: BTreeSet<Item>,
-    /// The administrators, except `nacos`, that are ordinary users on the new server.
+    /// The administrators that are or become ordinary users on the new server.
     pub extra_administrators: Vec<String>,
     /// Those of `extra_administrators` that have no role on the new server.
     pub without_role: Vec<String>,
@@ -51,8 +51,9 @@ impl AccountDiff {
         from.users = from.users.into_iter().map(|user| hashes.complete(user)).collect();
 
         let orphans = from.take_orphans(&existing);
+        let has_administrator = existing.users.iter().any(|user| existing.is_administrator(user));
         let is_extra = |user: &&User| {
-            user.name != FIRST_ADMINISTRATOR
+            (user.name != FIRST_ADMINISTRATOR || has_administrator)
                 && from.is_administrator(user)
                 && !existing.is_administrator(user)
         };

@@ -73,6 +73,10 @@ pub fn run_role(client: &Client, output: Output, command: &RoleCommand) -> Resul
         }
     };
 
+    if is_wanted && role != ROLE_ADMIN && role.eq_ignore_ascii_case(ROLE_ADMIN) {
+        note(&format!("warning: {role} is an ordinary role; administrators have {ROLE_ADMIN}"));
+    }
+
     let binding = Role { role: role.clone(), username: name.clone() };
     let exists = list(client, ROLE_PATH, Some(role))?.contains(&binding);
     let pairs = [("role", &**role), ("username", name)];
