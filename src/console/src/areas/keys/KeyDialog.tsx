@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import type { KeyEdit, KeyEntry } from "@/lib/messages";
-import { secretsRevealed } from "@/lib/secrets";
+import { secretsOfValue, secretsRevealed } from "@/lib/secrets";
 import { useStore } from "@/lib/store";
 import {
   Alert,
@@ -37,7 +37,7 @@ function KeyDialog({ entry, existing, close, ...props }: Props & { close: () => 
 
   const name = entry ? { profile: entry.profile, key: entry.key } : { profile, key: key.trim() };
   const isTaken = !entry && existing?.keys.some((each) => idOfKey(each) === idOfKey(name));
-  const isSecret = Boolean(entry?.value.masked);
+  const isSecret = entry ? entry.value.masked !== null : secretsOfValue(name.key, value).length > 0;
   const isMultiline = isList || value.includes("\n");
 
   function submitOnEnter(event: KeyboardEvent) {

@@ -147,7 +147,11 @@ export function StoredKeys({ config, content, canWrite }: StoredKeysProps) {
   /** The edit applies to the latest content, so concurrent edits of other keys are kept. */
   async function write(edit: KeyEdit, seen?: KeyEntry) {
     const preview = await checkedPreview({ target: paramsOf(config), edits: [edit] });
-    const isUnseen = preview.changes.some(({ before }) => before?.text !== seen?.value.text);
+    // A key that is new in a profile replaces the value that the profile inherits.
+    const known = seen ?? query.data?.keys.find(({ profile, key }) => !profile && key === edit.key);
+    const isUnseen = preview.changes.some(({ before }) =>
+      before ? before.text !== known?.value.text : seen !== undefined,
+    );
     const notes = isUnseen && (
       <Alert tone="danger" title={t.unseenValue}>
         <label class="checkbox">

@@ -62,7 +62,7 @@ export const t = defineTexts(
     }),
 
     // Search and replacement.
-    subtitle: "In the YAML, properties and JSON configurations that you may read.",
+    subtitle: "Find and replace values in YAML, properties and JSON configurations.",
     findKey: "Find a key",
     keyOrPrefix: "Key or prefix",
     searchIn: "Search in",
@@ -97,7 +97,7 @@ export const t = defineTexts(
     replaceable: (n: number, searched: number, skipped: number) =>
       listOf(
         " ",
-        `The preview covers ${n.toLocaleString("en")} of ${configs(searched)}.`,
+        `Found in ${n.toLocaleString("en")} of ${configs(searched)}.`,
         skipped > 0 && `${skipped} more cannot be changed here; see below.`,
       ),
     noSuchValue: "No value contains this text",
@@ -134,6 +134,8 @@ export const t = defineTexts(
     andMore: (n: number) => `and ${n} more`,
     chooseKeys: "Choose keys",
     readOnlyLeftOut: (n: number) => `${n} left out: no write permission`,
+    counterpartUnreadable:
+      "You may not read the counterpart of this configuration in the target namespace.",
     chooseTarget: "Choose the configuration to compare with",
     absent: (name: string, namespace: string) => `${name} does not exist in ${namespace}.`,
     createsTarget:
@@ -211,7 +213,7 @@ export const t = defineTexts(
     }),
 
     // Search and replacement.
-    subtitle: "范围为您有权读取的 YAML、properties 和 JSON 配置。",
+    subtitle: "在 YAML、properties 和 JSON 配置中查找和替换值。",
     findKey: "查找配置项",
     keyOrPrefix: "配置项或前缀",
     searchIn: "查找范围",
@@ -246,7 +248,7 @@ export const t = defineTexts(
     replaceable: (n, searched, skipped) =>
       listOf(
         "",
-        `共查找 ${searched} 个配置，本次预览包含 ${n} 个。`,
+        `共查找 ${searched} 个配置，${n} 个匹配。`,
         skipped > 0 && `另有 ${skipped} 个无法在此修改，见下方。`,
       ),
     noSuchValue: "没有包含此文本的值",
@@ -280,6 +282,7 @@ export const t = defineTexts(
     andMore: (n) => `还有 ${n} 个`,
     chooseKeys: "选择配置项",
     readOnlyLeftOut: (n) => `${n} 个没有写权限，已排除`,
+    counterpartUnreadable: "您没有目标命名空间中对应配置的读权限。",
     chooseTarget: "请选择要对比的配置",
     absent: (name, namespace) => `${namespace} 中不存在 ${name}。`,
     createsTarget: "同步将使用源配置的值创建该配置，请先核对其中的地址和密码。",

@@ -33,7 +33,11 @@ async function load(source: ResourceKey, target: ResourceKey, signal: AbortSigna
   if (target.name) return diffKeys({ before: paramsOf(target), after: paramsOf(source) }, signal);
   if (target.namespace === source.namespace) return null;
 
-  const { pairs } = await compareKeys({ ...paramsOf(source), with: target.namespace }, signal);
+  const { pairs, unreadable } = await compareKeys(
+    { ...paramsOf(source), with: target.namespace },
+    signal,
+  );
+  if (unreadable > 0) throw new Error(t.counterpartUnreadable);
   return pairs.find(({ after }) => after.dataId === source.name) ?? null;
 }
 
