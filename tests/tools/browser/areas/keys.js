@@ -341,6 +341,37 @@ async function editTable(tab) {
   assert.equal(await page.getByRole("button", { name: /^(Edit|Remove|Add) / }).count(), 0);
 }
 
+async function secondEdit(tab) {
+  const { server, dialog, open, see, click, fill, submit } = tab;
+  await tab.protect();
+  await open(`${configPage("test", "orders-test.yml")}/compare?namespace=prod`);
+  await click("Promote 2 keys");
+  await see("2 keys added");
+  await submit("Submit for approval");
+
+  await open(`${configPage("prod", "orders-prod.yml")}?view=keys`);
+  await click("Remove orders.pool-size");
+  await see("already includes SHOP/orders-prod.yml");
+  assert.equal(await dialog.getByLabel("Add to").count(), 0);
+
+  await click("Change 1", "link");
+  await dialog.waitFor({ state: "detached" });
+  for (const name of ["Edit orders-prod.yml", "Keys", "Edit orders.pool-size"]) await click(name);
+  await fill("Value", "20");
+  await submit("Apply");
+  await click("Save change");
+  await see("2 keys added, 1 changed, 0 removed");
+
+  await tab.publish("test", "pay.yml", TEST, { group: "PAY" });
+  await server.api("POST", "v3/auth/permission", {
+    role: "dev",
+    resource: "test:PAY:*",
+    action: "r",
+  });
+  await open("#/ns/test/configs/PAY/pay.yml/compare?namespace=prod");
+  await see("You may not read the counterpart");
+}
+
 /** Secrets that only the server recognizes, in changed lines and in their context. */
 async function maskedLines(tab) {
   const { dialog, open, click, fill, publish } = tab;
@@ -454,6 +485,7 @@ module.exports = {
   "whole files": journey(copyFiles),
   "linked target": journey(linkedTarget),
   "masked lines": journey(maskedLines),
+  "second edit": journey(secondEdit),
   table: journey(editTable),
   "search and replacement": journey(searchAndReplace),
   "large results": journey(largeResults),

@@ -10,6 +10,7 @@ import { useDraft } from "../configs/edit/draft";
 import { useFormatCheck } from "../configs/edit/formatCheck";
 import { CodeEditor } from "../configs/editor/CodeEditor";
 import { t as configTexts } from "../configs/texts";
+import { DraftKeys, ViewTabs, useShowsKeys } from "../keys/views";
 import { WriteImpact } from "../sharing/parts";
 import { EditDiff, OperationBadge } from "./EditDiff";
 import { canBeStaged } from "./ProposeDialog";
@@ -36,6 +37,7 @@ function ItemEditor({
   );
   const { content } = draft;
   const [check] = useFormatCheck(keyOfRow(change.namespaceId, item), content, opened.type);
+  const showsKeys = useShowsKeys();
   const isOutdated = draft.baseMd5 !== item.md5;
   function end() {
     drafts.end();
@@ -53,13 +55,24 @@ function ItemEditor({
     <>
       {drafts.isRestored && <Alert>{configTexts.draftRestored}</Alert>}
       {isOutdated && <Alert tone="danger">{t.itemOutdated}</Alert>}
-      <CodeEditor
-        autofocus
-        content={content}
-        format={opened.type}
-        problems={check?.problems}
-        onChange={(content) => setDraft({ ...draft, content })}
-      />
+      <ViewTabs />
+      {showsKeys && (
+        <DraftKeys
+          config={keyOfRow(change.namespaceId, item)}
+          content={content}
+          type={opened.type}
+          onChange={(content) => setDraft({ ...draft, content })}
+        />
+      )}
+      <div hidden={showsKeys}>
+        <CodeEditor
+          autofocus
+          content={content}
+          format={opened.type}
+          problems={check?.problems}
+          onChange={(content) => setDraft({ ...draft, content })}
+        />
+      </div>
       <div class="dialog-footer">
         <span class="change-note small" aria-live="polite">
           {check?.problems[0] ? (

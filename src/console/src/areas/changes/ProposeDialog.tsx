@@ -85,10 +85,13 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
     (signal) => Promise.all(edits.map((edit) => withLinkedBase(namespace, edit, signal))),
     [],
   );
-  const drafts = open.data?.filter(isEditable) ?? [];
+  // The edits began with the published contents, so they would discard a change's own version.
+  const names = new Set(edits.map(nameOf));
+  const sharedWith = ({ items }: Change) => items.map(nameOf).filter((name) => names.has(name));
+  const editable = open.data?.filter(isEditable) ?? [];
+  const overlapping = editable.filter((change) => sharedWith(change).length > 0);
+  const drafts = editable.filter((change) => !overlapping.includes(change));
   const target = drafts.find(({ id }) => String(id) === targetId);
-  const replaced =
-    target?.items.map(nameOf).filter((name) => edits.map(nameOf).includes(name)) ?? [];
 
   async function save() {
     const request = target
@@ -124,13 +127,17 @@ export function ProposeDialog({ namespace, onSaved, onClose, children, ...props 
         {isCovered && t.policyApplies} {t.draftReach}
       </p>
       {deleted.length > 0 && <Alert tone="warning">{t.deletes(deleted.join(", "))}</Alert>}
+      {overlapping.map((change) => (
+        <Alert key={change.id}>
+          <a href={changeUrl(change)}>{t.change(change.id)}</a>{" "}
+          {t.alreadyIncludes(sharedWith(change).join(", "))}
+        </Alert>
+      ))}
       {drafts.length > 0 && (
         <SelectField label={t.addTo} options={options} value={targetId} onChange={setTargetId} />
       )}
       {target ? (
-        <Alert tone="warning">
-          {t.editVoids} {replaced.length > 0 && t.replacesItems(replaced.join(", "))}
-        </Alert>
+        <Alert tone="warning">{t.editVoids}</Alert>
       ) : (
         <>
           <CommentField value={comment} onChange={setComment} />

@@ -191,7 +191,8 @@ export const t = defineTexts(
     proposalOutdated:
       "Nothing was saved, because a configuration or the change was edited meanwhile. Close this dialog and review again.",
     editVoids: "An edit voids all approvals, and you cannot approve a change that you have edited.",
-    replacesItems: (names: string) => `This replaces the change's version of ${names}.`,
+    alreadyIncludes: (names: string) =>
+      `already includes ${names}. To publish both edits together, make yours on its page. Otherwise, merge the second change after the first is published.`,
     editPlan: "Edit comment and plan",
     remove: "Remove",
     removeTitle: (name: string, id: number) => `Remove ${name} from change ${id}?`,
@@ -462,7 +463,8 @@ export const t = defineTexts(
     tooManyItems: (n) => `一个变更单最多包含 ${n} 个配置。`,
     proposalOutdated: "配置或变更单在此期间已被修改，本次未保存。请关闭对话框后重新预览。",
     editVoids: "修改会使所有批准失效，且您不能批准自己编辑过的变更单。",
-    replacesItems: (names) => `变更单中的 ${names} 将被替换。`,
+    alreadyIncludes: (names) =>
+      `已包含 ${names}。如需一起发布，请在该变更单中编辑；否则，后发布的变更单需要先合并。`,
     editPlan: "编辑说明和计划",
     remove: "移除",
     removeTitle: (name, id) => `从变更单 ${id} 中移除 ${name}？`,
