@@ -12,13 +12,13 @@ import { checkedPreview, confirmWrite } from "../write";
 
 /** The keys of a profile that the target does not have belong to another environment. */
 export function classify({ before: target, changes }: KeyDiff) {
-  const absent = changes.filter(({ before }) => !before);
+  const inSource = changes.filter(({ after }) => after);
   const applies = ({ profile }: KeyChange) =>
     !profile || !target.exists || target.profiles.includes(profile);
   return {
-    missing: absent.filter(applies),
-    otherProfiles: absent.filter((change) => !applies(change)),
-    different: changes.filter(({ before, after }) => before && after),
+    missing: inSource.filter((change) => applies(change) && !change.before),
+    otherProfiles: inSource.filter((change) => !applies(change)),
+    different: inSource.filter((change) => applies(change) && change.before),
     extra: changes.filter(({ after }) => !after),
   };
 }

@@ -1,7 +1,7 @@
 // The keys that a publish adds, changes and removes. Every review shows them above its line diff.
 
 import { toError } from "@/lib/errors";
-import type { KeyChange, KeyDiff, KeyValue } from "@/lib/messages";
+import type { KeyChange, KeyDiff } from "@/lib/messages";
 import { findSecrets } from "@/lib/secrets";
 import { Alert, Badge, SecretsToggle } from "@/ui";
 import { isTooLargeToReview } from "../../configs/api";
@@ -34,17 +34,9 @@ export const hasSecret = ({ before, after }: KeyChange) => Boolean(before?.maske
 const secretsOf = (text: string) =>
   JSON.stringify(findSecrets(text).map((range) => text.slice(...range)));
 
-const isPartlyMasked = (value: KeyValue) => /[^*]/.test(value.masked ?? "");
-
-/** Whether an existing value gets another secret. A new host beside the same password is none. */
-export function changesSecret(change: KeyChange): boolean {
-  const { before, after } = change;
-  if (!before || !hasSecret(change)) return false;
-  if (!after || before.masked === after.masked) return true;
-  if (!isPartlyMasked(before) || !isPartlyMasked(after)) return true;
-
-  return findSecrets(before.text).length === 0 || secretsOf(before.text) !== secretsOf(after.text);
-}
+/** Whether a secret is replaced or removed. A new host beside the same password is neither. */
+export const changesSecret = ({ before, after, secretChanged }: KeyChange) =>
+  Boolean(after ? secretChanged : before?.masked);
 
 /** A failure is part of the result: it must not prevent a publish, whose line diff is complete. */
 export async function summarizeKeys(
