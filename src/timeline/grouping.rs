@@ -205,6 +205,18 @@ fn is_deployment(round: &[Group<'_>]) -> bool {
     if removals.iter().all(|it| it.first().details.cause == DEREGISTERED) {
         has_new_addresses || removed.len() > 1
     } else {
-        has_new_addresses && removals.len() > 1 && additions.len() > 1
+        has_new_addresses
+            && removals.len() > 1
+            && additions.len() > 1
+            && adds_before_removing(round)
     }
+}
+
+/// Whether each replacement was there first. That of a crashed instance comes afterwards.
+fn adds_before_removing(round: &[Group<'_>]) -> bool {
+    let surplus = round.iter().try_fold(0_usize, |surplus, burst| match burst.is_removal() {
+        true => surplus.checked_sub(burst.steps.len()),
+        false => Some(surplus + burst.steps.len()),
+    });
+    surplus.is_some()
 }

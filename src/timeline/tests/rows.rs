@@ -38,6 +38,7 @@ fn a_deployment_is_one_row_and_hides_no_failure() {
         ("-1 +4 -2 +5 -4 +6 -5 +7", "deployment deployment"),
         ("+4 -1 +5 -2 !4", "deployment removed"),
         ("-123 +456", "removed registered"),
+        ("!1 +4 !2 +5", "removed registered removed registered"),
         ("!12 +45", "removed registered"),
         ("!1 +1 !2 +2", "removed registered removed registered"),
         ("-1 +1 -1 +1", "removed registered removed registered"),
