@@ -19,7 +19,7 @@ pub mod env;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod fuzzy;
-mod history;
+pub(crate) mod history;
 pub mod latency;
 mod origins;
 pub(crate) mod oversized;
@@ -53,7 +53,7 @@ use crate::home::push::{Subscriptions, id};
 use crate::home::query_cache::QueryCache;
 use crate::home::queues::CoreQueues;
 use crate::home::turn::{Phase, Turn};
-use crate::key::{ConnKey, Core, CoreMap, Home};
+use crate::key::{ConnKey, Core, CoreMap, Home, ServiceKey};
 use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
@@ -61,6 +61,7 @@ use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
+use crate::naming::view::View;
 use crate::settings::{PlantedBug, Settings};
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
@@ -231,6 +232,7 @@ impl HomeState {
                 }
             }
             CoreReply::ViewChanged { service, view } => {
+                self.note_outage(&service, &view, turn);
                 self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
             }
@@ -375,6 +377,12 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) {
         self.client_queries.query_clients(&mut self.cx, from, waiter, query, turn);
+    }
+
+    fn note_outage(&mut self, service: &ServiceKey, view: &View, turn: &Turn<'_>) {
+        if view.available_clusters == 0 {
+            self.history.record_stranded(&self.cx, &self.subscriptions, service, turn.now.tick_ms);
+        }
     }
 
     fn naming_has_work(&self) -> bool {

@@ -398,6 +398,14 @@ pub const HISTORY_LEVEL_VISITS_MAX: usize = 4_096;
 /// Listeners of one change whose hosts a core notes. Further ones are only counted.
 pub const HISTORY_LISTENERS_MAX: usize = 2_048;
 
+/// Services whose subscribers a core remembers after their last instance is gone, and for how long.
+pub const HISTORY_STRANDED_MAX: usize = 5_000;
+pub const HISTORY_STRANDED_MS: u64 = 60_000;
+
+/// A service still counts as used for this long after its last subscriber has left, because the
+/// same fault may have hit the subscriber first.
+pub const HISTORY_UNSUBSCRIBED_MS: u64 = 15_000;
+
 /// Hosts of listeners, and of departing providers, that a core buffers for the timeline.
 pub const HISTORY_CLIENTS_MAX: usize = 16_384;
 

@@ -219,6 +219,7 @@ impl Shard {
         if now.tick_ms >= self.next_owner_tick_ms {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
+            self.home.history.expire_stranded(now.tick_ms);
             self.home.usage_ledgers().into_iter().for_each(Ledger::flush);
         }
         if self.owner.handle_timers(now) {
@@ -494,7 +495,7 @@ fn handle_inspection(
             return owner.list_readers.handle(now, (from, waiter), &inspection);
         }
         Inspection::History(query) => {
-            InspectionReply::History(crate::inspect::history::respond(home, owner, query))
+            InspectionReply::History(crate::inspect::history::respond(home, owner, now, query))
         }
         inspection => inspect(home, owner, UnixTimeConverter { now, run_time_ms }, &inspection),
     };

@@ -275,3 +275,24 @@ fn bad_requests_are_explained() {
     }
     assert!(!data_dir(&server).join("timeline").exists());
 }
+
+#[test]
+fn subscribers_count_although_they_crash_too() {
+    let server = Server::start();
+    let [early, late] = ["early", "late"].map(|name| {
+        let consumer = client(&server);
+        let provider = Application::start(&server, 1, name);
+        consumer.subscribe(&service(name), "").unwrap();
+        expect_rows(&server, &format!("serviceName={name}"), &[REGISTERED]);
+        (consumer, provider)
+    });
+    drop(early);
+    expect_rows(&server, "serviceName=early&kind=outage", &["service-down"]);
+
+    let (consumer, provider) = late;
+    drop(provider);
+    consumer.wait_for_push(WAIT, |info| info.hosts.is_empty()).unwrap();
+    consumer.kill();
+    let rows = expect_rows(&server, "serviceName=late&kind=outage", &["service-down"]);
+    assert!(rows[0]["subscribers"][0].is_string(), "{rows}");
+}

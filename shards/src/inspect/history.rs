@@ -1,20 +1,17 @@
 //! Responds to the queries of the timeline.
 
 use crate::home::HomeState;
+use crate::home::history::{NAMES_MAX, Subscribers};
 use crate::key::ServiceKey;
-use crate::limits::INSPECTION_VISITS_MAX;
+use crate::limits::HISTORY_UNSUBSCRIBED_MS;
 use crate::message::inspection::history::{HistoryQuery, HistoryReply, ServiceState};
 use crate::owner::OwnerState;
-use std::collections::BTreeSet;
-
-/// Limits of the subscribers' names that a core reports for one service.
-const NAMES_MAX: usize = 20;
-const NAME_BYTES_MAX: usize = 64;
+use crate::time::Now;
 
 pub(crate) fn respond(
     home: &mut HomeState,
     owner: &mut OwnerState,
-
+    now: Now,
     query: HistoryQuery,
 ) -> HistoryReply {
     match query {
@@ -24,7 +21,8 @@ pub(crate) fn respond(
             HistoryReply::Changes(Box::new(changes))
         }
         HistoryQuery::Services(services) => {
-            let states = services.iter().map(|(key, named)| state_of(home, owner, key, *named));
+            let states =
+                services.iter().map(|(key, is_new)| state_of(home, owner, now, key, *is_new));
             HistoryReply::Services(states.collect())
         }
     }
@@ -33,38 +31,30 @@ pub(crate) fn respond(
 fn state_of(
     home: &HomeState,
     owner: &OwnerState,
+    now: Now,
     key: &ServiceKey,
-    with_names: bool,
+    has_just_died: bool,
 ) -> ServiceState {
-    let service = owner.service(key);
-    let all = &home.subscriptions;
-    let subscribers = all.find_topic(key).map_or(&[][..], |at| &all.topics()[at].subscribers);
-    let pollers = service.and_then(|it| it.pollers.as_ref()).map_or(&[][..], |it| &it.0);
-
-    let connected = subscribers.iter().filter_map(|index| {
-        let connection = home.cx.conns.at(all.records()[*index].conn)?;
-        Some(match home.cx.conns.try_profile(connection).map_or("", |profile| &profile.app) {
-            "" | "-" | "unknown" => connection.client_ip_text(),
-            app => app.to_owned(),
-        })
-    });
-    let polling =
-        pollers.iter().filter_map(|it| Some(owner.pollers().info(*it)?.to.ip().to_string()));
-
-    let mut names = BTreeSet::new();
-    for mut name in connected.chain(polling).take(INSPECTION_VISITS_MAX) {
-        if !with_names || names.len() == NAMES_MAX {
-            break;
-        }
-        name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
-        names.insert(name);
+    let names_max = if has_just_died { NAMES_MAX } else { 0 };
+    let Subscribers { mut count, mut names } =
+        Subscribers::list(&home.cx, &home.subscriptions, key, names_max);
+    if let Some(earlier) = home.history.stranded_subscribers(key).filter(|_| has_just_died) {
+        count = count.max(earlier.count);
+        names.extend(earlier.names.iter().cloned());
     }
 
+    let service = owner.service(key);
+    let pollers = service.and_then(|it| it.pollers.as_ref()).map_or(&[][..], |it| &it.0);
+    let named = pollers.iter().take(names_max).filter_map(|index| owner.pollers().info(*index));
+    names.extend(named.map(|poller| poller.to.ip().to_string()));
+
+    let left_ms = service.map(|it| it.unsubscribed_ms).filter(|time| has_just_died && *time > 0);
+    let was_watched = left_ms.is_some_and(|time| now.tick_ms < time + HISTORY_UNSUBSCRIBED_MS);
     ServiceState {
         available: service.and_then(|it| it.history.reported).unwrap_or(0),
         up_since_ms: service.map_or(0, |it| it.history.up_since_ms),
-        is_watched: service.is_some_and(|it| it.is_watched()),
-        subscribers: (subscribers.len() + pollers.len()) as u64,
+        is_watched: was_watched || service.is_some_and(|it| it.is_watched()),
+        subscribers: (count + pollers.len()) as u64,
         names: Vec::from_iter(names),
     }
 }

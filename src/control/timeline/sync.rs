@@ -22,7 +22,7 @@ pub struct SyncQuery {
     pub(super) version: (u64, u64),
     pub(super) outages: Option<Outages>,
     pub(super) copies: Vec<Record>,
-    /// Each service with whether the names of its subscribers are needed.
+    /// Each service with whether it has just died.
     pub(super) services: Vec<(Name, bool)>,
 }
 
@@ -65,13 +65,10 @@ pub(super) async fn observe_services(
     let mut keys = Vec::new();
     // For each key: the index of its service, and whether it is the service itself.
     let mut owners = Vec::new();
-    for (at, (name, with_names)) in services.iter().enumerate() {
+    for (at, (name, has_just_died)) in services.iter().enumerate() {
         let own = name.each_ref().map(String::as_str);
         for parts in rules.dependents(Kind::Service, own).into_iter().chain([own]) {
-            keys.push((
-                ServiceKey::new(parts[0], parts[1], parts[2])?,
-                *with_names && parts == own,
-            ));
+            keys.push((ServiceKey::new(parts[0], parts[1], parts[2])?, *has_just_died));
             owners.push((at, parts == own));
         }
     }
@@ -93,7 +90,8 @@ pub(super) async fn observe_services(
                     sum.up_since_ms = state.up_since_ms;
                 }
                 watched.extend(state.is_watched.then_some(at));
-                sum.subscribers.add(&Subscribers { count: state.subscribers, names: state.names });
+                let names = if is_own { state.names } else { Vec::new() };
+                sum.subscribers.add(&Subscribers { count: state.subscribers, names });
             }
         }
     }

@@ -9,7 +9,8 @@ use std::net::IpAddr;
 pub enum HistoryQuery {
     /// Takes the changes since the last query. Without `with_levels`, those wait for a later one.
     Changes { with_levels: bool },
-    /// The states of services, each with whether the names of its subscribers are needed.
+    /// The states of services, each with whether it has just died. The subscribers of those are
+    /// named, and include the ones that have left since.
     Services(Vec<(ServiceKey, bool)>),
 }
 
