@@ -10,15 +10,19 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::timeline::queries::{self, run_off_core};
 use nacre_control::timeline::reader::Reader;
 use nacre_control::timeline::state::Timeline;
+use nacre_messages::admin::Confirmation;
 use nacre_messages::timeline::{
     AvailabilityHistory, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
     TimelineRequest,
 };
+use nacre_node::audit;
+use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
-use nacre_shards::message::result::CallError;
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::naming::fuzzy::MatchableName as _;
 use std::ops::Range;
 
 const FILTER: &str = "namespaceId groupName serviceName dataId address user kind";
@@ -50,6 +54,11 @@ pub static OPERATIONS: &[Operation] = &[
         Get,
         "/v3/console/nacre/timeline/outages",
         READ_CONSOLE,
+    ),
+    naming!(retire_service).takes(&[SERVICE]).route(
+        Delete,
+        "/v3/console/nacre/timeline/outage",
+        WRITE_CONSOLE,
     ),
 ];
 
@@ -98,13 +107,17 @@ fn read_period(api: &Api, input: &Input<'_>) -> Result<Range<u64>, CallError> {
     (since < until).then_some(since..until).ok_or_else(invalid)
 }
 
-fn readable_service(api: &Api, input: &Input<'_>) -> Result<ServiceKey, CallError> {
+fn permitted_service(
+    api: &Api,
+    input: &Input<'_>,
+    action: Action,
+) -> Result<ServiceKey, CallError> {
     let namespace = input.get("namespaceId").unwrap_or(PUBLIC);
     let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
     let service = ServiceKey::new(namespace, group, input.required("serviceName")?)?;
 
-    if !api.is_allowed(input, Action::Read, &for_service(&service)) {
-        return Err(missing_permission(Action::Read, &for_service(&service)));
+    if !api.is_allowed(input, action, &for_service(&service)) {
+        return Err(missing_permission(action, &for_service(&service)));
     }
     Ok(service)
 }
@@ -134,7 +147,7 @@ async fn get_availability(
     api: &Api,
     input: &Input<'_>,
 ) -> Result<Json<AvailabilityHistory>, CallError> {
-    let service = readable_service(api, input)?;
+    let service = permitted_service(api, input, Action::Read)?;
     let period = read_period(api, input)?;
     let buckets = number(input, "buckets")?.unwrap_or(DEFAULT_BUCKETS);
 
@@ -148,7 +161,7 @@ async fn list_related_changes(
     api: &Api,
     input: &Input<'_>,
 ) -> Result<Json<RelatedChanges>, CallError> {
-    let service = readable_service(api, input)?;
+    let service = permitted_service(api, input, Action::Read)?;
     let period = read_period(api, input)?;
 
     let reader = reader_of(api, input);
@@ -169,4 +182,22 @@ async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>,
         Json::new(&OpenOutages { enabled: timeline.is_enabled(), now, rows })
     };
     Ok(run_blocking(list).await)
+}
+
+/// Ends the outage of a service that is gone for good. The leader does that when it receives the
+/// record of this action.
+async fn retire_service(api: &Api, input: &Input<'_>) -> Result<Json<Confirmation>, CallError> {
+    let service = permitted_service(api, input, Action::Write)?;
+    if control(api).state::<Timeline>().outages().find(service.parts()).is_none() {
+        let text = "the service has no open outage";
+        return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
+    }
+
+    let [namespace, group, name] = service.parts();
+    audit::describe_change(
+        "service.retire",
+        format!("{namespace}:{group}:naming/{name}"),
+        String::new(),
+    );
+    Ok(Json::new(&Confirmation { done: "the outage ends in a few seconds".to_owned(), user: None }))
 }

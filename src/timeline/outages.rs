@@ -121,6 +121,8 @@ pub struct OutageTracker {
     losses: BTreeMap<Name, Loss>,
     /// Since when each open outage has had no subscriber.
     unused_since_ms: BTreeMap<Name, u64>,
+    /// When operators have declared that services are gone for good.
+    dismissed_ms: BTreeMap<Name, u64>,
     /// The number of losses that were not tracked because of [`OUTAGES_MAX`].
     pub omitted: u64,
 }
@@ -141,6 +143,15 @@ impl OutageTracker {
 
     pub fn expire_losses(&mut self, now_ms: u64) {
         self.losses.retain(|_, loss| now_ms < loss.since_ms + UNUSED_MS);
+        self.dismissed_ms.retain(|_, time| now_ms < *time + UNUSED_MS);
+    }
+
+    /// Retires an outage of the service that has begun by `time`, at its next evaluation.
+    pub fn dismiss(&mut self, name: Name, time: u64) {
+        if self.dismissed_ms.len() >= OUTAGES_MAX {
+            self.dismissed_ms.pop_first();
+        }
+        self.dismissed_ms.insert(name, time);
     }
 
     /// On a follower: forgets the losses that have ended, or that the leader has recorded.
@@ -190,6 +201,11 @@ impl OutageTracker {
             let unused_since_ms = self.unused_since_ms.remove(&name).unwrap_or(now_ms);
             if available > 0 {
                 records.push(outage.to_record(Kind::ServiceRecovered, up_since_ms, available));
+                open.remove(&name);
+            } else if self.dismissed_ms.get(&name).is_some_and(|time| *time >= outage.since_ms) {
+                let mut record = outage.to_record(Kind::ServiceRetired, now_ms, 0);
+                record.details.cause = "operator".to_owned();
+                records.push(record);
                 open.remove(&name);
             } else if !is_used && now_ms >= unused_since_ms + UNUSED_MS {
                 records.push(outage.to_record(Kind::ServiceRetired, now_ms, 0));

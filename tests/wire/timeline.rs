@@ -296,3 +296,26 @@ fn subscribers_count_although_they_crash_too() {
     let rows = expect_rows(&server, "serviceName=late&kind=outage", &["service-down"]);
     assert!(rows[0]["subscribers"][0].is_string(), "{rows}");
 }
+
+#[test]
+fn an_operator_can_end_an_outage() {
+    let server = Server::start();
+    let consumer = client(&server);
+    let dismissal = format!("{ROUTE}/outage");
+    for (name, route) in [("a", "/nacos/v1/ns/service"), ("b", dismissal.as_str())] {
+        let filter = format!("serviceName={name}");
+        consumer.subscribe(&service(name), "").unwrap();
+        let provider = Application::start(&server, 1, name);
+        expect_rows(&server, &filter, &[REGISTERED]);
+        drop(provider);
+        expect_rows(&server, &filter, &[REGISTERED, CLOSED, "service-down"]);
+
+        send_ok(&server, "DELETE", &format!("{route}?{filter}"));
+        expect_rows(
+            &server,
+            &format!("{filter}&kind=service-retired"),
+            &["service-retired operator"],
+        );
+        assert_eq!(fetch(&server, "/outages")["rows"], json!([]));
+    }
+}

@@ -57,6 +57,8 @@ pub(super) async fn keep_persistent(api: &Api, name: &RawName) -> Result<(), Cal
 }
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
+    // A service without settings is deleted without a command.
+    audit::current().inspect(|request| request.set_operation("service.delete"));
     api.call_write(Call::Delete { name: input.service_name()? }).await?;
     Ok(response::ok_reply(input.version))
 }

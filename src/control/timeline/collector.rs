@@ -78,8 +78,8 @@ async fn collect_rounds(watcher: &OutageWatcher, mut rounds: Sender<()>) {
 
         let round = collect_round(watcher, with_levels).await;
         is_busy = round.cores.iter().any(|it| it.instances.len() > HISTORY_PENDING_MAX / 16);
+        watcher.finish_round(&round.records);
         timeline.submit(round);
-        watcher.expire_losses();
 
         // If a channel is full, its receiver is already awake.
         let _ = rounds.try_send(());

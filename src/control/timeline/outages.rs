@@ -21,6 +21,9 @@ use std::sync::atomic::Ordering;
 /// How often the leader checks the services that have not changed, and the other nodes' outages.
 const REVIEW_INTERVAL_MS: u64 = 5_000;
 
+/// The operators' actions that end an outage.
+const DISMISSALS: [&str; 2] = ["service.delete", "service.retire"];
+
 const COPIES_PER_MESSAGE: usize = 500;
 
 /// The most outages and recoveries that are logged at a time.
@@ -105,8 +108,21 @@ impl OutageWatcher {
         tracker.add_losses(losses);
     }
 
-    pub fn expire_losses(&self) {
+    /// Notes the services that operators have removed, on any node, and forgets old losses.
+    pub fn finish_round(&self, records: &[Record]) {
         let mut tracker = self.tracker.borrow_mut();
+        let mut changed = self.changed.borrow_mut();
+        for record in records.iter().filter(|it| DISMISSALS.contains(&&*it.details.operation)) {
+            tracker.dismiss(record.name.clone(), record.time);
+            if changed.len() < OUTAGES_MAX {
+                changed.insert(record.name.clone());
+            }
+        }
+
+        if self.confirmed_term().is_none() {
+            changed.clear();
+            tracker.follow(&[], &self.timeline.outages());
+        }
         tracker.expire_losses(self.cx.epoch.unix_ms());
         self.timeline.metrics.omitted_outages.raise_to(tracker.omitted);
     }
@@ -217,7 +233,7 @@ fn log_outages(records: &[Record]) {
         let message = match kind {
             Kind::ServiceDown => "a subscribed service has no available instance",
             Kind::ServiceRecovered => "a service has recovered",
-            _ => "a service without an available instance has no subscribers any more",
+            _ => "a service without an available instance is no longer needed",
         };
         tracing::info!(
             target: "nacre::outage",

@@ -35,7 +35,7 @@ fn details(row: &TimelineEvent) -> String {
         }
         "service-down" => format!("{subject}; subscribers: {}", row.subscribers.join(", ")),
         "service-recovered" => format!("{subject}, after {length}"),
-        "service-retired" => format!("{subject}: no subscribers any more, down for {length}"),
+        "service-retired" => format!("{subject}: no longer needed, down for {length}"),
         "config-published" | "config-removed" => {
             format!("{subject}{}{user}; {}", prefixed(", gray release ", detail), count("listener"))
         }
