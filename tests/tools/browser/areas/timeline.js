@@ -123,7 +123,7 @@ module.exports = {
       "nacos.naming.clean.empty-service.expired-time": 1000,
     },
     async run(tab) {
-      const { page, server, open, see, until, logIn } = tab;
+      const { page, server, open, see, click, until, logIn } = tab;
       const kill = await prepareOutage(tab, ["orders", "providers:shop.OrderService::"]);
       kill();
       const service = { namespaceId: NAMESPACE, serviceName: "orders" };
@@ -142,6 +142,10 @@ module.exports = {
       await see("No available instance since");
       await rows(page, "Service down").waitFor();
       await checkPage(tab, "outage-removed");
+      await click("Subscribers", "link");
+      await page.getByRole("table", { name: "Push status" }).getByText("gateway").waitFor();
+      await open(`#/ns/${NAMESPACE}/dependencies`);
+      await page.locator(".graph-down").waitFor();
 
       await open(`#/ns/${NAMESPACE}/dependencies`);
       await see("0 instances");

@@ -3,7 +3,7 @@ import Pencil from "~icons/pencil";
 import Stethoscope from "~icons/stethoscope";
 import Trash from "~icons/trash";
 import { ApiError } from "@/lib/api";
-import { formatNumber, formatTime } from "@/lib/format";
+import { formatNumber } from "@/lib/format";
 import { useQuery, useWatch } from "@/lib/query";
 import { listUrl, type PageProps, type ResourceKey, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -30,6 +30,7 @@ import {
 } from "./api";
 import { Dependencies } from "./graph";
 import { InstancesTab, useInstanceFilter } from "./InstancesTab";
+import { RemovedService } from "./RemovedService";
 import { deleteService, editService } from "./serviceActions";
 import { SettingsTab } from "./SettingsTab";
 import { isProtected, PartialBadge, ServiceStatus, statusOf, UnreachableNodes } from "./status";
@@ -171,12 +172,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
   if (isMissing)
     return (
       <Page title={key.name} crumbs={crumbs} badges={<DownBadge service={key} />} actions={explain}>
-        {outage ? (
-          <Alert tone="danger" title={outageTexts.since(formatTime(outage.since))} />
-        ) : (
-          <Alert title={outageTexts.notRegistered}>{outageTexts.notRegisteredHint}</Alert>
-        )}
-        {timeline}
+        <RemovedService service={key} query={query} />
       </Page>
     );
   const tabLabels = { ...t, sources: sharingTexts.sources, timeline: outageTexts.timeline };
