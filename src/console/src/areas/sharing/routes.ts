@@ -1,7 +1,9 @@
 import type { Route } from "@/lib/router";
+import { lazy } from "@/ui";
 import { LinkedConfigsPage, LinkedServicesPage } from "./LinkedPage";
-import { SharingPage } from "./SharingPage";
 import "./sharing.css";
+
+const SharingPage = lazy(async () => (await import("./SharingPage")).SharingPage);
 
 export const routes: Route[] = [
   { path: "ns/:namespace/sharing", page: SharingPage, section: "sharing" },
