@@ -142,6 +142,7 @@ module.exports = {
       await see("No available instance since");
       await rows(page, "Service down").waitFor();
       await checkPage(tab, "outage-removed");
+      assert.equal(await page.getByText("Dismiss outage").count(), 0);
       await click("Subscribers", "link");
       await page.getByRole("table", { name: "Push status" }).getByText("gateway").waitFor();
       await open(`#/ns/${NAMESPACE}/dependencies`);
@@ -156,6 +157,14 @@ module.exports = {
       await open("#/timeline");
       await rows(page, "Node started").waitFor();
       assert.doesNotMatch(await page.locator("body").innerText(), /orders|redis/);
+
+      await logIn("nacos");
+      await open(ORDERS);
+      await click("Dismiss outage");
+      await see("Dismiss the outage of orders and 1 more service?");
+      await click("Dismiss outage");
+      await page.getByRole("region", { name: "Current outages" }).waitFor({ state: "detached" });
+      await rows(page, "dismissed by an operator").waitFor();
     },
   },
 

@@ -17,6 +17,7 @@ import { getServiceSources } from "../sharing/api";
 import { SharingBadges } from "../sharing/parts";
 import { t as sharingTexts } from "../sharing/texts";
 import { ServiceTimeline } from "../timeline";
+import { DismissButton } from "../timeline/outages/DismissButton";
 import { DownBadge } from "../timeline/outages/DownBadge";
 import { useOutages } from "../timeline/outages/store";
 import { t as outageTexts } from "../timeline/outages/texts";
@@ -144,10 +145,13 @@ export function ServicePage({ namespace, params, query }: PageProps) {
     { label: t.services, href: list },
     { label: key.group, href: `${list}?${new URLSearchParams({ group: key.group })}` },
   ];
-  const explain = (
-    <Button icon={Stethoscope} href={explainUrl("naming", key)}>
-      {diagnosisTexts.explain}
-    </Button>
+  const commonActions = (
+    <>
+      <DismissButton service={key} />
+      <Button icon={Stethoscope} href={explainUrl("naming", key)}>
+        {diagnosisTexts.explain}
+      </Button>
+    </>
   );
   const isShared = Boolean(sources?.dependentCount);
   const isMissing = error instanceof ApiError && error.isNotFound;
@@ -162,7 +166,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
             <SharingBadges sources={sources} />
           </>
         }
-        actions={explain}
+        actions={commonActions}
       >
         <Alert>{sharingTexts.onlyLinked}</Alert>
         {sourcesTab}
@@ -171,7 +175,12 @@ export function ServicePage({ namespace, params, query }: PageProps) {
     );
   if (isMissing)
     return (
-      <Page title={key.name} crumbs={crumbs} badges={<DownBadge service={key} />} actions={explain}>
+      <Page
+        title={key.name}
+        crumbs={crumbs}
+        badges={<DownBadge service={key} />}
+        actions={commonActions}
+      >
         <RemovedService service={key} query={query} />
       </Page>
     );
@@ -199,7 +208,7 @@ export function ServicePage({ namespace, params, query }: PageProps) {
       }
       actions={
         <>
-          {explain}
+          {commonActions}
           {data && canWrite && (
             <>
               <Button icon={Pencil} onClick={() => editService(key)}>

@@ -77,7 +77,7 @@ function optionalFacts(event: TimelineEvent): (string | false)[] {
     case "service-recovered":
       return [t.after(duration)];
     case "service-retired":
-      return [t.retired(duration)];
+      return [event.cause === "operator" ? t.dismissed(duration) : t.retired(duration)];
     case "config-published":
     case "config-removed":
       return [detail && t.gray(detail), listeners];
