@@ -40,12 +40,6 @@ export const causeOf = ({ cause }: Classified): string => t.causes[cause] ?? cau
 
 export const isAboutNode = ({ kind }: Classified) => /^(node|leader|quorum)-|^gap$/.test(kind);
 
-function operationOf({ operation, detail }: TimelineEvent): string {
-  if (operation === "instance.update" && detail.startsWith("enabled="))
-    return detail.startsWith("enabled=true") ? t.enableInstances : t.disableInstances;
-  return t.operations[operation] ?? operation;
-}
-
 function rolloutFacts({ operation, stage, cause }: TimelineEvent): string[] {
   const step =
     operation === "stage-started"
@@ -84,7 +78,7 @@ function optionalFacts(event: TimelineEvent): (string | false)[] {
     case "rollout-step":
       return [...rolloutFacts(event), listeners];
     case "operator-action":
-      return [operationOf(event)];
+      return [t.operations[event.operation] ?? event.operation];
     case "node-started":
       return [causeOf(event), detail && t.version(detail)];
     case "gap":

@@ -122,8 +122,6 @@ export const t = defineTexts(
       "log.set_level": "set a log level",
       "histograms.reset": "reset the histograms",
     } as Record<string, string>,
-    enableInstances: "enable instances",
-    disableInstances: "disable instances",
 
     instances: (n: number) => plural(n, "instance"),
     instancesOf: (n: number, total: number) =>
@@ -278,8 +276,6 @@ export const t = defineTexts(
       "log.set_level": "设置日志级别",
       "histograms.reset": "重置直方图",
     },
-    enableInstances: "上线实例",
-    disableInstances: "下线实例",
 
     instances: (n) => `${n} 个实例`,
     instancesOf: (n, total) => `${total} 个实例中的 ${n} 个`,
