@@ -19,6 +19,12 @@ export function MissingNodes({ nodes }: { nodes: string[] }) {
   return <Alert tone="warning">{t.missingNodes([...new Set(nodes)].join(", "))}</Alert>;
 }
 
+/** For a part of a page whose list of events has the full warning. */
+export function MissingNodesNote({ nodes }: { nodes: string[] }) {
+  if (nodes.length === 0) return null;
+  return <p class="muted small">{t.without([...new Set(nodes)].join(", "))}</p>;
+}
+
 export const TimelineDisabled = () => (
   <Card flush>
     <Empty title={t.disabled}>{t.disabledHint}</Empty>

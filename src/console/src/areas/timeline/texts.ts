@@ -7,6 +7,7 @@ export const t = defineTexts(
     disabledHint: "An administrator can turn it on with nacre.timeline.enabled.",
     missingNodes: (nodes: string) =>
       `The events recorded by ${nodes} are missing: no response, or no timeline there.`,
+    without: (nodes: string) => `Incomplete: without ${nodes}.`,
 
     range: "Time range",
     presets: {
@@ -104,6 +105,7 @@ export const t = defineTexts(
     disabled: "时间线未开启",
     disabledHint: "管理员可以通过 nacre.timeline.enabled 开启。",
     missingNodes: (nodes) => `缺少节点 ${nodes} 记录的事件：节点无响应，或未开启时间线。`,
+    without: (nodes) => `不完整：不含 ${nodes} 的记录。`,
 
     range: "时间范围",
     presets: {

@@ -6,7 +6,7 @@ import { Async } from "@/ui";
 import { getAvailability, getEndedOutages, getRelatedChanges } from "../api";
 import { EventList } from "../events/EventList";
 import { ChangeCaveats } from "../events/OutageSequence";
-import { Disclosure, MissingNodes } from "../parts";
+import { Disclosure, MissingNodesNote } from "../parts";
 import { type Period, type Range, chartPollMs, intervalsOf } from "../range";
 import { t } from "../texts";
 import { TimeChart, percent } from "./TimeChart";
@@ -135,7 +135,7 @@ export function AvailabilityChart({ service, range, downSince }: AvailabilityCha
               </Disclosure>
             )}
             <ChangeCaveats changes={changes} namespace={service.namespace} />
-            <MissingNodes nodes={[...history.silent, ...changes.silent]} />
+            <MissingNodesNote nodes={[...history.silent, ...changes.silent]} />
           </div>
         </>
       )}

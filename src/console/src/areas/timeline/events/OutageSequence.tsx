@@ -7,7 +7,7 @@ import { Async } from "@/ui";
 import { serviceParams } from "../../naming/api";
 import { POLL_MS, getRelatedChanges, listEvents } from "../api";
 import { MINUTE, formatSpan, serverNow } from "../clock";
-import { Disclosure, MissingNodes } from "../parts";
+import { Disclosure, MissingNodesNote } from "../parts";
 import { t } from "../texts";
 import { timelineUrl } from "../urls";
 import { EventList } from "./EventList";
@@ -81,7 +81,7 @@ export function OutageSequence({ service, start }: { service: ResourceKey; start
             <p>{summarize(changes)}</p>
             <EventList events={events} namespace={service.namespace} origin={start} />
             <ChangeCaveats changes={changes} namespace={service.namespace} />
-            <MissingNodes nodes={silent} />
+            <MissingNodesNote nodes={silent} />
             <p class="muted small">
               {t.orderIsNoCause} {hasMore && t.onlyLatest} <a href={everything}>{t.everything}</a>
             </p>

@@ -46,7 +46,8 @@ export const t = defineTexts(
     } as Record<string, string>,
     hints: {
       "connection-closed": "The client did not deregister, as when a process exits or is killed.",
-      "connection-timeout": "As when a host or its network fails, or a process hangs.",
+      "connection-timeout":
+        "As when a host or its network fails, or a process hangs. By default, this is detected 20 to 30 s later.",
       "node-lost": "The client's nacre node stopped or was cut off, and it reached no other.",
       crash: "Its previous run did not stop cleanly.",
       "node-stopped": "It was shut down cleanly.",
@@ -200,7 +201,8 @@ export const t = defineTexts(
     },
     hints: {
       "connection-closed": "客户端未注销即断开，常见于进程退出或被终止。",
-      "connection-timeout": "常见于主机宕机、网络故障或进程卡死。",
+      "connection-timeout":
+        "常见于主机宕机、网络故障或进程卡死。默认在故障发生 20 至 30 秒后才会发现。",
       "node-lost": "客户端所连的 nacre 节点停止或被隔离，且客户端未连上其他节点。",
       crash: "该节点上一次运行没有正常停止。",
       "node-stopped": "该节点正常停止。",
