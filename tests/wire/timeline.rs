@@ -150,7 +150,7 @@ fn readers_see_only_what_they_may_read() {
     let reader = node.create_user("reader", "public:*:naming/orders", "r");
     let on_call = node.create_user("night", "console/on-call", "r");
     node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=pushEnabled&value=true");
-    node.admin_ok("POST", "/v1/cs/configs?dataId=hidden&group=G&content=1");
+    node.admin_ok("POST", "/v1/cs/configs?dataId=hidden&group=G&content=1&srcUser=other");
     node.admin_ok("POST", "/v1/console/namespaces?customNamespaceId=hidden&namespaceName=x");
     for name in ["hidden", "orders"] {
         let target = format!("/v1/ns/instance?serviceName={name}&ip=127.0.0.7&port=1");
@@ -169,6 +169,9 @@ fn readers_see_only_what_they_may_read() {
         &format!("accessToken={on_call}"),
         &["node-started", "operator-action switch.set"],
     );
+
+    let by_login = format!("accessToken={}&dataId=hidden&user=nacos", node.admin_token);
+    expect_rows(server, &by_login, &["operator-action config.publish"]);
 
     let all = fetch(server, &format!("?accessToken={}", node.admin_token)).to_string();
     let visible = fetch(server, &format!("?{own}")).to_string();

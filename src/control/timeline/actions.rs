@@ -33,7 +33,8 @@ impl ActionRecorder {
 
 impl Observer for ActionRecorder {
     fn on_action(&self, action: Action<'_>) {
-        if self.is_redundant(action.operation) {
+        let claimed_author = claimed_author(action);
+        if self.is_redundant(action.operation) && claimed_author.is_none() {
             return;
         }
         let Some((scope, name)) = classify(action) else { return };
@@ -54,6 +55,8 @@ impl Observer for ActionRecorder {
         if ["instance", "host", "cluster", "role", "permission", "member", "log"].contains(&subject)
         {
             record.details.text = cut(action.detail);
+        } else if let Some(author) = claimed_author {
+            record.details.text = format!("author={}", cut(author));
         }
         self.timeline.publish(record);
     }
@@ -79,6 +82,13 @@ impl Observer for ActionRecorder {
             self.timeline.publish(record);
         }
     }
+}
+
+/// The author that a publish names, if that is not the logged-in user.
+fn claimed_author(action: Action<'_>) -> Option<&str> {
+    let (_, author) = action.detail.split_once(" author=")?;
+    let is_publish = matches!(action.operation, "config.publish" | "config.gray.publish");
+    (is_publish && !action.user.is_empty() && author != action.user).then_some(author)
 }
 
 /// Returns who may read an action, and what it is about. `None` if it is not recorded.
