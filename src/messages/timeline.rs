@@ -109,7 +109,9 @@ pub struct TimelineName {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeploymentStep {
     pub time: u64,
-    #[cfg_attr(test, schemars(extend("enum" = ["instance-registered", "instance-removed"])))]
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "instance-registered", "instance-removed", "instance-disabled",
+    ])))]
     pub kind: String,
     pub cause: String,
     pub address: String,

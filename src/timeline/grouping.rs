@@ -3,7 +3,7 @@
 
 use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Name, Record};
 use ahash::{AHashMap, AHashSet};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest pause between the records of one process, such as Dubbo's registrations.
 pub const PROCESS_PAUSE_MS: u64 = 15_000;
@@ -13,6 +13,9 @@ const BURST_PAUSE_MS: u64 = 5_000;
 
 /// The longest pause between the steps of a deployment.
 const DEPLOYMENT_PAUSE_MS: u64 = 300_000;
+
+/// The longest time from a drain to the removal that it prepares.
+const DRAIN_MS: u64 = 120_000;
 
 /// The longest time between two nodes' records of one change.
 const WITNESS_DELAY_MS: u64 = 300_000;
@@ -59,17 +62,12 @@ impl<'a> Group<'a> {
 
 /// Groups records that are sorted by position. The result has no order.
 pub fn group(records: &[Record]) -> Vec<Group<'_>> {
-    let mut groups = Vec::new();
-    let mut by_services = AHashMap::<BTreeSet<&Name>, Vec<Step<'_>>>::new();
-    for step in join_names(without_duplicates(records)) {
-        if step[0].kind.category() == Category::Instance {
-            by_services.entry(step.iter().map(|it| &it.name).collect()).or_default().push(step);
-        } else {
-            groups.push(Group::new(step));
-        }
-    }
+    let (instances, others): (Vec<_>, Vec<_>) = join_names(without_duplicates(records))
+        .into_iter()
+        .partition(|step| step[0].kind.category() == Category::Instance);
+    let mut groups = Vec::from_iter(others.into_iter().map(Group::new));
 
-    for steps in by_services.into_values() {
+    for steps in split_by_application(instances) {
         let (candidates, others): (Vec<_>, Vec<_>) =
             join_bursts(steps).into_iter().partition(|burst| may_deploy(burst.first()));
         groups.extend(others);
@@ -83,7 +81,74 @@ pub fn group(records: &[Record]) -> Vec<Group<'_>> {
             }
         }
     }
-    groups
+    absorb_drains(groups)
+}
+
+/// Processes belong to one application if they share most services: a release may add some.
+fn split_by_application(steps: Vec<Step<'_>>) -> impl Iterator<Item = Vec<Step<'_>>> {
+    let mut applications: Vec<(BTreeSet<&Name>, Vec<Step<'_>>)> = Vec::new();
+    let mut by_service = AHashMap::<&Name, Vec<usize>>::new();
+
+    for step in steps {
+        let names = names_of(&step);
+        let candidates = names.iter().filter_map(|name| by_service.get(name)).flatten().copied();
+        let found = BTreeSet::from_iter(candidates).into_iter().find(|at| {
+            let known = &applications[*at].0;
+            2 * known.intersection(&names).count() > known.len().max(names.len())
+        });
+
+        let at = found.unwrap_or(applications.len());
+        if found.is_none() {
+            names.iter().for_each(|name| by_service.entry(name).or_default().push(at));
+            applications.push((names, Vec::new()));
+        }
+        applications[at].1.push(step);
+    }
+    applications.into_iter().map(|(_, steps)| steps)
+}
+
+/// Makes the disabling of an instance a step of the deployment that then removes it. The request
+/// for that drain gets no row of its own.
+fn absorb_drains(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
+    let (mut rows, others): (Vec<_>, Vec<_>) = groups.into_iter().partition(|it| it.is_deployment);
+    let mut removals = BTreeMap::new();
+    for (at, deployment) in rows.iter().enumerate() {
+        let removed = deployment.records().filter(|it| it.kind == Kind::Removed);
+        removals.extend(removed.map(|it| ((&it.name, it.address.as_str(), it.time), at)));
+    }
+
+    for group in others {
+        let deployments: Option<Vec<usize>> = group
+            .records()
+            .map(|record| {
+                let address = drained_address(record)?;
+                let key = |time| (&record.name, address, time);
+                let mut later =
+                    removals.range(key(record.time)..=key(record.time.saturating_add(DRAIN_MS)));
+                later.next().map(|(_, at)| *at)
+            })
+            .collect();
+
+        match deployments {
+            Some(all) if group.first().kind == Kind::Disabled => {
+                rows[all[0]].steps.extend(group.steps)
+            }
+            Some(_) => {}
+            None => rows.push(group),
+        }
+    }
+
+    rows.iter_mut().for_each(|row| row.steps.sort_by_key(|step| step[0].position()));
+    rows
+}
+
+fn drained_address(record: &Record) -> Option<&str> {
+    match record.details.operation.as_str() {
+        "instance.drain" => {
+            record.details.text.strip_prefix("maintenance=false count=1 instances=")
+        }
+        _ => (record.kind == Kind::Disabled).then_some(&record.address),
+    }
 }
 
 /// Around a partition, both the leader and a client's own node may record that it came or went.
@@ -140,6 +205,7 @@ fn join_bursts(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
         let open = bursts.last_mut().filter(|burst| {
             let first = burst.first();
             first.kind == record.kind
+                && names_of(&burst.steps[0]) == names_of(&step)
                 && first.details.cause == record.details.cause
                 && first.details.text == record.details.text
                 && record.time - burst.last_ms() <= BURST_PAUSE_MS
@@ -155,6 +221,10 @@ fn join_bursts(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
         addresses.insert(&record.address);
     }
     bursts
+}
+
+fn names_of<'a>(step: &[&'a Record]) -> BTreeSet<&'a Name> {
+    step.iter().map(|it| &it.name).collect()
 }
 
 fn may_deploy(record: &Record) -> bool {

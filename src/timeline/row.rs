@@ -82,7 +82,7 @@ fn node_of<'a>(group: &Group<'a>) -> &'a str {
 }
 
 fn to_deployment(row: TimelineEvent, steps: &[Step<'_>]) -> TimelineEvent {
-    let removed = steps.iter().filter(|step| step[0].kind == Kind::Removed).count();
+    let count = |kind| steps.iter().filter(|step| step[0].kind == kind).count();
     let shown = steps.iter().take(STEPS_MAX).map(|step| DeploymentStep {
         time: step[0].time,
         kind: step[0].kind.name().to_owned(),
@@ -95,8 +95,8 @@ fn to_deployment(row: TimelineEvent, steps: &[Step<'_>]) -> TimelineEvent {
         cause: String::new(),
         total: None,
         steps: shown.collect(),
-        added: steps.len() - removed,
-        removed,
+        added: count(Kind::Registered),
+        removed: count(Kind::Removed),
         ..row
     }
 }

@@ -140,3 +140,27 @@ fn the_chart_shows_a_short_outage_and_nothing_unknown() {
     assert_eq!(lowest, [None, Some(3), Some(0), Some(2), None]);
     assert_eq!(last, [None, Some(3), Some(2), Some(2), None]);
 }
+
+#[test]
+fn a_deployment_includes_its_drains_and_a_new_interface() {
+    let mut records = Vec::new();
+    for host in [1, 2] {
+        let time = host * 60_000;
+        records.extend(["a", "b", "c"].map(|it| instance(time, Kind::Registered, it, host + 2)));
+
+        for service in ["a", "b"] {
+            let mut action = instance(time + 1, Kind::OperatorAction, service, host);
+            action.details.operation = "instance.drain".to_owned();
+            action.details.text = format!("maintenance=false count=1 instances={}", action.address);
+            let mut removal = instance(time + 3, Kind::Removed, service, host);
+            removal.details.cause = DEREGISTERED.to_owned();
+            records.extend([action, instance(time + 2, Kind::Disabled, service, host), removal]);
+        }
+    }
+
+    let rows = to_rows(records);
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(|it| (it.added, it.removed, it.steps.len()))),
+        [(2, 2, 6)]
+    );
+}
