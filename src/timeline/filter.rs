@@ -1,6 +1,6 @@
 //! Selects records.
 
-use crate::record::{Category, Kind, RecordView, Scope, host_of};
+use crate::record::{Category, Kind, Name, RecordView, Scope, host_of};
 use nacre_messages::timeline::TimelineRequest;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,8 @@ pub struct Filter {
     pub user: String,
     /// Selects the config changes that one of these sorted, hashed hosts may have received.
     pub listeners: Option<Vec<u32>>,
+    /// Selects only these services or configs.
+    pub names: Vec<Name>,
 }
 
 /// One bit for each kind, so that a node never returns a kind that the requester does not know.
@@ -91,6 +93,7 @@ impl Filter {
             address: request.address.clone(),
             user: request.user.clone(),
             listeners: None,
+            names: Vec::new(),
         })
     }
 
@@ -116,6 +119,8 @@ impl Filter {
         // What happens to the cluster affects every namespace.
         let is_global = namespace.is_empty() && record.scope != Scope::Administrator;
         has_name
+            && (self.names.is_empty()
+                || self.names.iter().any(|it| it.each_ref().map(String::as_bytes) == record.name))
             && (self.group.is_empty() || self.group.as_bytes() == group)
             && (self.namespaces.is_empty()
                 || is_global

@@ -38,9 +38,10 @@ fn an_outage_can_be_reconstructed_after_a_crash() {
 
     server.kill_and_restart();
     expect_rows(&server, "kind=node", &["node-started", "node-started crash"]);
-    expect_rows(&server, "kind=config", &["config-published"; 2]);
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=a&group=g&content=fixed");
+    expect_rows(&server, "kind=config", &["config-published"; 3]);
     let related = fetch(&server, &format!("/changes?serviceName=orders&since={since}"));
-    assert_eq!((summarize(&related).len(), &related["rows"][0]["id"]), (1, &rows[1]["id"]));
+    assert_eq!((summarize(&related).len(), &related["rows"][0]["id"]), (2, &rows[1]["id"]));
 
     let text =
         run_tool(&data_dir(&server), &["events", "-n", "public", "--since", "1h"]).expect_ok();

@@ -24,7 +24,7 @@ use nacre_timeline::record::{Category, Kind, Record, host_of};
 use nacre_timeline::snapshot::{WINDOW_RECORDS, Window};
 use nacre_transport::http1::lower_thread_priority;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 const RELATED_ROWS_MAX: usize = 100;
@@ -236,27 +236,53 @@ pub async fn fetch_related_changes(
     let kinds = KindSet::of(&[Kind::ConfigPublished, Kind::ConfigRemoved, Kind::RolloutStep]);
     let filter =
         Filter { since: period.start, until: period.end, kinds, listeners, ..Filter::default() };
-    let mut changes =
-        Replies::fetch(cx, reader, filter, Output::Records(Window::all(false))).await?;
+    let mut related = RelatedChanges {
+        rows: Vec::new(),
+        uncertain: Vec::new(),
+        truncated: is_partial,
+        silent: removals.silent,
+    };
+    let records = fetch_latest(cx, reader, filter.clone(), &mut related).await?;
+    let (mut uncertain, mut certain): (Vec<_>, Vec<_>) =
+        records.into_iter().partition(|it| it.details.has_more_listeners);
 
-    run_off_core(cx, move || {
-        let mut records = page::merge(changes.take_records(), Window::all(false));
-        let truncated = is_partial || records.len() > RELATED_ROWS_MAX;
-        records.truncate(RELATED_ROWS_MAX);
-        // Only the nodes of the providers have replied with their listeners.
-        records.iter_mut().for_each(|record| record.details.count = None);
+    // Later changes of the same configs matter too: a fix finds no listener if all have crashed.
+    let first_ms = BTreeMap::from_iter(certain.iter().map(|it| (it.name.clone(), it.time)));
+    let is_certain =
+        |record: &Record| first_ms.get(&record.name).is_some_and(|it| record.time >= *it);
+    if !first_ms.is_empty() {
+        let filter =
+            Filter { listeners: None, names: first_ms.keys().cloned().collect(), ..filter };
+        certain = fetch_latest(cx, reader, filter, &mut related).await?;
+    }
+    certain.retain(is_certain);
+    uncertain.retain(|record| !is_certain(record));
 
-        let (uncertain, certain) =
-            records.into_iter().partition(|it| it.details.has_more_listeners);
-        let silent = BTreeSet::from_iter(removals.silent.into_iter().chain(changes.silent));
-        RelatedChanges {
-            rows: page::to_rows(certain),
-            uncertain: page::to_rows(uncertain),
-            truncated,
-            silent: Vec::from_iter(silent),
-        }
+    // Only some nodes have replied with their listeners of these.
+    uncertain.iter_mut().for_each(|record| record.details.count = None);
+    Ok(RelatedChanges {
+        rows: page::to_rows(certain),
+        uncertain: page::to_rows(uncertain),
+        ..related
     })
-    .await
+}
+
+/// Returns the latest records, newest first, and notes in `related` what is missing.
+async fn fetch_latest(
+    cx: &Context,
+    reader: &Reader,
+    filter: Filter,
+    related: &mut RelatedChanges,
+) -> Result<Vec<Record>, CallError> {
+    let window = Window::all(false);
+    let mut replies = Replies::fetch(cx, reader, filter, Output::Records(window)).await?;
+    replies.silent.retain(|node| !related.silent.contains(node));
+    related.silent.append(&mut replies.silent);
+
+    let mut records = run_off_core(cx, move || page::merge(replies.take_records(), window)).await?;
+    related.truncated |= records.len() > RELATED_ROWS_MAX;
+    records.truncate(RELATED_ROWS_MAX);
+    Ok(records)
 }
 
 async fn current_hosts(cx: &Context, service: &ServiceKey) -> Result<BTreeSet<u32>, CallError> {
