@@ -44,10 +44,9 @@ impl KindSet {
             let count = kinds.len();
             kinds.extend(events().filter(|kind| has_name(*kind, name)));
             if kinds.len() == count {
-                let known = Vec::from_iter(events().map(Kind::name)).join(", ");
                 return Err(format!(
-                    "invalid kind {name:.64}: expected one of {known}, {DEPLOYMENT}, or the \
-                     category instance, outage, config, operator or node"
+                    "invalid kind {name:.64}: expected instance, outage, config, operator, node, \
+                     gap, {DEPLOYMENT}, or a single kind such as instance-removed"
                 ));
             }
         }
@@ -56,6 +55,11 @@ impl KindSet {
 
     pub(crate) fn contains(self, kind: Kind) -> bool {
         self.0 & (1 << kind as u8) != 0
+    }
+
+    /// Such a query must read all files, to find the damaged ones.
+    pub(crate) fn has_only_gaps(self) -> bool {
+        self == Self::of(&[Kind::Gap])
     }
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Kind> {

@@ -41,7 +41,7 @@ impl TermIndex {
             terms.peek().is_none() || terms.any(|it| self.contains(it.as_bytes()))
         };
 
-        filter.kinds.iter().any(has_kind)
+        (filter.kinds.has_only_gaps() || filter.kinds.iter().any(has_kind))
             && has_any(&[&filter.service, &filter.config])
             && has_any(&[&filter.group])
             && has_any(&[&filter.user])

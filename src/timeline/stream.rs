@@ -44,7 +44,9 @@ impl Stream {
     }
 
     pub fn may_hold(self, kinds: KindSet) -> bool {
-        self == Self::Frequent || kinds.iter().any(|kind| Self::of(kind) == self)
+        self == Self::Frequent
+            || kinds.has_only_gaps()
+            || kinds.iter().any(|kind| Self::of(kind) == self)
     }
 }
 

@@ -51,6 +51,9 @@ fn damage_at_any_byte_loses_only_that_file_and_shows_as_a_gap() {
         }
     }
 
+    let only_gaps = TimelineRequest { kinds: vec!["gap".into()], ..oldest_first() };
+    assert_eq!(all_pages(&[&reopen(&directory)], only_gaps, None).len(), 1);
+
     fs::write(&path, whole).unwrap();
     fs::write(path.with_extension("index"), "damaged").unwrap();
     assert_eq!(causes(&reopen(&directory)), [""; 3]);
