@@ -115,6 +115,7 @@ pub fn print_events(
     let with_namespace = request.namespaces.len() != 1;
     let mut silent = BTreeSet::new();
     let mut count = 0;
+    let mut unseen = request.namespaces.clone();
 
     let recorded_since = loop {
         let page = fetch(&request)?;
@@ -125,6 +126,7 @@ pub fn print_events(
             })?;
         }
         count += page.rows.len();
+        unseen.retain(|id| page.rows.iter().all(|row| row.namespace_id != *id));
         silent.extend(page.silent);
 
         let Some(next) = page.next else { break page.recorded_since };
@@ -133,6 +135,9 @@ pub fn print_events(
 
     if !output.json {
         note(&summarize(&request, count, recorded_since));
+        for id in unseen {
+            note(&format!("no event in namespace {id}; `nacre namespace list` shows the IDs"));
+        }
     }
     for node in &silent {
         note(&format!("node {node} does not respond or has no timeline: its events are missing"));

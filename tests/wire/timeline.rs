@@ -46,7 +46,7 @@ fn an_outage_can_be_reconstructed_after_a_crash() {
     let text =
         run_tool(&data_dir(&server), &["events", "-n", "public", "--since", "1h"]).expect_ok();
     for line in [
-        "config published   g/a; 2 listeners",
+        "config published   a (group g); 2 listeners",
         "instances removed  orders: 2 of 2, connection closed",
         "service down       orders; subscribers: ",
     ] {
@@ -259,7 +259,7 @@ fn the_command_uses_the_local_time_zone() {
     command.env_clear().env("TZ", "CST-8").args(["events", "--server", &server.address()]);
     let text = run(command.args(["-n", "public,other", "--kind", "config", "--since", &local]))
         .expect_ok();
-    assert!(text.contains(&format!("{local}:")) && text.contains("[public] g/a"), "{text}");
+    assert!(text.contains(&format!("{local}:")) && text.contains("[public] a (group g)"), "{text}");
 }
 
 #[test]

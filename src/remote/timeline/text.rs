@@ -37,7 +37,8 @@ fn details(row: &TimelineEvent) -> String {
         "service-recovered" => format!("{subject}, after {length}"),
         "service-retired" => format!("{subject}: no longer needed, down for {length}"),
         "config-published" | "config-removed" => {
-            format!("{subject}{}{user}; {}", prefixed(", gray release ", detail), count("listener"))
+            let gray = prefixed(", gray release ", detail);
+            format!("{subject}{gray}{user}{}", prefixed("; ", &count("listener")))
         }
         "rollout-step" => {
             let [change, stage] = [row.change_id, row.stage].map(Option::unwrap_or_default);
@@ -67,7 +68,7 @@ fn details(row: &TimelineEvent) -> String {
 }
 
 fn qualified_name(TimelineName { group_name, name }: &TimelineName) -> String {
-    if group_name == DEFAULT_GROUP { name.clone() } else { format!("{group_name}/{name}") }
+    if group_name == DEFAULT_GROUP { name.clone() } else { format!("{name} (group {group_name})") }
 }
 
 fn list(items: impl Iterator<Item = String>, count: usize) -> String {
