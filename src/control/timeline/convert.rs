@@ -184,8 +184,9 @@ impl Converter {
         details.has_more_listeners = details.listeners.len() < count;
         details.listeners.sort_unstable();
         details.listeners.dedup();
-        // A step of a rollout reaches only some of the listeners.
-        details.count = (record.kind != Kind::RolloutStep).then_some(count as u64);
+        // A gray release or a step of a rollout reaches only some of the listeners.
+        let reaches_all = record.kind != Kind::RolloutStep && details.text.is_empty();
+        details.count = reaches_all.then_some(count as u64);
         record
     }
 }

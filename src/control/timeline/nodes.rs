@@ -39,7 +39,10 @@ impl NodeWatcher {
             timeline.publish(Record { address: address.clone(), ..start });
         }
 
-        let Some(health) = cx.members.health() else { return };
+        // After `node-stopped`, an election or a lost quorum would only confuse.
+        let Some(health) = cx.members.health().filter(|_| !cx.readiness.is_stop_announced()) else {
+            return;
+        };
         let now_ms = cx.epoch.unix_ms();
         let publish = |time, kind| timeline.publish(Record::for_node(time, kind, &address));
         if leader_term > self.led_term && health.has_quorum {
