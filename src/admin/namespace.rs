@@ -34,16 +34,12 @@ pub static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy_route(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
-    handler!(|api, input| list_response(
-        api,
-        input.version,
-        &list_with_masked_counts(api, input).await?
-    ))
-    .on("console/namespaces")
-    .exceeds_target()
-    .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
-    .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
-    .auth_resource("/v3/admin/core/namespace"),
+    handler!(|api, input| list_response(api, input, &list_with_masked_counts(api, input).await?))
+        .on("console/namespaces")
+        .exceeds_target()
+        .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
+        .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
+        .auth_resource("/v3/admin/core/namespace"),
     handler!(list_readable).authenticated().exceeds_target().route(
         Get,
         "/v3/console/core/namespace/list",
@@ -107,7 +103,7 @@ async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
         let is_on_call = granted.is_on_call();
         all.retain(|(id, ..)| is_on_call || granted.may_read_namespace(id));
     }
-    Ok(list_response(api, input.version, &all))
+    Ok(list_response(api, input, &all))
 }
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
@@ -132,19 +128,24 @@ async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(namespace_exists(api, id).await?.into())
 }
 
-fn list_response(api: &Api, version: Version, all: &NamespaceList) -> Reply {
+fn list_response(api: &Api, input: &Input<'_>, all: &NamespaceList) -> Reply {
+    let user = input.claims.as_ref().filter(|_| input.is_for_console()).map(|it| &it.user);
+    let granted = user.map(|user| api.tables.identities().load().permissions_of(user));
     let rules = api.tables.sharing().rules();
     let row = |entry| {
         let mut json = namespace_json(entry);
         if let Some(mirror) = rules.mirror(&entry.0) {
             json["mirrorOf"] = format!("{}/{}", mirror.site, mirror.source_namespace).into();
         }
+        if granted.as_ref().is_some_and(|it| !it.may_read_some(ResourceKind::Config, &entry.0)) {
+            json["configsUnreadable"] = true.into();
+        }
         json
     };
 
     let all: Vec<Value> = all.iter().map(row).collect();
     let json = Value::from(all).to_string();
-    match version {
+    match input.version {
         Version::V1 => response::rest_result(json.as_bytes()),
         Version::V2 | Version::V3 => response::ok_envelope(json.as_bytes()),
     }
@@ -162,7 +163,7 @@ async fn get_or_list_v1(api: &Api, input: &Input<'_>) -> Outcome {
         let id = input.get("namespaceId").unwrap_or_default();
         return detail_response(&list_with_masked_counts(api, input).await?, id, input.version);
     }
-    Ok(list_response(api, input.version, &list_with_masked_counts(api, input).await?))
+    Ok(list_response(api, input, &list_with_masked_counts(api, input).await?))
 }
 
 /// Maps a blank ID to the default namespace, whose ID was the empty string in Nacos 1.x and 2.x.

@@ -29,9 +29,11 @@ struct Namespace {
     name: String,
     #[serde(alias = "namespaceDesc")]
     description: Option<String>,
-    /// The number of configs; 0 if the user may not read all of them.
+    /// The number of configs that the user may read.
     #[serde(alias = "configCount")]
     configs: usize,
+    #[serde(default, rename = "configsUnreadable", skip_serializing)]
+    is_unreadable: bool,
 }
 
 pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result<(), Error> {
@@ -65,7 +67,8 @@ fn list_namespaces(client: &Client, output: Output) -> Result<(), Error> {
         list_readable(client).map_err(|error| error.context("failed to list the namespaces"))?;
     output.print(&json!(all), || {
         let row = |it: Namespace| {
-            [it.id, it.name, it.configs.to_string(), it.description.unwrap_or_default()]
+            let configs = if it.is_unreadable { "-".to_owned() } else { it.configs.to_string() };
+            [it.id, it.name, configs, it.description.unwrap_or_default()]
         };
         table(["ID", "NAME", "CONFIGS", "DESCRIPTION"], all.into_iter().map(row))
     })

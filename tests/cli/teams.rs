@@ -191,6 +191,7 @@ fn denial_names_the_permission_except_for_other_clients() {
     // An empty result must not stand for a missing permission.
     let watcher = cli_as(&auth.server, &auth.create_user("watcher", "public:*:naming/*", "r"));
     watcher.fails(4, "config search a", "read on *:*:config/*");
+    assert_contains(&watcher.ok("namespace list"), "public  public  -");
     watcher.fails(4, "change list", "read on public:*:config/*");
     dev.fails(4, "undrain 127.0.0.9", "write on *:*:naming/*");
 
