@@ -80,7 +80,7 @@ module.exports = {
       await click("Investigate", "link");
       await page.locator(".page-header").getByText("Down for").waitFor();
       const sequence = page.locator(".timeline-sequence");
-      const order = /redis\.yml +· by nacos.*connection closed.*cart, gateway/;
+      const order = /redis\.yml +· 2 listeners · by nacos.*connection closed.*cart, gateway/;
       await sequence.filter({ hasText: order }).waitFor();
       assert.doesNotMatch(await sequence.innerText(), /unrelated/);
       await see("It does not prove a cause.");
