@@ -60,6 +60,13 @@ impl Config<'_> {
                 let typed = typed(self.format(), &it.text, old_scalar);
                 if typed.resolved() == it.text { typed } else { it.clone() }
             }),
+            // Spring reads YAML's null as an empty text, but JSON's as no value.
+            Format::Yaml if self.format() == Format::Json => {
+                key.value.map_scalars(&|it| match it.kind {
+                    Kind::Null => Scalar::string("", Style::Plain),
+                    _ => it.clone(),
+                })
+            }
             _ => key.value.clone(),
         };
 

@@ -122,13 +122,14 @@ fn an_edit_that_would_multiply_the_size_is_refused() {
 
 #[test]
 fn a_copy_keeps_its_type_and_its_profile() {
-    let source = "s: '1'\nm: {a.b: on}\n---\nspring.profiles: dev\ns: 2\n";
+    let source = "s: '1'\ne:\nm: {a.b: on}\n---\nspring.profiles: dev\ns: 2\n";
     let source = Config::parse(Yaml, source).unwrap();
 
     for (format, old, profile, key, new) in [
         (Yaml, "s: 5\n", "", "s", "s: \"1\"\n"),
         (Yaml, "", "", "m.a.b", "m:\n  a.b: on\n"),
         (Json, "{}", "", "m.a.b", r#"{"m": {"a.b": true}}"#),
+        (Json, "{}", "", "e", r#"{"e": ""}"#),
         (Yaml, "s: 5", "dev", "s", "s: 5\n---\nspring.profiles: dev\ns: 2\n"),
         (Properties, "s=5\n", "dev", "s", "s=5\n\n#---\nspring.profiles=dev\ns=2\n"),
     ] {
