@@ -10,6 +10,7 @@ use crate::tree::{Body, Format, NodeId, TEXT_BYTES_MAX, Tree};
 use crate::value::Value;
 use crate::write::{Layout, Writer};
 use crate::{name, secrets};
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 pub struct Replacement {
@@ -58,12 +59,18 @@ impl Replacement {
     fn matches(&self, text: &str) -> impl Iterator<Item = usize> {
         let starts_word = self.find.bytes().next().is_some_and(is_word);
         let ends_word = self.find.bytes().next_back().is_some_and(is_word);
+        let passwords = LazyCell::new(|| secrets::url_passwords(text));
 
         text.match_indices(&*self.find).map(|(at, _)| at).filter(move |at| {
             let is_inside_word = starts_word && continues(text[..*at].bytes().rev())
                 || ends_word && continues(text[at + self.find.len()..].bytes());
             let is_driver = text[..*at].ends_with("jdbc:") && self.find.bytes().all(is_word);
-            !is_inside_word && !is_driver && !self.find.is_empty()
+            let password =
+                passwords.get(passwords.partition_point(|it| it.end < at + self.find.len()));
+            let is_inside_password =
+                password.is_some_and(|it| it.start <= *at && it.len() > self.find.len());
+
+            !is_inside_word && !is_inside_password && !is_driver && !self.find.is_empty()
         })
     }
 

@@ -150,6 +150,23 @@ pub fn mask_inside(text: &str, hidden: &mut Vec<String>) -> Option<String> {
         return Some(MASK.to_owned());
     }
 
+    let ranges = secret_ranges(text);
+    hidden.extend(ranges.iter().map(|range| text[range.clone()].to_owned()));
+    let splices = Vec::from_iter(ranges.into_iter().map(|range| (range, MASK.to_owned())));
+    (!splices.is_empty()).then(|| text::apply(text, splices))
+}
+
+/// The passwords in URLs, in order. Omits what may also be a host or a placeholder.
+pub fn url_passwords(text: &str) -> Vec<Range<usize>> {
+    let mut ranges = secret_ranges(text);
+    ranges.retain(|it| {
+        let is_in_url = text[it.end..].starts_with('@') || text[..it.start].ends_with('=');
+        is_in_url && !text[it.clone()].contains(['/', ',', ':', ' ', '\n'])
+    });
+    ranges
+}
+
+fn secret_ranges(text: &str) -> Vec<Range<usize>> {
     let mut ranges: Vec<Range<usize>> = Vec::new();
     for (at, sign) in text.match_indices(['@', '=', ':', '>']) {
         if ranges.last().is_some_and(|last| at < last.end) {
@@ -170,10 +187,7 @@ pub fn mask_inside(text: &str, hidden: &mut Vec<String>) -> Option<String> {
         }
         ranges.push(range);
     }
-
-    hidden.extend(ranges.iter().map(|range| text[range.clone()].to_owned()));
-    let splices = Vec::from_iter(ranges.into_iter().map(|range| (range, MASK.to_owned())));
-    (!splices.is_empty()).then(|| text::apply(text, splices))
+    ranges
 }
 
 /// The length of the password before an `@`.

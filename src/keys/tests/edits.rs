@@ -160,7 +160,7 @@ fn a_replacement_changes_only_whole_words_in_values() {
 
 #[test]
 fn a_host_name_matches_neither_a_driver_nor_a_part_of_a_password() {
-    let text = "url=jdbc:mysql://%/a\npassword=mysql@2024\n";
+    let text = "url=jdbc:mysql://u:mysql!1@%/a?pwd=mysql@1\nb=x://u:%@h\npassword=mysql@2024\n";
     let old = text.replace('%', "mysql");
 
     let replacement = Replacement::new("mysql", "db", "").unwrap();
