@@ -150,7 +150,7 @@ fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Err
         summary += &format!("{}/{}\n{}", item.group_name, item.data_id, review.summary());
         diffs += &item_diff(item, contents, &review.hunks);
         if review.hunks != exact {
-            diffs += "# masks may hide differences; see --show-secrets\n";
+            note(&format!("masks may hide differences in {}; see --show-secrets", item.data_id));
         }
 
         // Programs rely on the exact diff.
