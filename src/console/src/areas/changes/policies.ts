@@ -27,9 +27,9 @@ export async function loadNeedsApproval(namespace: string) {
 
 /**
  * Returns a test for whether the user needs a change to write a configuration. Until the policies
- * of a protected namespace are loaded, it is true for all.
+ * of a protected namespace are loaded, it returns `whileLoading`.
  */
-export function useNeedsApproval(namespace: string) {
+export function useNeedsApproval(namespace: string, whileLoading = true) {
   const me = useMe();
   const isProtected = me.isProtected(namespace);
   const { data, loading } = useQuery(
@@ -37,5 +37,5 @@ export function useNeedsApproval(namespace: string) {
     [namespace, isProtected],
   );
   return (key: ResourceKey): boolean =>
-    loading || !data ? isProtected : isCovered(data, key, me.username);
+    loading || !data ? isProtected && whileLoading : isCovered(data, key, me.username);
 }

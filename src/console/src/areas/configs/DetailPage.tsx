@@ -209,6 +209,7 @@ export function DetailPage(props: PageProps) {
   const me = useMe();
   const canWrite = me.canWrite(key, "configs");
   const needsApproval = useNeedsApproval(key.namespace)(key);
+  const hasPolicy = useNeedsApproval(key.namespace, false)(key);
   const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
   const query = useQuery((signal) => load(key, signal), [url], { live: true });
   const config = query.data?.config;
@@ -271,7 +272,7 @@ export function DetailPage(props: PageProps) {
       )}
       {query.data && config && showsDelivery && <DeliveryBadge delivery={query.data.delivery} />}
       {config?.dataKey && <Badge tone="info">{t.encrypted}</Badge>}
-      {needsApproval && <Badge tone="warning">{changeTexts.approvalRequired}</Badge>}
+      {hasPolicy && <Badge tone="warning">{changeTexts.approvalRequired}</Badge>}
       <SharingBadges sources={query.data?.sources} />
       {!canWrite && <Badge>{t.readOnly}</Badge>}
     </>
