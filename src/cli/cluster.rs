@@ -1,6 +1,8 @@
 //! Sends administration requests to a cluster over HTTP. The responses of all nodes are merged into
 //! one that has the form of a single node's.
 
+mod visible_clients;
+
 use nacre_admin::commands::client::read_response;
 use nacre_admin::commands::lists::table::{ListRow, Listing};
 use nacre_admin::commands::status::read_health;
@@ -132,13 +134,20 @@ impl Cluster<'_> {
         &self,
         listing: &ListRequest,
     ) -> Result<Listing<ListedClient>, CommandError> {
+        let nodes = match self.nodes() {
+            Err(error) if error.exit == EXIT_DENIED && error.text.ends_with(": on-call") => {
+                return visible_clients::list(self.0, listing);
+            }
+            nodes => nodes?,
+        };
+
         let (first, mut from) = split_cursor(listing)?;
         let limit = listing.limit.clamp(1, ROWS_MAX);
         let mut missing = Missing::default();
         let mut rows = Vec::new();
         let mut next = None;
 
-        for node in self.nodes()?.into_iter().filter(|node| *node >= first) {
+        for node in nodes.into_iter().filter(|node| *node >= first) {
             if rows.len() >= limit {
                 next = Some(format!("{node}/0.0"));
                 break;

@@ -3,7 +3,7 @@
 use crate::services::ServiceRef;
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientPage {
     pub rows: Vec<ClientPageRow>,
@@ -13,7 +13,7 @@ pub struct ClientPage {
     pub silent: Vec<String>,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientPageRow {
     #[serde(flatten)]

@@ -75,7 +75,8 @@ pub struct ListedClient {
     pub listens: u32,
     pub silent_ms: u64,
     pub congested: bool,
-    pub core: u32,
+    /// Null for a user without the on-call permission.
+    pub core: Option<u32>,
     #[serde(flatten, skip_deserializing)]
     pub origin: Option<RowOrigin>,
 }

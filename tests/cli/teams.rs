@@ -3,7 +3,7 @@
 mod company;
 mod lists;
 
-use super::administration::{start_cluster, wait_until_healthy};
+use super::administration::{start_cluster, subscribe, wait_until_healthy};
 use super::support::{Cli, assert_contains};
 use crate::wire::auth::{AuthServer, FORBIDDEN, log_in, send};
 use crate::wire::support::methods;
@@ -81,7 +81,7 @@ fn no_user_or_token_can_raise_its_own_permissions() {
         let form = format!("role=wide&resource={resource}&action=rw");
         auth.admin_ok("POST", "/nacos/v3/auth/permission", &form);
     }
-    cli_as(&auth.server, &token).fails(4, "inspect clients", "required permission: on-call");
+    cli_as(&auth.server, &token).fails(4, "cluster status", "required permission: on-call");
 
     admin.ok("permission grant wide --on-call");
     let created = admin.json("token create ci --role wide --ttl 1h");
@@ -224,4 +224,19 @@ fn mistyped_permission_is_refused_or_reported() {
     for options in ["-n public -g PAY", "--resource /v1/cs/ops", "--resource *:*:lock/*"] {
         assert_eq!(admin.exits(0, &grant(options)).stderr, "", "{options}");
     }
+}
+
+#[test]
+fn inspection_lists_the_clients_of_readable_names() {
+    let auth = AuthServer::start();
+    let dev = cli_as(&auth.server, &auth.create_user("dev", "public:*:naming/orders", "r"));
+    let _hidden = config_client(&auth.server);
+    let _visible = [(); 3].map(|()| subscribe(&auth.server, &auth.admin_token));
+    let list = |options: &str| dev.json(&format!("inspect clients {options}"));
+
+    let first = list("--limit 2");
+    let rest = list(&format!("--from {}", first["next"].as_str().expect("a cursor")));
+    let counts =
+        [first, rest, list("--namespace other")].map(|it| it["clients"].as_array().map(Vec::len));
+    assert_eq!(counts, [2, 1, 0].map(Some));
 }

@@ -162,7 +162,7 @@ fn listed_client(row: &ClientRow, core: u32) -> ListedClient {
         listens: row.listens,
         silent_ms: row.idle_ms,
         congested: row.congested,
-        core,
+        core: Some(core),
         origin: None,
     }
 }

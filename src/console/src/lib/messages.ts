@@ -2227,7 +2227,10 @@ export interface ListEnd {
 export interface ListedClient {
   app: string;
   congested: boolean;
-  core: number;
+  /**
+   * Null for a user without the on-call permission.
+   */
+  core: number | null;
   id: string;
   ip: string;
   listens: number;
