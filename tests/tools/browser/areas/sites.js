@@ -215,9 +215,31 @@ async function mirror(tab, originTab) {
   await applyDelayedChange(tab, origin, client);
   await applyOneChange(tab, origin);
   await checkFailover(tab);
+  await checkAsOnCall(tab);
   await checkReadOnly(tab);
   await loseOrigin(tab, origin);
   await removeAll(tab);
+}
+
+/** A user on call, without any namespace, gets the failover check but no buttons. */
+async function checkAsOnCall({ page, server, logIn, open, click, see, settled, shot }) {
+  await server.addUser("sre");
+  const permission = { role: "sre", resource: "console/on-call", action: "r" };
+  await server.api("POST", "v3/auth/permission", permission);
+  await logIn("sre");
+  await open("#/sites");
+  await click("中文");
+
+  await see("容灾检查");
+  await settled();
+  assert.equal(await page.getByLabel("要检查的命名空间").inputValue(), "prod");
+  assert.doesNotMatch(await page.locator("main").innerText(), /缺少权限|添加站点|编辑/);
+  await shot("sites-on-call", { all: false });
+
+  await click("English");
+  await see("Failover check");
+  await logIn(ADMIN);
+  await open("#/sites");
 }
 
 async function withOrigin(tab) {
