@@ -43,7 +43,10 @@ def measure(server: Server, arguments: list[str], out: Path) -> Figures:
     with holding(server, arguments, out):
         by_text = median_seconds("find", text="6379", contents="true", pageSize="500")
         typical = median_seconds("keys/search", key=TYPICAL_KEY)
+
+        cpu_before = server.cpu_seconds()
         universal, configs = search("keys/search", key=UNIVERSAL_KEY)
+        universal_cpu = server.cpu_seconds() - cpu_before
 
         alone = server.generate(HEALTH_CHECKS.split(), out / "alone")
         with server.generator(HEALTH_CHECKS.split(), out / "searching") as generator:
@@ -56,6 +59,7 @@ def measure(server: Server, arguments: list[str], out: Path) -> Figures:
         "typical_s": typical,
         "text_ratio": typical / by_text,
         "universal_s": universal,
+        "universal_cpu_s": universal_cpu,
         "check_ns": searching["latency_ns_p99"],
         "check_ratio": searching["latency_ns_p99"] / alone["latency_ns_p99"],
     }
@@ -67,6 +71,7 @@ def key_search_tables(scale: float) -> dict[str, Table]:
         Row("search for a key that a tenth of them have, s", "typical_s"),
         Row("… relative to a text search with as many results", "text_ratio"),
         Row("search for a key that all have, s", "universal_s"),
+        Row("… CPU time, s", "universal_cpu_s"),
         Row("health checks during continuous searches: p99, ms", "check_ns", 1e6),
         Row("… relative to no searches", "check_ratio"),
     ]
