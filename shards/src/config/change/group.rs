@@ -48,6 +48,8 @@ pub struct Group {
     last_departed: Option<String>,
     /// The stops of selected applications, less those of the others.
     excess_stops: i32,
+    /// Whether a selected application has stopped after a drain, as it does after a failed probe.
+    has_drained_stop: bool,
     /// New applications that have soon stopped. If they come back, they are restarting again.
     early_stops: Vec<(u64, Application)>,
     /// The last of those stops that was followed by a start at another address.
@@ -289,6 +291,7 @@ impl Group {
         }
         if outcome == Outcome::Exited && has_stopped {
             self.excess_stops += if member.is_selected { 1 } else { -1 };
+            self.has_drained_stop |= member.is_selected && member.drained_since_ms.is_some();
         }
 
         let is_replaced = outcome == Outcome::Exited && member.is_surplus;
@@ -384,8 +387,10 @@ impl Group {
         let gone_selected = gone.min(self.excess_stops.max(0) as u32);
         let is_most = 2 * gone > size || gone_selected > self.expected.max(1);
 
+        // A new leader does not know how the applications have stopped.
+        let may_have_failed = self.has_drained_stop || self.is_inherited;
         let is_reached_service = !self.is_config && self.served_ms.is_some();
-        (is_reached_service && is_most).then_some((gone, size))
+        (is_reached_service && is_most && may_have_failed).then_some((gone, size))
     }
 
     /// Whether replacements are being replaced. Both an autoscaler and a bad change can do that.

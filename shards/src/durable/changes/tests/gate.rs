@@ -395,28 +395,27 @@ fn drained_applications_that_are_not_replaced_have_failed() {
 
 #[test]
 fn stage_waits_while_most_applications_have_stopped() {
-    for has_hook in [false, true] {
-        for (count, stops) in [(3, 2), (6, 4), (8, 7), (200, 101)] {
-            let mut fleet = baking(count);
-            fleet.style.has_hook = has_hook;
-            fleet.stop(stops, true);
-            fleet.run(100);
-            assert_eq!(fleet.state(), paused(Reason::InstancesLost));
-            assert!(fleet.blocker().starts_with(&format!("{stops} of {count} applications")));
+    for (count, stops) in [(3, 2), (6, 4), (8, 7), (200, 101)] {
+        let mut fleet = baking(count);
+        fleet.style.has_hook = true;
+        fleet.stop(stops, true);
+        fleet.run(100);
+        assert_eq!(fleet.state(), paused(Reason::InstancesLost));
+        assert!(fleet.blocker().starts_with(&format!("{stops} of {count} applications")));
 
-            fleet.elect_leader();
-            fleet.run(60);
-            assert_eq!(fleet.state(), paused(Reason::InstancesLost));
+        fleet.elect_leader();
+        fleet.run(60);
+        assert_eq!(fleet.state(), paused(Reason::InstancesLost));
 
-            fleet.start(stops, "orders", Reaction::Works);
-            assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
-        }
+        fleet.start(stops, "orders", Reaction::Works);
+        assert_eq!((fleet.finish(), fleet.failed_applications()), (COMPLETED, 0));
     }
 }
 
 #[test]
 fn early_stage_waits_while_most_of_its_applications_have_stopped() {
     let mut fleet = Fleet::new(plan(&[(4, 0), (0, 100)], 30));
+    fleet.style.has_hook = true;
     fleet.start(16, "orders", Reaction::Works);
     fleet.run(10);
     fleet.apps.sort_by_key(|app| app.reached_at.is_none());
@@ -430,6 +429,7 @@ fn early_stage_waits_while_most_of_its_applications_have_stopped() {
 #[test]
 fn stops_add_up_across_stages_and_elections() {
     let mut fleet = Fleet::new(plan(&[(0, 50), (0, 100)], 30));
+    fleet.style.has_hook = true;
     fleet.start(8, "orders", Reaction::Works);
     fleet.run(5);
     fleet.stop(2, true);
@@ -442,9 +442,17 @@ fn stops_add_up_across_stages_and_elections() {
 }
 
 #[test]
+fn scale_down_without_drains_may_take_most_applications() {
+    let mut fleet = baking(4);
+    fleet.stop(3, true);
+    assert_eq!(fleet.finish(), COMPLETED);
+}
+
+#[test]
 fn scale_down_by_half_only_delays_the_stage() {
     for count in [2, 12] {
         let mut fleet = baking(count);
+        fleet.style.has_hook = true;
         fleet.stop(count / 2, true);
         assert_eq!(fleet.finish(), COMPLETED);
     }
@@ -453,6 +461,7 @@ fn scale_down_by_half_only_delays_the_stage() {
 #[test]
 fn modest_scale_down_may_take_most_of_a_small_stage() {
     let mut fleet = Fleet::new(plan(&[(0, 25), (0, 100)], 30));
+    fleet.style.has_hook = true;
     fleet.start(12, "orders", Reaction::Works);
     fleet.run(10);
     fleet.apps.sort_by_key(|app| app.reached_at.is_none());
@@ -465,6 +474,7 @@ fn modest_scale_down_may_take_most_of_a_small_stage() {
 #[test]
 fn advance_accepts_a_scale_down_of_most_applications() {
     let mut fleet = Fleet::new(plan(&[(8, 0), (0, 100)], 30));
+    fleet.style.has_hook = true;
     fleet.start(9, "orders", Reaction::Works);
     fleet.run(10);
     fleet.apps.sort_by_key(|app| app.reached_at.is_none());
