@@ -167,10 +167,8 @@ fn oversized_and_endless_bodies_are_rejected() {
     content.resize(content.len() + LARGE_BYTES, b'x');
     for row in all_routes().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
         // Skip the routes that have no `content` form field.
-        if ["/import", "/batch", "/change", "/change/check"]
-            .iter()
-            .any(|end| row.path.ends_with(end))
-        {
+        let endings = ["/import", "/batch", "/change", "/change/check"];
+        if endings.iter().any(|end| row.path.ends_with(end)) || row.path.contains("/nacre/keys/") {
             continue;
         }
         // The review route computes a diff, so it has a lower body size limit than other routes.
