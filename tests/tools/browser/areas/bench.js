@@ -29,7 +29,13 @@ async function timeNavigation(hash) {
   const start = performance.now();
   location.hash = hash;
   const main = document.querySelector("main");
-  while (main.dataset.url !== location.hash || main.querySelector("[aria-busy=true]")) {
+  // A scan of keys stays busy after its first rows.
+  const hasScannedRows = () =>
+    main.querySelector(".row[aria-busy=true] > [role=status]") &&
+    main.querySelector("tbody tr, dl");
+  const isLoading = () => main.querySelector("[aria-busy=true]") && !hasScannedRows();
+
+  while (main.dataset.url !== location.hash || isLoading()) {
     await new Promise(requestAnimationFrame);
   }
   return performance.now() - start;
