@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 const SHARDS: u64 = 33;
 
+const WARM_UP: Duration = Duration::from_secs(3);
+
 /// How often the threads of the shards have gone to sleep. A busy host only lowers the number.
 fn sleep_count(server: &Server) -> u64 {
     let threads = fs::read_dir(format!("/proc/{}/task", server.pid())).expect("its threads");
@@ -22,6 +24,9 @@ fn sleep_count(server: &Server) -> u64 {
 /// Returns the wake-ups per second and the bytes of an idle node.
 fn idle_cost(shards: u64) -> (f64, u64) {
     let server = Server::start_with(&["-D", &format!("nacre.shards={shards}")]);
+
+    // The timeline visits every shard for each event of the start, which is no cost of idling.
+    std::thread::sleep(WARM_UP);
 
     let (started, before) = (Instant::now(), sleep_count(&server));
     std::thread::sleep(Duration::from_secs(5));
