@@ -19,7 +19,7 @@ use nacre_storage::raft::group::{JoinError, JoinStatus};
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, StoreError};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a restarted member waits for a quorum before it serves reads without one. A partitioned
 /// member waits for the retention time instead, because clients are better served by the quorum.
@@ -228,6 +228,17 @@ fn any_peer_awaits_clients(node: &Node) -> bool {
     hellos.any(|hello| hello.view.awaits_clients && !node.local_node.is_other_cluster(hello))
 }
 
+/// Whether it is still unknown if some peer awaits clients. A probe from before `started_at` may
+/// have failed only because this node has reopened its links.
+fn has_unprobed_peer(node: &Node, started_at: Instant) -> bool {
+    /// A peer that drops packets delays the start by at most this time.
+    const WAIT_MAX: Duration = Duration::from_secs(1);
+
+    let observations = node.prober.observations();
+    now() < started_at + WAIT_MAX
+        && observations.values().any(|seen| seen.hello().is_none() && seen.probed_at <= started_at)
+}
+
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
 async fn await_peer_instances(node: &Node) -> SyncStatus {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
@@ -237,8 +248,9 @@ async fn await_peer_instances(node: &Node) -> SyncStatus {
         let is_early = !node.awaits_clients.get()
             && now() < started_at + REDO_WINDOW * 2
             && any_peer_awaits_clients(node);
+        let must_wait = is_early || has_unprobed_peer(node, started_at);
         if let Some(instances) =
-            node.distro.initial_sync_result(now() - started_at).filter(|_| !is_early)
+            node.distro.initial_sync_result(now() - started_at).filter(|_| !must_wait)
         {
             break instances;
         }
