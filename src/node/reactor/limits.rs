@@ -85,8 +85,9 @@ pub const STOP_SAVE_MS_MIN: u64 = 10_000;
 
 pub const METRICS_INTERVAL_MS: u64 = 100;
 
-/// Added to [`METRICS_INTERVAL_MS`] while the core is idle.
-pub const IDLE_METRICS_DELAY_MS: u64 = 900;
+/// Added to [`METRICS_INTERVAL_MS`] while the core is idle. The sum exceeds the period of the
+/// core's tasks, one second, so the update shares their wake-up.
+pub const IDLE_METRICS_DELAY_MS: u64 = 1_100;
 
 /// Freed memory is returned to the OS after this many connections were accepted or closed. Trimming
 /// takes milliseconds, so it does not pay off for fewer.

@@ -19,13 +19,16 @@ pub struct MetricsReporter {
     pub busy_ns: u64,
     /// True if other cores or HTTP tasks sent this core anything since the last metrics update.
     pub is_stale: bool,
+    /// True if the last update had no work to report.
+    was_idle: bool,
     activity: u64,
     trimmer: MemoryTrimmer,
 }
 
 impl MetricsReporter {
+    /// The first message to an idle core is reported at once, which saves a second wake-up.
     pub fn is_due(&self, now_ms: u64) -> bool {
-        now_ms >= self.next_ms
+        now_ms >= self.next_ms || (self.was_idle && self.is_stale)
     }
 
     /// When to wake for the next update. An idle core has nothing new to report and sleeps longer.
@@ -52,6 +55,7 @@ impl MetricsReporter {
         self.trimmer.trim_if_due(now_ms, load, sends);
 
         self.next_ms = now_ms + METRICS_INTERVAL_MS;
+        self.was_idle = !load.was_active;
         (self.is_stale, self.activity) = (false, socket_activity(sends));
         let metrics = &core_state.metrics;
         metrics.add_busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
