@@ -7,7 +7,6 @@ use crate::startup::progress::{KUBERNETES_ADVICE, POLL_INTERVAL, StartupProgress
 use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::scale;
 use futures_lite::future;
-use nacre_node::cluster::probe::PeerProbeOutcome;
 use nacre_node::cluster::survey::{ClusterSurvey, HistoryConflict};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
@@ -95,11 +94,9 @@ async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(
         if let Some(conflict) = node.cluster_survey(&status, &observations).history_conflict() {
             return Err(StoreError::Rejected(conflict.to_string()));
         }
-        let is_pending = observations.values().any(|seen| match &seen.outcome {
-            PeerProbeOutcome::Responded(hello) => hello.identity.is_none() && hello.view.is_loading,
-            PeerProbeOutcome::Pending => true,
-            // An earlier probe may have failed only because this node has just reopened its links.
-            _ => seen.probed_at <= started_at,
+        let is_pending = observations.values().any(|seen| {
+            seen.is_inconclusive(started_at)
+                || seen.hello().is_some_and(|it| it.identity.is_none() && it.view.is_loading)
         });
         if !is_pending || group.is_joining() || group.has_other_voters().await? {
             return Ok(());
@@ -228,15 +225,14 @@ fn any_peer_awaits_clients(node: &Node) -> bool {
     hellos.any(|hello| hello.view.awaits_clients && !node.local_node.is_other_cluster(hello))
 }
 
-/// Whether it is still unknown if some peer awaits clients. A probe from before `started_at` may
-/// have failed only because this node has reopened its links.
+/// Whether it is still unknown if some peer awaits clients.
 fn has_unprobed_peer(node: &Node, started_at: Instant) -> bool {
     /// A peer that drops packets delays the start by at most this time.
     const WAIT_MAX: Duration = Duration::from_secs(1);
 
     let observations = node.prober.observations();
     now() < started_at + WAIT_MAX
-        && observations.values().any(|seen| seen.hello().is_none() && seen.probed_at <= started_at)
+        && observations.values().any(|seen| seen.is_inconclusive(started_at))
 }
 
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.

@@ -39,6 +39,16 @@ impl ProbeObservation {
             _ => None,
         }
     }
+
+    /// Whether the peer has neither responded, nor failed a probe that began after `reopened_at`.
+    /// An earlier probe may have failed only because this node has reopened its links.
+    pub fn is_inconclusive(&self, reopened_at: Instant) -> bool {
+        match self.outcome {
+            PeerProbeOutcome::Responded(_) => false,
+            PeerProbeOutcome::Pending => true,
+            _ => self.probed_at <= reopened_at,
+        }
+    }
 }
 
 pub type ObservationsByAddress = BTreeMap<String, ProbeObservation>;
