@@ -12,7 +12,7 @@
 {{/* Whether the values pin the image of an earlier release, which cannot run the hook. */}}
 {{- define "nacre.hasOldImage" -}}
 {{- $version := .Values.image.tag | default "" | trimPrefix "v" | trimSuffix "-compat" -}}
-{{- if and (regexMatch `^0\.[1-4]\.0$` $version) (ne $version .Chart.AppVersion) }}yes{{ end -}}
+{{- if regexMatch `^0\.[1-4]\.0$` $version }}yes{{ end -}}
 {{- end -}}
 
 {{/* Whether the installed release is known to need no scaling: it has this number of pods and this
