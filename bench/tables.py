@@ -315,14 +315,14 @@ def tables(scale: float) -> dict[str, Table]:
     stores = {name: Setup(name, nodes=3) for name in ["nacre", "etcd"]}
     patient = {"nacre": Setup(settings=("nacre.connection.idle-ms=900000",))}
     apis = {name: Setup(name) for name in ["nacre", "Nacos"]}
-    linked = {it: Setup(it, link_mbit_per_s=1000) for it in ["nacre", "previous", "Nacos"]}
+    linked = {"nacre": Setup(link_mbit_per_s=1000)}
     pushers = {name: Setup(name, cores=2) for name in ["nacre", "Nacos"]}
     deployments = [load.deployment("Spring"), load.deployment("Dubbo")]
     requests = load.saturating(*REQUESTS, jvm=JVM_REQUEST_WARMUP_SECONDS)
     requests += map(load.h2, [QUERY, READ, PUBLISH])
     return {
         "cluster": Table(clusters, [load.clustered(1000)]),
-        "aging": Table(clusters, [load.aging()]),
+        "aging": Table({"nacre": clusters["nacre"]}, [load.aging()]),
         "nodes": Table(sizes, [load.clustered(5000), load.rest()]),
         "writes": Table(stores, [load.writes()]),
         "dubbo": Table(sizes, [load.dubbo()]),
