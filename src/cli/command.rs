@@ -35,7 +35,7 @@ pub struct Command {
     #[arg(long, value_name = "DIRECTORY", global = true)]
     pub data: Option<String>,
 
-    /// Before a command deletes data at a default target, or cuts off a link: ask (the default; a
+    /// Before a likely mistake, such as deleting data at a default target: ask (the default; a
     /// script gets a warning), warn, or refuse (NACRE_ON_RISK)
     #[arg(long, value_name = "ACTION", global = true, hide_possible_values = true)]
     pub on_risk: Option<OnRisk>,

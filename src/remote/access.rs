@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::namespace;
 use crate::output::{Output, note, pluralize, table};
+use crate::risk::OnRisk;
 use nacre_messages::permissions::PermissionPreview;
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::auth::resource::ON_CALL;
@@ -109,20 +110,24 @@ fn resource_text(args: &PermissionArgs) -> String {
     args.resource.clone().unwrap_or_else(|| format!("{namespace}:{group}:{item}"))
 }
 
-/// Rejects a resource that can never match, and warns of a part of a namespace that is empty.
+/// Treats a resource that can never match as a risk, and warns of one that matches nothing yet.
 /// Returns `None` if the server is an earlier release.
-fn check_resource(client: &Client, resource: &str) -> Result<Option<PermissionPreview>, Error> {
+fn check_resource(
+    client: &Client,
+    resource: &str,
+    on_risk: OnRisk,
+) -> Result<Option<PermissionPreview>, Error> {
     let path = format!("{PERMISSION_PATH}/preview");
     let found = client.get_if_supported::<PermissionPreview>(&path, &[("resource", resource)])?;
     let Some(preview) = &found else { return Ok(None) };
 
     if !preview.valid {
-        return Err(Error::Input(format!(
-            "{resource} can never match: expected NAMESPACE:GROUP:* or NAMESPACE:GROUP:TYPE/NAME, \
-             where TYPE is config, naming, ai (in DEFAULT_GROUP) or lock (in public:DEFAULT_GROUP)"
-        )));
-    }
-    if preview.unmatched && !resource.ends_with(":*:*") {
+        on_risk.confirm(
+            &format!("{resource} can never match"),
+            "use NAMESPACE:GROUP:* or NAMESPACE:GROUP:TYPE/NAME, where TYPE is config, naming, \
+             ai (in DEFAULT_GROUP) or lock (in public:DEFAULT_GROUP)",
+        )?;
+    } else if preview.unmatched && !resource.ends_with(":*:*") {
         note(&format!("warning: {resource} covers no existing config or service"));
     }
     Ok(found)
@@ -143,6 +148,7 @@ pub fn run_permission(
     client: Client,
     output: Output,
     command: &PermissionCommand,
+    on_risk: OnRisk,
 ) -> Result<(), Error> {
     let (args, is_wanted) = match command {
         PermissionCommand::Grant { permission, .. } => (permission, true),
@@ -162,7 +168,8 @@ pub fn run_permission(
     }
 
     if let PermissionCommand::Grant { dry_run, .. } = command {
-        let preview = check_resource(&session.client, resource)?;
+        let on_risk = if *dry_run { OnRisk::Refuse } else { on_risk };
+        let preview = check_resource(&session.client, resource, on_risk)?;
         if *dry_run {
             let too_old =
                 || Error::Request("--dry-run needs a server of a later release".to_owned());

@@ -21,6 +21,10 @@ use nacre_transport::outbound::authority;
 use serde::de::DeserializeOwned;
 use std::net::IpAddr;
 
+pub fn problem_filter<'a>(namespace: Option<&'a str>, client: Option<&'a str>) -> [Pair<'a>; 2] {
+    [("namespaceId", namespace.unwrap_or_default()), ("client", client.unwrap_or_default())]
+}
+
 fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
     let found = client.get_if_supported(&format!("/v3/console/nacre/{path}"), pairs)?;
     found.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))

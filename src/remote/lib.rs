@@ -102,8 +102,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             namespace::run(client, Output { json: *json }, command)?;
         }
         RemoteCommand::Problems { namespace, client, json, connection } => {
-            let filter = [("namespaceId", namespace), ("client", client)];
-            let filter = filter.map(|(name, value)| (name, value.as_deref().unwrap_or_default()));
+            let filter = diagnosis::problem_filter(namespace.as_deref(), client.as_deref());
             let output = Output { json: *json };
             return diagnosis::list_problems(&connect(connection, context)?, output, &filter);
         }
@@ -114,7 +113,8 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             access::run_role(&connect(connection, context)?, Output { json: *json }, command)?;
         }
         RemoteCommand::Permission { json, connection, command } => {
-            access::run_permission(connect(connection, context)?, Output { json: *json }, command)?;
+            let client = connect(connection, context)?;
+            access::run_permission(client, Output { json: *json }, command, on_risk)?;
         }
         RemoteCommand::Auth { json, connection, command } => {
             let client = connect(connection, context)?;

@@ -216,9 +216,15 @@ fn mistyped_permission_is_refused_or_reported() {
     assert_eq!(preview["configs"]["count"], 201);
     assert_eq!(preview["configs"]["names"].as_array().map(Vec::len), Some(200));
     for resource in ["public:PAY:pay-1.yml", "public:PAY", "dev:*:lock/*", "console/users"] {
-        admin.fails(2, &grant(&format!("--resource {resource}")), "can never match");
+        for flag in ["--on-risk refuse", "--dry-run"] {
+            admin.fails(2, &grant(&format!("--resource {resource} {flag}")), "can never match");
+        }
     }
     assert_eq!(admin.json("permission list"), json!([]));
+
+    // A script of 0.4.0 keeps working.
+    assert_contains(&admin.exits(0, &grant("--resource public:PAY")).stderr, "can never match");
+    assert_eq!(admin.json("permission list")[0]["resource"], "public:PAY");
 
     assert_contains(&admin.exits(0, &grant("-n public -g PYA")).stderr, "covers no existing");
     for options in ["-n public -g PAY", "--resource /v1/cs/ops", "--resource *:*:lock/*"] {
