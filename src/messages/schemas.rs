@@ -133,14 +133,22 @@ messages! {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use schemars::Schema;
     use schemars::generate::{SchemaGenerator, SchemaSettings};
+    use schemars::transform::RecursiveTransform;
 
     fn generator(settings: SchemaSettings) -> SchemaGenerator {
         settings.with(|it| it.definitions_path = "/components/schemas".into()).into_generator()
     }
 
+    /// A response's defaults only let nacre read earlier releases, and may violate the schema.
+    fn remove_default(schema: &mut Schema) {
+        schema.remove("default");
+    }
+
     fn generate() -> Value {
-        let mut responses = generator(SchemaSettings::draft2020_12().for_serialize());
+        let settings = SchemaSettings::draft2020_12().for_serialize();
+        let mut responses = generator(settings.with_transform(RecursiveTransform(remove_default)));
         add_responses(&mut responses);
 
         let mut requests = generator(SchemaSettings::draft2020_12().for_deserialize());
