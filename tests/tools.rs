@@ -269,7 +269,7 @@ fn openapi_document_is_valid_and_its_generated_client_works() {
     let file = directory.path().join("openapi.json");
     fs::write(&file, document).expect("write the document");
     // Use a persistent instance: generating the client may take a minute, without heartbeats.
-    let instance = "serviceName=generated&ip=10.0.0.1&port=8080&ephemeral=false";
+    let instance = "serviceName=generated&ip=127.1.0.1&port=8080&ephemeral=false";
     send_ok(port, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
     let base = format!("http://127.0.0.1:{port}/nacos");
     let (file, work) = (file.to_string_lossy(), directory.path().to_string_lossy());

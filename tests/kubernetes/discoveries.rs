@@ -58,6 +58,8 @@ fn nacos_controller_instances_are_adopted_or_reported() {
     kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start_node(&["resources=NS=prod"]);
     register(&node, "orders", "192.0.2.1");
+    // Kubernetes rejects loopback endpoints, and the node must not connect to other hosts.
+    request_ok(&node, "PUT", "ns/operator/switches?entry=check&value=false");
     let instance = "ns/instance?namespaceId=prod&serviceName=orders&port=8080&ephemeral=false";
     let mark = "metadata=%7B%22synced_by_nacos_controller%22%3A%22true%22%7D";
     for ip in ["192.0.2.1", "192.0.2.2"] {

@@ -52,6 +52,10 @@ impl Instance {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
 
+    pub fn with_ip(self, ip: String) -> Self {
+        Self { ip, ..self }
+    }
+
     pub fn set_metadata(&mut self, key: &str, value: &str) {
         self.metadata.insert(key.to_owned(), value.to_owned());
     }

@@ -12,9 +12,10 @@ const ORDERS: &str = "serviceName=JUDGED@@orders";
 
 pub fn persistent_instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     let mut server = Server::start();
+    set_switch(&server, "check", "false");
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
-    let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
+    let (first, second) = (local_instance(1, "first"), local_instance(2, "second"));
     consumer.subscribe("orders");
     provider.register_persistent("orders", &first).expect("the first of its service");
     consumer.wait_push("orders", &instance_set(&[&first]));
@@ -33,7 +34,7 @@ pub fn persistent_instances_outlive_their_client_and_a_server_crash(sdk: &str) {
 pub fn service_rejects_mixing_ephemeral_and_persistent_instances(sdk: &str) {
     let server = Server::start();
     let mut driver = SdkDriver::connect(sdk, &server);
-    let instance = Instance::new(1, "one");
+    let instance = local_instance(1, "one");
     driver.register_persistent("orders", &instance).expect("the first of its service");
     let error = driver.try_register("orders", &instance).expect_err("of the other kind");
     assert!(error.contains("is persistent service"), "{error}");
@@ -99,11 +100,12 @@ pub fn http_checks_mark_instances_unhealthy_and_healthy_again(sdk: &str) {
 /// Operator metadata overrides the client's, even after re-registration (`naming.md` 11).
 pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
     let server = Server::start();
+    set_switch(&server, "check", "false");
     for persistent in [false, true] {
         let mut driver = SdkDriver::connect(sdk, &server);
         let service = if persistent { "kept" } else { "held" };
         let register = |driver: &mut SdkDriver, word: &str| {
-            let instance = Instance::new(1, word);
+            let instance = local_instance(1, word);
             if persistent {
                 driver.register_persistent(service, &instance).expect("a new service");
             } else {
@@ -112,12 +114,12 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
         };
         driver.subscribe(service);
         register(&mut driver, "client");
-        driver.wait_push(service, &instance_set(&[&Instance::new(1, "client")]));
+        driver.wait_push(service, &instance_set(&[&local_instance(1, "client")]));
         let named = format!("serviceName={service}&groupName=JUDGED");
-        let one = format!("{named}&ip=192.0.2.1&port=8000&ephemeral={}", !persistent);
+        let one = format!("{named}&ip=127.0.2.1&port=8000&ephemeral={}", !persistent);
         let write = |method: &str, path: &str| request_ok(&server, method, path);
         write("PUT", &format!("/v1/ns/instance?{one}&metadata=word=operator"));
-        let mut expected = Instance::new(1, "operator");
+        let mut expected = local_instance(1, "operator");
         driver.wait_push(service, &instance_set(&[&expected]));
         let batch = |version: &str| format!("/{version}/ns/instance/metadata/batch?{named}");
         write("PUT", &format!("{}&metadata=%7B%22first%22:%221%22%7D", batch("v1")));
@@ -133,8 +135,13 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=false&metadata=word=operator"));
         driver.wait_push(service, &Instances::new());
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=true&metadata=word=operator"));
-        driver.wait_push(service, &instance_set(&[&Instance::new(1, "operator")]));
+        driver.wait_push(service, &instance_set(&[&local_instance(1, "operator")]));
     }
+}
+
+/// The server connects to persistent instances, so they must not name another host.
+fn local_instance(last_octet: u8, word: &str) -> Instance {
+    Instance::new(last_octet, word).with_ip(format!("127.0.2.{last_octet}"))
 }
 
 fn use_shortest_check_interval(server: &Server) {

@@ -60,8 +60,8 @@ fn grpc_request_sample(kind: Kind) -> Option<(&'static str, Value, bool)> {
     let naming = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
         "subscribe": true, "pageNo": 1, "pageSize": 9,
-        "instance": {"ip": "192.0.2.1", "port": 1, "ephemeral": true},
-        "instances": [{"ip": "192.0.2.1", "port": 1, "ephemeral": true}],
+        "instance": {"ip": "127.0.2.1", "port": 1, "ephemeral": true},
+        "instances": [{"ip": "127.0.2.1", "port": 1, "ephemeral": true}],
     });
     let config = json!({"tenant": "dev", "group": "G", "dataId": "d", "content": "x"});
     let watch = json!({"groupKeyPattern": "dev>>*>>*", "watchType": "WATCH", "namespace": "dev"});

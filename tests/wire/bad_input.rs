@@ -314,7 +314,7 @@ impl SeededServer {
     fn new() -> Self {
         let server = Server::start();
         send_ok(&server, "POST", "/nacos/v3/auth/user/admin?password=x-y-z");
-        let persistent = "serviceName=persistent&ip=192.0.2.2&port=80&ephemeral=false";
+        let persistent = "serviceName=persistent&ip=127.0.2.2&port=80&ephemeral=false";
         let unchecked = "serviceName=persistent&clusterName=DEFAULT&checkPort=80\
                          &useInstancePort4Check=true&healthChecker=%7B%22type%22%3A%22NONE%22%7D";
         for (method, target) in [

@@ -39,14 +39,15 @@ fn client_list_and_detail_cover_grpc_http_and_persistent_clients() {
     let server = shared_server();
     let client = client(&server);
     let listener = config_client(&server);
-    client.register(&service("cq_kinds"), &instance("10.0.1.1", 80, &[])).unwrap();
+    client.register(&service("cq_kinds"), &instance("127.1.1.1", 80, &[])).unwrap();
     let v1 = "/nacos/v1/ns/instance?serviceName=cq_kinds";
-    send_ok(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));
-    send_ok(&server, "POST", &format!("{v1}_kept&ip=10.0.1.3&port=82&ephemeral=false"));
+    send_ok(&server, "POST", &format!("{v1}&ip=127.1.1.2&port=81"));
+    send_ok(&server, "POST", &format!("{v1}_kept&ip=127.1.1.3&port=82&ephemeral=false"));
     let (_socket, poller) = start_poller(&server, "cq_kinds");
     for api in [V2, V3] {
         let all = get_data(&server, &format!("{api}/list"));
-        for id in [&id(&client), "10.0.1.2:81#true", "10.0.1.3:82#false", &format!("{poller}#true")]
+        for id in
+            [&id(&client), "127.1.1.2:81#true", "127.1.1.3:82#false", &format!("{poller}#true")]
         {
             assert!(contains_id(&all, id), "{id} in {all}");
         }
@@ -63,7 +64,7 @@ fn client_list_and_detail_cover_grpc_http_and_persistent_clients() {
     assert!(detail["lastUpdatedTime"].as_u64().is_some_and(|ms| ms > 1_600_000_000_000));
     let detail = get_data(&server, &format!("{V2}?clientId={}", id(&client)));
     assert_eq!(detail["clientPort"], client.local_addr().port().to_string());
-    for (client, ephemeral) in [("10.0.1.2:81", true), ("10.0.1.3:82", false)] {
+    for (client, ephemeral) in [("127.1.1.2:81", true), ("127.1.1.3:82", false)] {
         let id = format!("{client}%23{ephemeral}");
         let detail = get_data(&server, &format!("{V2}?clientId={id}"));
         assert_eq!(
@@ -84,10 +85,10 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     let client = client(&server);
     let names: Vec<ServiceName> = (0..20).map(|n| service(&format!("cq_of_one_{n:02}"))).collect();
     for (number, name) in names.iter().enumerate() {
-        client.register(name, &instance("10.0.2.1", 100 + number as u16, &[])).unwrap();
+        client.register(name, &instance("127.1.2.1", 100 + number as u16, &[])).unwrap();
     }
     client
-        .batch_register(&names[3], &[instance("10.0.2.1", 1, &[]), instance("10.0.2.2", 2, &[])])
+        .batch_register(&names[3], &[instance("127.1.2.1", 1, &[]), instance("127.1.2.2", 2, &[])])
         .unwrap();
     client.subscribe(&service("cq_followed"), "").unwrap();
     let id = id(&client);
@@ -96,7 +97,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     let first = json!({
         "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
         "publisherInfo": {
-            "clientId": null, "ip": "10.0.2.1", "port": 100, "clusterName": "DEFAULT",
+            "clientId": null, "ip": "127.1.2.1", "port": 100, "clusterName": "DEFAULT",
         },
         "subscriberInfo": null,
     });
@@ -104,7 +105,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     let published = get_data(&server, &format!("{V2}/publish/list?clientId={id}"));
     let first = json!({
         "namespace": "public", "group": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
-        "registeredInstance": {"ip": "10.0.2.1", "port": 100, "cluster": "DEFAULT"},
+        "registeredInstance": {"ip": "127.1.2.1", "port": 100, "cluster": "DEFAULT"},
     });
     assert_eq!((as_array(&published).len(), &published[0]), (21, &first));
     let agent = Profile::default().version;
@@ -120,13 +121,13 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     let info = json!({"clientId": null, "appName": app, "agent": agent, "address": "127.0.0.1"});
     assert_eq!(subscribed[0]["subscriberInfo"], info);
     // Also test HTTP clients: heartbeating, persistent and polling.
-    let v1 = "/nacos/v1/ns/instance?ip=10.0.2.9&port=9&serviceName=cq_of_address";
+    let v1 = "/nacos/v1/ns/instance?ip=127.1.2.9&port=9&serviceName=cq_of_address";
     send_ok(&server, "POST", v1);
     send_ok(&server, "POST", &format!("{v1}_2"));
     send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
-    let ephemeral = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
+    let ephemeral = get_data(&server, &format!("{V2}/publish/list?clientId=127.1.2.9:9%23true"));
     assert_eq!(as_array(&ephemeral).len(), 2, "services on all cores are listed");
-    let persistent = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
+    let persistent = get_data(&server, &format!("{V2}/publish/list?clientId=127.1.2.9:9%23false"));
     assert_eq!(persistent[0]["serviceName"], "cq_of_address_kept");
     let (_socket, poller) = start_poller(&server, "cq_polled");
     let polled = get_data(&server, &format!("{V2}/subscribe/list?clientId={poller}%23true"));
@@ -143,25 +144,29 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     let server = shared_server();
     let name = service("cq_of_service");
     let (first, second) = (client(&server), client(&server));
-    first.register(&name, &instance("10.0.3.1", 80, &[])).unwrap();
+    first.register(&name, &instance("127.1.3.1", 80, &[])).unwrap();
     second
-        .batch_register(&name, &[instance("10.0.3.2", 80, &[]), instance("10.0.3.3", 80, &[])])
+        .batch_register(&name, &[instance("127.1.3.2", 80, &[]), instance("127.1.3.3", 80, &[])])
         .unwrap();
     second.subscribe(&name, "").unwrap();
-    send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
+    send_ok(
+        &server,
+        "POST",
+        "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=127.1.3.4&port=80",
+    );
     let (_socket, poller) = start_poller(&server, "cq_of_service");
     let query = "serviceName=cq_of_service";
     let published = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
     let expected = json!([
-        {"clientId": id(&first), "ip": "10.0.3.1", "port": 80, "clusterName": "DEFAULT"},
-        {"clientId": id(&second), "ip": "10.0.3.2", "port": 80, "clusterName": "DEFAULT"},
-        {"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "clusterName": "DEFAULT"},
-        {"clientId": "10.0.3.4:80#true", "ip": "10.0.3.4", "port": 80, "clusterName": "DEFAULT"},
+        {"clientId": id(&first), "ip": "127.1.3.1", "port": 80, "clusterName": "DEFAULT"},
+        {"clientId": id(&second), "ip": "127.1.3.2", "port": 80, "clusterName": "DEFAULT"},
+        {"clientId": id(&second), "ip": "127.1.3.3", "port": 80, "clusterName": "DEFAULT"},
+        {"clientId": "127.1.3.4:80#true", "ip": "127.1.3.4", "port": 80, "clusterName": "DEFAULT"},
     ]);
     assert_eq!(published, expected);
-    let narrowed = format!("{V2}/service/publisher/list?{query}&ip=10.0.3.3&port=80");
+    let narrowed = format!("{V2}/service/publisher/list?{query}&ip=127.1.3.3&port=80");
     let one =
-        json!([{"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "cluster": "DEFAULT"}]);
+        json!([{"clientId": id(&second), "ip": "127.1.3.3", "port": 80, "cluster": "DEFAULT"}]);
     assert_eq!(get_data(&server, &narrowed), one);
     let subscribers = get_data(&server, &format!("{V2}/service/subscriber/list?{query}"));
     assert_eq!(as_array(&subscribers).len(), 2, "{subscribers}");
@@ -184,10 +189,10 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     assert_eq!(get_data(&server, &unknown), json!([]));
     // The client ID of a persistent instance is derived from its address.
     let persistent =
-        "/nacos/v1/ns/instance?serviceName=cq_logged&ip=10.0.3.5&port=80&ephemeral=false";
+        "/nacos/v1/ns/instance?serviceName=cq_logged&ip=127.1.3.5&port=80&ephemeral=false";
     send_ok(&server, "POST", persistent);
     let published = format!("{V2}/service/publisher/list?serviceName=cq_logged&ephemeral=false");
-    assert_eq!(get_data(&server, &published)[0]["clientId"], "10.0.3.5:80#false");
+    assert_eq!(get_data(&server, &published)[0]["clientId"], "127.1.3.5:80#false");
     first.close().unwrap();
 }
 

@@ -19,7 +19,7 @@ fn first_host(server: &Server, service: &str) -> Value {
 #[test]
 fn updated_metadata_overrides_registered_metadata() {
     let mut server = Server::start();
-    let address = "serviceName=laid&ip=10.0.0.1&port=80&ephemeral=false";
+    let address = "serviceName=laid&ip=127.1.0.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=1,b=1"));
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&weight=3&metadata=b=2,c=2"));
     let expected = json!({"a": "1", "b": "2", "c": "2"});
@@ -32,32 +32,32 @@ fn updated_metadata_overrides_registered_metadata() {
     // An operator's update also overrides the values that a client registers for its instance.
     let client = client(&server);
     let name = service("laid_over_clients");
-    client.register(&name, &instance("10.0.0.1", 80, &[("a", "1")])).unwrap();
-    let address = "serviceName=laid_over_clients&ip=10.0.0.1&port=80";
+    client.register(&name, &instance("127.1.0.1", 80, &[("a", "1")])).unwrap();
+    let address = "serviceName=laid_over_clients&ip=127.1.0.1&port=80";
     client.subscribe(&name, "").unwrap();
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&enabled=false"));
     client.wait_for_push(WAIT, |info| info.hosts.is_empty()).unwrap();
-    client.register(&name, &instance("10.0.0.1", 80, &[("a", "2")])).unwrap();
+    client.register(&name, &instance("127.1.0.1", 80, &[("a", "2")])).unwrap();
     assert!(client.query(&name, "", false).unwrap().hosts.is_empty());
-    let missing = format!("{V1}/instance?serviceName=laid_on_nothing&ip=10.0.0.1&port=80");
+    let missing = format!("{V1}/instance?serviceName=laid_on_nothing&ip=127.1.0.1&port=80");
     assert_eq!(send(&server, "PUT", &missing).status, 400);
 }
 
 #[test]
 fn metadata_is_updated_and_deleted_in_batches() {
     let server = shared_server();
-    for ip in ["10.0.0.1", "10.0.0.2"] {
+    for ip in ["127.1.0.1", "127.1.0.2"] {
         let address = format!("serviceName=many&ip={ip}&port=80&ephemeral=false");
         send_ok(&server, "POST", &format!("{V1}/instance?{address}"));
     }
     let path = format!("{V1}/instance/metadata/batch?serviceName=many");
     let updated = send_ok(&server, "PUT", &format!("{path}&metadata=k=v")).json();
     let expected = json!({"updated": [
-        "10.0.0.1:80:unknown:DEFAULT:persist", "10.0.0.2:80:unknown:DEFAULT:persist",
+        "127.1.0.1:80:unknown:DEFAULT:persist", "127.1.0.2:80:unknown:DEFAULT:persist",
     ]});
     assert_eq!(updated, expected);
     assert_eq!(first_host(&server, "many")["metadata"]["k"], "v");
-    let one = "%5B%7B%22ip%22:%2210.0.0.1%22,%22port%22:80%7D%5D";
+    let one = "%5B%7B%22ip%22:%22127.1.0.1%22,%22port%22:80%7D%5D";
     let path_of_one = format!("{path}&metadata=k=&instances={one}");
     assert_eq!(send(&server, "DELETE", &path_of_one).status, 400, "no metadata");
     let path_of_one = format!("{path}&metadata=%7B%22k%22:%22%22%7D&instances={one}");
@@ -71,7 +71,7 @@ fn metadata_is_updated_and_deleted_in_batches() {
 #[test]
 fn instance_health_can_be_set_manually_only_if_its_cluster_has_no_health_checker() {
     let server = shared_server();
-    let address = "serviceName=by_hand&ip=10.0.0.1&port=80";
+    let address = "serviceName=by_hand&ip=127.1.0.1&port=80";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&ephemeral=false"));
     let path = format!("{V1}/health/instance?{address}&healthy=false");
     let rejected = send(&server, "PUT", &path);
@@ -84,7 +84,7 @@ fn instance_health_can_be_set_manually_only_if_its_cluster_has_no_health_checker
     let threshold = format!("{V1}/service?serviceName=by_hand&protectThreshold=0");
     send_ok(&server, "PUT", &threshold);
     send_ok(&server, "PUT", &path);
-    let other = "serviceName=by_hand&ip=10.0.0.2&port=80&ephemeral=false";
+    let other = "serviceName=by_hand&ip=127.1.0.2&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{other}"));
     assert_eq!(first_host(&server, "by_hand")["healthy"], false);
     let detail = send_ok(&server, "GET", &format!("{V1}/service?serviceName=by_hand")).json();
@@ -103,7 +103,7 @@ fn services_survive_a_restart() {
     let detail = send_ok(&server, "GET", &path).json()["data"].clone();
     assert_eq!((&detail["protectThreshold"], &detail["ephemeral"]), (&json!(0.5), &json!(false)));
     assert_eq!(detail["metadata"], json!({"a": "b"}));
-    let instance = format!("{V3}/instance?serviceName=kept&ip=10.0.0.1&port=80&ephemeral=false");
+    let instance = format!("{V3}/instance?serviceName=kept&ip=127.1.0.1&port=80&ephemeral=false");
     send_ok(&server, "POST", &instance);
     assert_eq!(send(&server, "DELETE", &path).json()["code"], 21_009, "service not empty");
     send_ok(&server, "DELETE", &instance);
@@ -114,7 +114,7 @@ fn services_survive_a_restart() {
 #[test]
 fn v3_admin_api_lists_disabled_instances() {
     let server = shared_server();
-    let address = "serviceName=v3_admin&ip=10.0.0.1&port=80&ephemeral=false";
+    let address = "serviceName=v3_admin&ip=127.1.0.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V3}/instance?{address}&metadata=a=1"));
     send_ok(&server, "PUT", &format!("{V3}/instance/partial?{address}&enabled=false"));
     let list = format!("{V3}/instance/list?serviceName=v3_admin");
@@ -123,17 +123,17 @@ fn v3_admin_api_lists_disabled_instances() {
     assert_eq!(send(&server, "GET", &format!("{list}&clusterName=x")).status, 404);
     assert_eq!(send(&server, "GET", &format!("{list}x")).status, 404);
     let one = send_ok(&server, "GET", &format!("{V3}/instance?{address}")).json()["data"].clone();
-    assert_eq!((&one["ip"], &one["metadata"]["a"]), (&json!("10.0.0.1"), &json!("1")));
+    assert_eq!((&one["ip"], &one["metadata"]["a"]), (&json!("127.1.0.1"), &json!("1")));
     let detail = send_ok(&server, "GET", &format!("{V3}/service?serviceName=v3_admin")).json();
-    assert_eq!(detail["data"]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
+    assert_eq!(detail["data"]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "127.1.0.1");
 }
 
 #[test]
 fn catalogs_list_ephemeral_and_persistent_services() {
     let server = shared_server();
     let (client, name) = (client(&server), service("catalog_of_clients"));
-    client.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
-    let address = "serviceName=catalog_of_the_log&ip=10.0.0.1&port=80&ephemeral=false";
+    client.register(&name, &instance("127.1.0.1", 80, &[])).unwrap();
+    let address = "serviceName=catalog_of_the_log&ip=127.1.0.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&healthy=false"));
     let query = "pageNo=1&pageSize=10&serviceNameParam=catalog_of";
     let path = format!("{V1}/catalog/services?{query}");
@@ -166,7 +166,7 @@ fn catalogs_list_ephemeral_and_persistent_services() {
         }
     }
     let detailed = send_ok(&server, "GET", &format!("{path}&withInstances=true")).json();
-    assert_eq!(detailed[1]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "10.0.0.1");
+    assert_eq!(detailed[1]["clusterMap"]["DEFAULT"]["hosts"][0]["ip"], "127.1.0.1");
     let service_param = "serviceName=catalog_of_the_log";
     let one = send_ok(&server, "GET", &format!("{V1}/catalog/service?{service_param}")).json();
     assert_eq!(one["clusters"][0]["healthChecker"]["type"], "TCP");

@@ -221,12 +221,12 @@ fn registered_instance_is_listed_whichever_core_gets_the_query() {
 fn persistent_instances_need_no_heartbeats_or_client() {
     let server = shared_server();
     let name = "http_persistent";
-    let query = format!("serviceName={name}&ip=10.0.0.1&port=80&ephemeral=False&metadata=p=1");
+    let query = format!("serviceName={name}&ip=127.1.0.1&port=80&ephemeral=False&metadata=p=1");
     assert_eq!(send_ok(&server, "POST", &format!("{INSTANCE}?{query}")).text(), "ok");
     let host = get_instance_list(&server, name)["hosts"][0].clone();
     assert_eq!((&host["ephemeral"], &host["metadata"]["p"]), (&json!(false), &json!("1")));
-    assert_eq!(host["instanceId"], format!("10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@{name}"));
-    let other = format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80");
+    assert_eq!(host["instanceId"], format!("127.1.0.1#80#DEFAULT#DEFAULT_GROUP@@{name}"));
+    let other = format!("{INSTANCE}?serviceName={name}&ip=127.1.0.2&port=80");
     let rejected = send(&server, "POST", &other);
     assert!(rejected.status == 400 && rejected.text().contains("is persistent service"));
     let query = query.replace("False", "false");

@@ -275,7 +275,7 @@ fn single_node_rejects_most_raft_commands() {
 #[test]
 fn naming_metrics_include_client_counts_cpu_memory_and_load() {
     let server = shared_server();
-    let persistent = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
+    let persistent = "serviceName=numbers&ip=127.1.5.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{persistent}"));
     let all = get_data(&server, "/nacos/v3/admin/ns/ops/metrics?onlyStatus=false");
     assert!(all["persistentIpPortClientCount"].as_u64().is_some_and(|count| count > 0), "{all}");
@@ -293,11 +293,12 @@ fn console_api_manages_services_and_instances() {
     send_ok(
         &server,
         "POST",
-        &format!("/nacos/v1/ns/instance?{name}&ip=10.0.6.1&port=80&ephemeral=false"),
+        &format!("/nacos/v1/ns/instance?{name}&ip=127.1.6.1&port=80&ephemeral=false"),
     );
     let detail = get_data(&server, &format!("/v3/console/ns/service?{name}"));
     assert_eq!(detail["protectThreshold"], 0.5);
-    let path = format!("/v3/console/ns/instance?{name}&ip=10.0.6.1&port=80&weight=3&enabled=false");
+    let path =
+        format!("/v3/console/ns/instance?{name}&ip=127.1.6.1&port=80&weight=3&enabled=false");
     send_ok(&server, "PUT", &path);
     for method in ["GET", "POST"] {
         let path = format!("/v3/console/ns/instance/list?{name}&pageNo=1&pageSize=10");

@@ -76,7 +76,7 @@ fn status_counts_persistent_instances() {
     let data = data_dir(&server);
     for (port, ephemeral) in [(80, "false"), (81, "false"), (82, "true")] {
         let service = if ephemeral == "true" { "beating" } else { "kept" };
-        let query = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
+        let query = format!("serviceName={service}&ip=127.1.0.1&port={port}&ephemeral={ephemeral}");
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     }
     let report = get_status(&data);

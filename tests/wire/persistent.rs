@@ -34,22 +34,25 @@ fn persistent_instances_survive_a_disconnect_and_a_restart() {
     let name = service("persistent");
     let (publisher, subscriber) = (client(&server), client(&server));
     subscriber.subscribe(&name, "").unwrap();
-    assert_eq!(call_persistent(&publisher, &name, "registerInstance", "10.0.0.1"), success());
+    assert_eq!(call_persistent(&publisher, &name, "registerInstance", "127.1.0.1"), success());
     let (_, info) = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
-    assert_eq!((sorted_addrs(&info), info.hosts[0].ephemeral), (vec!["10.0.0.1:80".into()], false));
+    assert_eq!(
+        (sorted_addrs(&info), info.hosts[0].ephemeral),
+        (vec!["127.1.0.1:80".into()], false)
+    );
     drop(publisher);
     subscriber.query(&name, "", false).unwrap();
     assert!(subscriber.wait_for_push(QUIET, |info| info.hosts.is_empty()).is_err());
-    assert_eq!(call_persistent(&subscriber, &name, "registerInstance", "10.0.0.2"), success());
+    assert_eq!(call_persistent(&subscriber, &name, "registerInstance", "127.1.0.2"), success());
     server.kill_and_restart();
     let client = client(&server);
     let found = client.subscribe(&name, "").unwrap();
-    assert_eq!(sorted_addrs(&found), ["10.0.0.1:80", "10.0.0.2:80"], "right after startup");
+    assert_eq!(sorted_addrs(&found), ["127.1.0.1:80", "127.1.0.2:80"], "right after startup");
     assert!(found.last_ref_time > info.last_ref_time, "lastRefTime must increase");
-    assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
-    assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
+    assert_eq!(call_persistent(&client, &name, "deregisterInstance", "127.1.0.1"), success());
+    assert_eq!(call_persistent(&client, &name, "deregisterInstance", "127.1.0.1"), success());
     let remaining = client.query(&name, "", false).unwrap();
-    assert_eq!(sorted_addrs(&remaining), ["10.0.0.2:80"]);
+    assert_eq!(sorted_addrs(&remaining), ["127.1.0.2:80"]);
 }
 
 #[test]
@@ -57,19 +60,19 @@ fn a_service_cannot_mix_persistent_and_ephemeral_instances() {
     let server = shared_server();
     let client = client(&server);
     let name = service("persistent_kind");
-    assert_eq!(call_persistent(&client, &name, "registerInstance", "10.0.0.1"), success());
+    assert_eq!(call_persistent(&client, &name, "registerInstance", "127.1.0.1"), success());
     let response =
         summary(&call(&client, "InstanceRequest", &request_body(&name, "registerInstance", "1")));
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@persistent_kind is persistent \
                 service, can't register ephemeral instance. ";
     assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text), "Nacos' text");
     let name = service("ephemeral_kind");
-    client.register(&name, &instance("10.0.0.1", 1, &[])).unwrap();
+    client.register(&name, &instance("127.1.0.1", 1, &[])).unwrap();
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@ephemeral_kind is ephemeral \
                 service, can't register persistent instance. ";
-    let response = call_persistent(&client, &name, "registerInstance", "10.0.0.1");
+    let response = call_persistent(&client, &name, "registerInstance", "127.1.0.1");
     assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text));
-    let response = call_persistent(&client, &name, "neither", "10.0.0.1");
+    let response = call_persistent(&client, &name, "neither", "127.1.0.1");
     assert_eq!((response.1, response.2), (400, 400), "{response:?}");
 }
 
@@ -79,9 +82,9 @@ fn acknowledged_persistent_writes_are_visible_to_other_clients() {
     let (writer, reader) = (client(&server), client(&server));
     for number in 0..50 {
         let name = service(&format!("persistent_own_{number}"));
-        assert_eq!(call_persistent(&writer, &name, "registerInstance", "10.0.0.1"), success());
+        assert_eq!(call_persistent(&writer, &name, "registerInstance", "127.1.0.1"), success());
         assert_eq!(reader.query(&name, "", false).unwrap().hosts.len(), 1);
-        assert_eq!(call_persistent(&writer, &name, "deregisterInstance", "10.0.0.1"), success());
+        assert_eq!(call_persistent(&writer, &name, "deregisterInstance", "127.1.0.1"), success());
         assert_eq!(reader.query(&name, "", false).unwrap().hosts.len(), 0);
     }
 }

@@ -33,15 +33,15 @@ fn sorted_targets(response: &Response) -> Vec<String> {
 fn discovery_lists_all_targets_or_filters_by_namespace_and_service() {
     let server = Server::start();
     assert_eq!(sorted_targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
-    register_instance(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
-    register_instance(&server, "dev", "G2@@shop", "10.0.0.2", "&healthy=false&enabled=false");
-    register_instance(&server, "dev", "other", "10.0.0.3", "&clusterName=c1&ephemeral=false");
-    register_instance(&server, "prod", "shop", "10.0.0.4", "");
+    register_instance(&server, "dev", "shop", "127.1.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
+    register_instance(&server, "dev", "G2@@shop", "127.1.0.2", "&healthy=false&enabled=false");
+    register_instance(&server, "dev", "other", "127.1.0.3", "&clusterName=c1&ephemeral=false");
+    register_instance(&server, "prod", "shop", "127.1.0.4", "");
     let client = client(&server);
     client
-        .register(&ServiceName::public("grpc"), &instance("10.0.0.5", 81, &[("1st", "y")]))
+        .register(&ServiceName::public("grpc"), &instance("127.1.0.5", 81, &[("1st", "y")]))
         .expect("register");
-    let all = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80", "10.0.0.5:81"];
+    let all = ["127.1.0.1:80", "127.1.0.2:80", "127.1.0.3:80", "127.1.0.4:80", "127.1.0.5:81"];
     for (path, expected) in [
         ("", &all[..]),
         // The namespace in the query string is ignored; only the path selects one.

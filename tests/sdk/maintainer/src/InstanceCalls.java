@@ -21,7 +21,7 @@ final class InstanceCalls {
 
     private static Instance instance(int last) {
         Instance instance = new Instance();
-        instance.setIp("192.0.2." + last);
+        instance.setIp("127.0.2." + last);
         instance.setPort(80);
         instance.setClusterName("C");
         instance.setEphemeral(false);
@@ -43,12 +43,12 @@ final class InstanceCalls {
     }
 
     private void register() {
-        checks.that("register 3", "ok", () -> naming.registerInstance("i-3", "192.0.2.3", 80));
-        checks.that("register 4", "ok", () -> naming.registerInstance(GROUP, "i-4", "192.0.2.4", 80));
-        checks.that("register 5", "ok", () -> naming.registerInstance(PUBLIC, GROUP, "i-5", "192.0.2.5", 80));
-        checks.that("register 4c", "ok", () -> naming.registerInstance("i-6", "192.0.2.6", 80, "C"));
-        checks.that("register 5c", "ok", () -> naming.registerInstance(GROUP, "i-7", "192.0.2.7", 80, "C"));
-        checks.that("register 6c", "ok", () -> naming.registerInstance(PUBLIC, GROUP, "i-8", "192.0.2.8", 80, "C"));
+        checks.that("register 3", "ok", () -> naming.registerInstance("i-3", "127.0.2.3", 80));
+        checks.that("register 4", "ok", () -> naming.registerInstance(GROUP, "i-4", "127.0.2.4", 80));
+        checks.that("register 5", "ok", () -> naming.registerInstance(PUBLIC, GROUP, "i-5", "127.0.2.5", 80));
+        checks.that("register 4c", "ok", () -> naming.registerInstance("i-6", "127.0.2.6", 80, "C"));
+        checks.that("register 5c", "ok", () -> naming.registerInstance(GROUP, "i-7", "127.0.2.7", 80, "C"));
+        checks.that("register 6c", "ok", () -> naming.registerInstance(PUBLIC, GROUP, "i-8", "127.0.2.8", 80, "C"));
         checks.that("register 2i", "ok", () -> naming.registerInstance("i-9", instance(9)));
         checks.that("register 3i", "ok", () -> naming.registerInstance(GROUP, "i-10", instance(10)));
         checks.that("register 4i", "ok", () -> naming.registerInstance(PUBLIC, GROUP, "i-11", instance(11)));
@@ -59,17 +59,17 @@ final class InstanceCalls {
         checks.that("list 3", 1, () -> naming.listInstances("i-9", "C", false).size());
         checks.that("list 4", 1, () -> naming.listInstances(GROUP, "i-10", "C", false).size());
         checks.that("list 5", 1, () -> naming.listInstances(PUBLIC, GROUP, "i-11", "C", false).size());
-        checks.that("list", "192.0.2.12", () -> naming.listInstances(service("i-12"), "C", false).get(0).getIp());
+        checks.that("list", "127.0.2.12", () -> naming.listInstances(service("i-12"), "C", false).get(0).getIp());
         checks.refused("list nothing", 404, () -> naming.listInstances(service("absent"), "C", false));
-        checks.that("detail 3", 80, () -> naming.getInstanceDetail("i-3", "192.0.2.3", 80).getPort());
-        checks.that("detail 4", 80, () -> naming.getInstanceDetail(GROUP, "i-4", "192.0.2.4", 80).getPort());
-        checks.that("detail 5", 80, () -> naming.getInstanceDetail(PUBLIC, GROUP, "i-5", "192.0.2.5", 80).getPort());
-        checks.that("detail 4c", "C", () -> naming.getInstanceDetail("i-6", "192.0.2.6", 80, "C").getClusterName());
-        checks.that("detail 5c", "C", () -> naming.getInstanceDetail(GROUP, "i-7", "192.0.2.7", 80, "C").getClusterName());
+        checks.that("detail 3", 80, () -> naming.getInstanceDetail("i-3", "127.0.2.3", 80).getPort());
+        checks.that("detail 4", 80, () -> naming.getInstanceDetail(GROUP, "i-4", "127.0.2.4", 80).getPort());
+        checks.that("detail 5", 80, () -> naming.getInstanceDetail(PUBLIC, GROUP, "i-5", "127.0.2.5", 80).getPort());
+        checks.that("detail 4c", "C", () -> naming.getInstanceDetail("i-6", "127.0.2.6", 80, "C").getClusterName());
+        checks.that("detail 5c", "C", () -> naming.getInstanceDetail(GROUP, "i-7", "127.0.2.7", 80, "C").getClusterName());
         checks.that(
                 "detail 6c",
                 "C",
-                () -> naming.getInstanceDetail(PUBLIC, GROUP, "i-8", "192.0.2.8", 80, "C").getClusterName());
+                () -> naming.getInstanceDetail(PUBLIC, GROUP, "i-8", "127.0.2.8", 80, "C").getClusterName());
         Instance twelve = checks.of("detail", () -> naming.getInstanceDetail(service("i-12"), instance(12)));
         checks.that("weight", 1.0, () -> twelve.getWeight());
         checks.that("kept by the log", false, () -> twelve.isEphemeral());
@@ -89,8 +89,8 @@ final class InstanceCalls {
         Instance twelve = instance(12);
         twelve.setWeight(3);
         checks.that("update", "ok", () -> naming.updateInstance(service("i-12"), twelve));
-        checks.that("its weight", 2.0, () -> naming.getInstanceDetail("i-9", "192.0.2.9", 80, "C").getWeight());
-        checks.that("it is off", false, () -> naming.getInstanceDetail("i-10", "192.0.2.10", 80, "C").isEnabled());
+        checks.that("its weight", 2.0, () -> naming.getInstanceDetail("i-9", "127.0.2.9", 80, "C").getWeight());
+        checks.that("it is off", false, () -> naming.getInstanceDetail("i-10", "127.0.2.10", 80, "C").isEnabled());
         checks.that("its metadata", Map.of("k", "v"), () -> shown(service("i-11"), 11).getMetadata());
         checks.that("another weight", 3.0, () -> shown(service("i-12"), 12).getWeight());
         Instance partial = instance(12);
@@ -129,12 +129,12 @@ final class InstanceCalls {
     }
 
     private void remove() {
-        checks.that("deregister 3", "ok", () -> naming.deregisterInstance("i-3", "192.0.2.3", 80));
-        checks.that("deregister 4", "ok", () -> naming.deregisterInstance(GROUP, "i-4", "192.0.2.4", 80));
-        checks.that("deregister 5", "ok", () -> naming.deregisterInstance(PUBLIC, GROUP, "i-5", "192.0.2.5", 80));
-        checks.that("deregister 4c", "ok", () -> naming.deregisterInstance("i-6", "192.0.2.6", 80, "C"));
-        checks.that("deregister 5c", "ok", () -> naming.deregisterInstance(GROUP, "i-7", "192.0.2.7", 80, "C"));
-        checks.that("deregister 6c", "ok", () -> naming.deregisterInstance(PUBLIC, GROUP, "i-8", "192.0.2.8", 80, "C"));
+        checks.that("deregister 3", "ok", () -> naming.deregisterInstance("i-3", "127.0.2.3", 80));
+        checks.that("deregister 4", "ok", () -> naming.deregisterInstance(GROUP, "i-4", "127.0.2.4", 80));
+        checks.that("deregister 5", "ok", () -> naming.deregisterInstance(PUBLIC, GROUP, "i-5", "127.0.2.5", 80));
+        checks.that("deregister 4c", "ok", () -> naming.deregisterInstance("i-6", "127.0.2.6", 80, "C"));
+        checks.that("deregister 5c", "ok", () -> naming.deregisterInstance(GROUP, "i-7", "127.0.2.7", 80, "C"));
+        checks.that("deregister 6c", "ok", () -> naming.deregisterInstance(PUBLIC, GROUP, "i-8", "127.0.2.8", 80, "C"));
         checks.that("deregister 2i", "ok", () -> naming.deregisterInstance("i-9", instance(9)));
         checks.that("deregister 3i", "ok", () -> naming.deregisterInstance(GROUP, "i-10", instance(10)));
         checks.that("deregister 4i", "ok", () -> naming.deregisterInstance(PUBLIC, GROUP, "i-11", instance(11)));

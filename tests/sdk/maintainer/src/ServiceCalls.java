@@ -107,11 +107,11 @@ final class ServiceCalls {
         cluster.setMetadata(Map.of("zone", "z"));
         checks.that("cluster", "ok", () -> naming.updateCluster(service("s-6"), cluster));
         // A cluster is shown once it has an instance.
-        checks.of("an instance", () -> naming.registerInstance(PUBLIC, GROUP, "s-6", "192.0.2.6", 80, "C"));
+        checks.of("an instance", () -> naming.registerInstance(PUBLIC, GROUP, "s-6", "127.0.2.6", 80, "C"));
         ClusterInfo shown = checks.of("shown", () -> naming.getServiceDetail(service("s-6")).getClusterMap().get("C"));
         checks.that("its port", 81, () -> shown.getHealthyCheckPort());
         checks.that("its metadata", Map.of("zone", "z"), () -> shown.getMetadata());
-        checks.of("none again", () -> naming.deregisterInstance(PUBLIC, GROUP, "s-6", "192.0.2.6", 80, "C"));
+        checks.of("none again", () -> naming.deregisterInstance(PUBLIC, GROUP, "s-6", "127.0.2.6", 80, "C"));
         checks.unreadable("checkers", naming::getHealthCheckers);
     }
 
