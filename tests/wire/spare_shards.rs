@@ -3,14 +3,16 @@
 use crate::wire::support::*;
 use nacre_client::{Client, instance};
 use nacre_testkit::server::Server;
-use std::fs;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 const SHARDS: u64 = 33;
 
-const WARM_UP: Duration = Duration::from_secs(3);
+/// Every periodic task that visits the shards runs within this time.
+const WINDOW: Duration = Duration::from_secs(5);
+const WINDOWS: usize = 4;
 
-/// How often the threads of the shards have gone to sleep. A busy host only lowers the number.
+/// How often the threads of the shards have gone to sleep.
 fn sleep_count(server: &Server) -> u64 {
     let threads = fs::read_dir(format!("/proc/{}/task", server.pid())).expect("its threads");
     let statuses = threads.flatten().flat_map(|it| fs::read_to_string(it.path().join("status")));
@@ -21,26 +23,29 @@ fn sleep_count(server: &Server) -> u64 {
     statuses.filter(|status| status.starts_with("Name:\tcore-")).map(count).sum()
 }
 
-/// Returns the wake-ups per second and the bytes of an idle node.
-fn idle_cost(shards: u64) -> (f64, u64) {
-    let server = Server::start_with(&["-D", &format!("nacre.shards={shards}")]);
-
-    // The timeline visits every shard for each event of the start, which is no cost of idling.
-    std::thread::sleep(WARM_UP);
-
-    let (started, before) = (Instant::now(), sleep_count(&server));
-    std::thread::sleep(Duration::from_secs(5));
-    let sleeps = sleep_count(&server) - before;
-
-    (sleeps as f64 / started.elapsed().as_secs_f64(), server.anonymous_rss_bytes())
+/// Returns the wake-ups per second of the quietest window. The work of a start falls into the first
+/// windows, and is no cost of idling.
+fn idle_wake_ups(server: &Server) -> f64 {
+    let measure_window = |_| {
+        let (started, before) = (Instant::now(), sleep_count(server));
+        thread::sleep(WINDOW);
+        (sleep_count(server) - before) as f64 / started.elapsed().as_secs_f64()
+    };
+    (0..WINDOWS).map(measure_window).fold(f64::INFINITY, f64::min)
 }
 
 #[test]
 fn spare_shard_costs_few_wake_ups_and_little_memory() {
-    let (one, many) = (idle_cost(1), idle_cost(SHARDS));
+    let servers = [1, SHARDS].map(|it| Server::start_with(&["-D", &format!("nacre.shards={it}")]));
+    let [one, many] = thread::scope(|scope| {
+        let measurements = servers.each_ref().map(|it| scope.spawn(|| idle_wake_ups(it)));
+        measurements.map(|it| it.join().expect("a measurement"))
+    });
+    let wake_ups = (many - one) / (SHARDS - 1) as f64;
+    println!("{wake_ups:.2} wake-ups per second");
 
-    let wake_ups = (many.0 - one.0) / (SHARDS - 1) as f64;
-    let bytes = many.1.saturating_sub(one.1) / (SHARDS - 1);
+    let [one, many] = servers.map(|it| it.anonymous_rss_bytes());
+    let bytes = many.saturating_sub(one) / (SHARDS - 1);
     assert!(wake_ups > 0.0 && wake_ups <= 5.0, "{wake_ups} wake-ups per second");
     assert!(bytes <= 3 << 19, "{bytes} bytes");
 }
