@@ -4,7 +4,7 @@
 
 use nacre_testkit::http::{Response, send};
 use nacre_testkit::process::Process;
-use nacre_testkit::server::Directory;
+use nacre_testkit::server::{Directory, binary};
 use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, TcpListener};
 use std::process::{Command, ExitStatus, Output, Stdio};
@@ -24,7 +24,7 @@ impl Sandbox {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
+        let mut command = Command::new(binary());
         command.env_clear().arg("--data").arg(self.directory.path().join("data"));
         command.args(["--host", &self.host]).stdin(Stdio::null());
         command
@@ -87,7 +87,7 @@ fn help_and_version_are_printed() {
     assert_eq!(help.status.code(), Some(0));
     let text = String::from_utf8_lossy(&help.stdout);
     assert!(text.contains("Exit codes:") && text.lines().count() < 150, "{text}");
-    let settings = Command::new(env!("CARGO_BIN_EXE_nacre")).arg("settings").output();
+    let settings = Command::new(binary()).arg("settings").output();
     let settings = String::from_utf8(settings.expect("it runs").stdout).expect("text");
     assert!(settings.contains("nacos.server.main.port = 8848"), "{settings}");
     let name = format!("nacre {}\n", env!("CARGO_PKG_VERSION"));
@@ -111,7 +111,7 @@ fn startup_errors_have_exit_codes_and_messages() {
     assert_fails(&sandbox.run(&["--config", "/does/not/exist"]), 3, "/does/not/exist");
     let file = sandbox.directory.path().join("file");
     std::fs::write(&file, "").expect("a file");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
+    let mut command = Command::new(binary());
     let output = command.args(["--host", &sandbox.host, "--data"]).arg(&file).output();
     assert_fails(&output.expect("it runs"), 5, "cannot be created");
 }
@@ -171,10 +171,8 @@ fn second_process_cannot_share_directory_or_address() {
     let pid = server.child.id();
     assert_fails(&sandbox.run(&[]), 5, &format!("in use by process {pid}"));
     let elsewhere = sandbox.directory.path().join("elsewhere");
-    let output = Command::new(env!("CARGO_BIN_EXE_nacre"))
-        .args(["--host", &sandbox.host, "--data"])
-        .arg(&elsewhere)
-        .output();
+    let output =
+        Command::new(binary()).args(["--host", &sandbox.host, "--data"]).arg(&elsewhere).output();
     assert_fails(&output.expect("it runs"), 6, "another process listens on this port");
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
@@ -220,7 +218,7 @@ fn json_log_has_one_object_per_line() {
 #[test]
 fn tuning_reports_host_settings_and_exits() {
     let tuning = |clients: &str| {
-        let command = &mut Command::new(env!("CARGO_BIN_EXE_nacre"));
+        let command = &mut Command::new(binary());
         command.args(["tuning", "--clients", clients]).output().expect("the command runs")
     };
     let output = tuning("1000");

@@ -2,6 +2,7 @@
 //! unit, and the unit starts after the targets that the server needs.
 
 use nacre_testkit::http::send_ok;
+use nacre_testkit::server::binary;
 use nacre_testkit::skip::has_programs;
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
@@ -51,7 +52,7 @@ impl ConfinedServer {
         let host = format!("127.{}.{high}.{low}", 120 + number);
         let mut child = Command::new(tuning_file("seccomp/try"))
             .arg(profile)
-            .arg(env!("CARGO_BIN_EXE_nacre"))
+            .arg(binary())
             .args(["--host", &host, "--data"])
             .arg(&data)
             .stderr(Stdio::piped())
@@ -122,14 +123,14 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     let server = ConfinedServer::start(&profile, 2);
     server.export_configs();
     assert!(server.log.contains("seccomp") && server.log.contains("engine=\"epoll\""));
-    let mut status = Command::new(env!("CARGO_BIN_EXE_nacre"));
+    let mut status = Command::new(binary());
     let status = status.args(["status", "--data"]).arg(&server.data).output().expect("it starts");
     let output = String::from_utf8_lossy(&status.stdout);
     assert!(output.contains("epoll: io_uring is blocked by a seccomp profile"), "{output}");
 
     let rejected = Command::new(tuning_file("seccomp/try"))
         .arg(&profile)
-        .arg(env!("CARGO_BIN_EXE_nacre"))
+        .arg(binary())
         .args(["-D", "nacre.engine=io_uring", "--data"])
         .arg(temp_path("refused"))
         .output()
