@@ -13,7 +13,7 @@ pub const INSTANCE: &str = "instance";
 pub const METADATA: &str = "metadata";
 
 const GROUP: &str = "CRASH";
-const IP: &str = "10.0.0.1";
+const IP: &str = "127.0.0.1";
 
 const GRPC_PORT_OFFSET: u16 = 1000;
 

@@ -35,6 +35,9 @@ fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
 }
 
 fn assert_fixture_data(server: &Server) {
+    // The fixture's persistent instances name other hosts, to which the server must not connect.
+    send_ok(server, "PUT", "/nacos/v1/ns/operator/switches?entry=check&value=false");
+
     for (query, content) in [
         ("dataId=plain", "second"),
         ("dataId=there&tenant=apart", "apart"),
