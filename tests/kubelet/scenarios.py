@@ -6,6 +6,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from manifests import NODE
 from namespace import ROOT, CommandError, Namespace, http, run, until
 
 RESOURCES = {"requests": {"cpu": "50m", "memory": "128Mi"}}
+DNS_CACHE_SECONDS = 30
 PREVIOUS_VALUES = {"image": {"tag": "previous"}, "resources": RESOURCES, "storage": {"size": "1Gi"}}
 NEW_IMAGE = {"image": {"tag": "current"}}
 VALUES = PREVIOUS_VALUES | NEW_IMAGE | {"envFrom": [{"secretRef": {"name": "nacre-admin"}}]}
@@ -197,6 +199,8 @@ def no_volumes(namespace):
 
         for restarts in range(6):
             if restarts:
+                # A limit in guides/nacos-image.md: DNS must have the current address of some pod.
+                time.sleep(DNS_CACHE_SECONDS)
                 namespace.kubectl("rollout", "restart", "statefulset/nacos")
             namespace.wait_rolled_out("statefulset/nacos")
             pods = namespace.pods("app=nacos")
