@@ -15,7 +15,8 @@ use workload::{DEAD_TIMEOUT, OLD_CONTENT, Service, Workload, final_port, moved_p
 
 /// Shortens the metadata cleanup period, so that an incorrect cleanup is visible within seconds.
 pub const SETTINGS: [&str; 2] = [
-    "nacos.naming.clean.expired-metadata.expired-time=3000",
+    // Longer than the leader needs to notice that a member's instances no longer arrive.
+    "nacos.naming.clean.expired-metadata.expired-time=7000",
     "nacos.naming.clean.expired-metadata.interval=500",
 ];
 /// Duration of each fault. Exceeds every time limit below and the 15 s retention of instances.
