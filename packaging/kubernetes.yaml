@@ -112,7 +112,7 @@ spec:
         app.kubernetes.io/name: nacre
         app.kubernetes.io/version: 0.5.0
       annotations:
-        checksum/settings: 05b493634da7f74c21b2645ee0ab063d0c4b4880351a8a694b4e02cd53962004
+        checksum/settings: 321140567b2ddff2e28e3c9ced127eb4fe25adffaff6bc745d27edabfa97c95a
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
