@@ -53,7 +53,7 @@ fn trigger_all_metrics(server: &Server) -> Client {
     let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let service = ServiceName::public("seen");
     client.subscribe(&service, "").expect("subscribe");
-    client.register(&service, &instance("192.0.2.1", 80, &[])).expect("register");
+    client.register(&service, &instance("127.0.2.1", 80, &[])).expect("register");
     let config = grpc::config_client(server);
     let publish = json!({"dataId": "d", "group": "G", "tenant": "", "content": "x"}).to_string();
     config.call_raw("ConfigPublishRequest", publish.as_bytes(), &[]).expect("publish");
