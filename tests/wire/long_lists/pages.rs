@@ -153,8 +153,9 @@ fn a_page_beyond_the_memory_budget_is_rejected_and_smaller_ones_are_served() {
     const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
     let server = Server::start_with(&["-D", TWO_SHARDS, "-D", "nacre.memory.limit=64MiB"]);
     // Comments are stored on disk, so only their list takes memory: 1.8 KB for each change.
+    // The list's 19.6 MB exceed a quarter of the limit, however small the node's overhead is.
     let comment = "改".repeat(512);
-    for batch in 0..20 {
+    for batch in 0..24 {
         let item = |number| {
             json!({
                 "action": "publish", "groupName": "g", "dataId": format!("d{batch}x{number}"),
