@@ -96,6 +96,8 @@ module.exports = {
       await open(`#/ns/${NAMESPACE}/configs/DEFAULT_GROUP/redis.yml`);
       await page.locator(".timeline-list li", { hasText: "2 listeners" }).waitFor();
       await click("Open in the timeline", "link");
+      // The last publish may arrive later, and a table under the pointer keeps its rows.
+      await page.mouse.move(0, 0);
       await rows(page, "redis.yml").nth(2).waitFor();
       assert.equal(await rows(page).count(), 3);
 
@@ -163,6 +165,7 @@ module.exports = {
       await click("Dismiss outage");
       await see("Dismiss the outage of orders and 1 more service?");
       await click("Dismiss outage");
+      await page.mouse.move(0, 0);
       await page.getByRole("region", { name: "Current outages" }).waitFor({ state: "detached" });
       await rows(page, "dismissed by an operator").waitFor();
     },
