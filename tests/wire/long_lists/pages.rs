@@ -151,7 +151,7 @@ fn the_contents_of_a_page_are_streamed_without_a_limit() {
 #[test]
 fn a_page_beyond_the_memory_budget_is_rejected_and_smaller_ones_are_served() {
     const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
-    let server = Server::start_with(&["-D", TWO_SHARDS, "-D", "nacre.memory.limit=64MiB"]);
+    let mut server = Server::start_with(&["-D", TWO_SHARDS, "-D", "nacre.memory.limit=64MiB"]);
     // Comments are stored on disk, so only their list takes memory: 1.8 KB for each change.
     // The list's 19.6 MB exceed a quarter of the limit, however small the node's overhead is.
     let comment = "改".repeat(512);
@@ -168,8 +168,12 @@ fn a_page_beyond_the_memory_budget_is_rejected_and_smaller_ones_are_served() {
         // Writes that await a checkpoint count against the budget, so a burst may get 503.
         until(&format!("batch {batch} is accepted"), || publish.send().status == 200);
     }
-    let target = "/nacos/v3/console/cs/history/recent?namespaceId=public";
 
+    // Frees the memory of that burst. Otherwise the page may get 503 before it reaches its limit.
+    assert!(server.terminate().success());
+    server.start_again();
+
+    let target = "/nacos/v3/console/cs/history/recent?namespaceId=public";
     let rejected = send(&server, "GET", &format!("{target}&{WHOLE}"));
     assert_eq!(rejected.status, 400, "{} bytes", rejected.body.len());
     assert!(rejected.text().contains("use a smaller pageSize"), "{}", rejected.text());
