@@ -474,10 +474,10 @@ keys! {
     RETENTION = "nacos.config.retention.days", [], count(1, 36_500), "30",
         "Days after which config history is deleted; in an external database only if set.";
     HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
-        "Maximum number of history entries per config. The oldest are deleted first.";
+        "Maximum number of history entries per config. Repeated contents are deleted first.";
     HISTORY_BYTES = "nacre.config.history.max-bytes", [],
         ValueType::Integer { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
-        "Maximum size of all config history. The oldest entries are deleted first.";
+        "Maximum size of all config history. The largest namespace loses entries first.";
     CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255), "50",
         "Retries of an unacknowledged config notification before the connection is closed.";
     CONFIG_PUSH_TIMEOUT = "nacos.config.push.timeout", [], ms(100, 600_000), "3000",

@@ -24,7 +24,7 @@ use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{Engine, EngineConfig, EngineError};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config;
-use nacre_shards::config::rules::DefaultQuotas;
+use nacre_shards::config::rules::{DefaultQuotas, Eviction};
 use nacre_shards::config::table::Tables;
 use nacre_shards::health::policy as health;
 use nacre_shards::key::{Core, CoreMap, Home};
@@ -216,6 +216,7 @@ pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
         retention_days: rules.retention_days,
         history_entries_max: rules.history_entries_max,
         history_bytes_max: rules.history_bytes_max,
+        eviction: if settings.cluster.is_none() { Eviction::Fair } else { Eviction::OldestFirst },
         quotas: rules.quotas.map(|[cluster, namespace, content_bytes]| DefaultQuotas {
             cluster,
             namespace,

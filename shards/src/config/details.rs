@@ -14,7 +14,7 @@ pub fn resolve_type(requested: Option<&str>) -> &str {
 }
 
 /// The attributes of a config (`config.md` 2, 3.1), borrowed. Missing ones are empty.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Details<'a> {
     /// Nacos' `type` attribute, such as `yaml`.
     pub config_type: &'a str,

@@ -23,7 +23,7 @@ const TAG_LABEL: &str = "Vipserver-Tag";
 const APP_LABEL_PREFIX: &str = "app_";
 
 /// The kind of a gray rule. The discriminants are persisted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum RuleKind {
     /// Matches clients whose IP address is in a comma-separated list.
@@ -91,7 +91,7 @@ impl RuleKind {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Rule<'a> {
     pub kind: RuleKind,
     pub expression: &'a str,

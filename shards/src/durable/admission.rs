@@ -226,6 +226,7 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         | Command::SetEnforcement { .. }
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
+        | Command::TrimHistory(_)
         | Command::RaiseVersion { .. }
         | Command::CheckState => UsageImpact::Essential,
     }

@@ -8,11 +8,12 @@ pub use crate::config::capacity::{CapacityLimits, Scope};
 use crate::config::details::Details;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
-use crate::config::rules::Limits;
+use crate::config::rules::{Eviction, Limits};
 use crate::config::sharing::record::{self, EditRequest};
 use crate::config::sharing::sites::SiteEdit;
 use crate::durable::batch::Batch;
 use crate::durable::changes::request::ChangeCommand;
+use crate::durable::history::HistoryTrim;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::locks::change::LockChange;
 use crate::durable::naming;
@@ -72,6 +73,9 @@ pub enum Command<'a> {
     SweepHistory {
         before_ms: u64,
     },
+    /// Removes config history beyond its limits, a limited number of rows per command. Only a
+    /// standalone node, or a cluster of version [`super::version::FAIR_HISTORY`], may propose it.
+    TrimHistory(HistoryTrim),
     SetCapacity(CapacityDraft<'a>),
     Identity(IdentityChange<'a>),
     Naming(naming::NamingChange<'a>),
@@ -170,7 +174,7 @@ impl<'a> Command<'a> {
             Command::Publish(publish) if publish.is_author_verified => opcode::PUBLISH_VERIFIED,
             Command::Publish(publish) if publish.comment.is_empty() => opcode::PUBLISH,
             Command::Publish(_) => opcode::PUBLISH_WITH_COMMENT,
-            Command::Remove(_) => opcode::REMOVE,
+            Command::Remove(_) | Command::TrimHistory(_) => opcode::REMOVE,
             Command::Batch(_) => opcode::BATCH,
             Command::CreateNamespace(_) => opcode::CREATE_NAMESPACE,
             Command::UpdateNamespace(_) => opcode::UPDATE_NAMESPACE,
@@ -224,6 +228,7 @@ impl<'a> Command<'a> {
             }
             Command::DeleteNamespace { id } => writer.text(id),
             Command::SweepHistory { before_ms } => writer.u64(*before_ms),
+            Command::TrimHistory(trim) => Remove::from(*trim).write(&mut writer),
             Command::SetCapacity(draft) => draft.write(&mut writer),
             Command::Identity(change) => change.write(&mut writer),
             Command::Naming(change) => change.write(&mut writer),
@@ -281,7 +286,7 @@ impl<'a> Command<'a> {
                 let publish = Publish::read(reader)?;
                 Command::Publish(Publish { comment: reader.text()?, is_author_verified, ..publish })
             }
-            opcode::REMOVE => Command::Remove(Remove::read(reader)?),
+            opcode::REMOVE => Remove::read(reader)?.into_command(),
             opcode::BATCH => Command::Batch(Batch::read(reader)?),
             opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),
             opcode::UPDATE_NAMESPACE => Command::UpdateNamespace(NamespaceDraft::read(reader)?),
@@ -393,7 +398,28 @@ impl<'a> Publish<'a> {
     }
 }
 
+/// A trim is encoded as the deletion of a config without a name. An earlier release finds no such
+/// config, so it can still replay the log of a standalone node.
+impl From<HistoryTrim> for Remove<'_> {
+    fn from(trim: HistoryTrim) -> Self {
+        let limits = Limits {
+            grays_max: 0,
+            history_entries_max: u32::MAX,
+            history_bytes_max: trim.bytes_max,
+            eviction: Eviction::Fair,
+            quotas: None,
+        };
+        let name = ConfigName { data_id: "", group: "", namespace: "" };
+        Self { at_ms: trim.rows_max, limits, name, gray: "", source_user: "", source_ip: "" }
+    }
+}
+
 impl<'a> Remove<'a> {
+    fn into_command(self) -> Command<'a> {
+        let trim = HistoryTrim { bytes_max: self.limits.history_bytes_max, rows_max: self.at_ms };
+        if self == Self::from(trim) { Command::TrimHistory(trim) } else { Command::Remove(self) }
+    }
+
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         self.limits.write(writer);

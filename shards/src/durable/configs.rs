@@ -16,7 +16,7 @@ use crate::durable::baseline::{ApplyLogs, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::changes::store::ChangeStore;
 use crate::durable::command::{Command, Publish, opcode};
-use crate::durable::history::{History, RowSize};
+use crate::durable::history::{History, LoadedRow};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
 use crate::durable::ownership::PrivateResourceIndex;
 use crate::durable::{Table, footprint, record, version};
@@ -109,8 +109,8 @@ pub(super) struct Configs {
     pub capacities_published: bool,
     pub dirty: Vec<DirtyConfig>,
     pub removals: Vec<Removal>,
-    /// Loaded history rows, not yet sorted, as (number, time, size, config key).
-    unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
+    /// Loaded history rows that are not in `history` yet.
+    unsorted: Vec<LoadedRow>,
     preload: preload::PreloadState,
     pub private: PrivateResourceIndex,
 }
@@ -173,6 +173,10 @@ impl ResourceKind for Configs {
                 self.history.sweep(*before_ms, &mut cx.records);
                 cx.done_reply()
             }
+            Command::TrimHistory(trim) => {
+                self.history.trim(*trim, &mut cx.records);
+                cx.done_reply()
+            }
             Command::SetCapacity(draft) => {
                 self.capacities_published = false;
                 self.capacities.apply_limits(draft, cx)
@@ -221,7 +225,7 @@ impl ResourceKind for Configs {
                     Some(entry) => entry.key.clone(),
                     None => ConfigKey::from_valid(row.name),
                 };
-                self.unsorted.push((number, row.at_ms, weight, key));
+                self.unsorted.push(self.history.summarize(number, &row, weight, key));
             }
             Table::Capacity => {
                 self.capacities.load(key, value)?;
@@ -237,12 +241,10 @@ impl ResourceKind for Configs {
     }
 
     fn finish_loading(&mut self, cx: &ApplyContext) {
-        let mut rows = std::mem::take(&mut self.unsorted);
-        rows.sort_unstable_by_key(|row| row.0);
+        let rows = std::mem::take(&mut self.unsorted);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        for (number, at_ms, weight, key) in rows {
-            self.history.add_row(number, at_ms, weight, &key);
-        }
+        self.history.load(rows, &|key| self.entries.get(key.name()).map(Arc::as_ref));
+
         let preloaded = std::mem::take(&mut self.preload.dirty);
         if cx.tables.is_ready() && cx.scope == StateScope::All {
             self.dirty.extend(preloaded);

@@ -5,9 +5,17 @@
 //! once: the current one with the config, a replaced or removed one with its history row. So an
 //! insert's row has no content ([`ContentLocation::After`]).
 //!
-//! The index is a queue in write order, with a linked list through each config's rows, so the
-//! oldest row, overall or of one config, is found without a search. Rows removed from the middle
-//! leave holes; the queue is compacted when more than half of it is holes.
+//! The index is a queue in write order, and a list of each config's row numbers. Rows removed from
+//! the middle of the queue leave holes; it is compacted when more than half of it is holes.
+
+mod chain;
+mod eviction;
+mod kind;
+pub mod losses;
+mod shares;
+
+pub use eviction::{HistoryTrim, NewRow};
+pub use kind::{LoadedRow, RowKind};
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
@@ -15,10 +23,14 @@ use crate::config::class::ConfigClass;
 use crate::config::entry::VariantParams;
 use crate::config::gray::Rule;
 use crate::containers::index::RecordIndex;
+use crate::containers::slab::Slab;
 use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use ahash::RandomState;
-use std::collections::{HashMap, VecDeque};
+use chain::{ChainRow, RowChain};
+use losses::Losses;
+use shares::{Holding, Shares};
+use std::collections::VecDeque;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
@@ -83,8 +95,8 @@ pub enum ContentLocation {
     /// The content is in a separate [`Table::HistoryRow`] record, under the row's number.
     Separate,
     /// The content is in the next history row of the same variant (formal or gray), which stores
-    /// what it replaced; without such a row, it is the current content. A config's rows are removed
-    /// oldest first, so the next row outlives this one.
+    /// what it replaced; without such a row, it is the current content. The next row is removed
+    /// before this one only if it did not change the content.
     After,
 }
 
@@ -115,41 +127,37 @@ impl RowSize {
 struct IndexEntry {
     number: u64,
     at_ms: u64,
-    next: u64,
     /// The row's size; `None` marks a hole left by a removed row.
     size: Option<RowSize>,
     config: u32,
 }
 
-const _: () = assert!(size_of::<IndexEntry>() == 32, "memory of a million rows");
+const ROW_MEMORY_BYTES: usize = size_of::<IndexEntry>() + size_of::<ChainRow>();
 
-#[derive(Debug)]
-struct RowChain {
-    key: ConfigKey,
-    first: u64,
-    last: u64,
-    rows: u32,
-}
+const _: () = assert!(ROW_MEMORY_BYTES == 32, "memory of a million rows");
 
 /// The in-memory index of all config history rows. Only the Raft core has it.
 #[derive(Debug, Default)]
 pub struct History {
+    /// Sorted by number. Neither the first nor the last entry is a hole.
     items: VecDeque<IndexEntry>,
-    /// The position of the first index entry. Positions change only when `items` is compacted.
-    base: u64,
     holes: usize,
-    chains: crate::containers::slab::Slab<RowChain>,
+    chains: Slab<RowChain>,
     by_key: RecordIndex,
+    shares: Shares,
     bytes: u64,
     index_bytes: i64,
     ledger: Ledger,
+    hasher: RandomState,
+    losses: Losses,
 }
 
-/// The memory of one index entry, plus that of the config's row list if this is its only row.
+/// The memory of one row, plus that of the config's row list if this is its only row.
 fn row_footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
-    let chain = 2 * size_of::<RowChain>() + data_id.len() + group.len() + namespace.len();
-    let bytes = size_of::<IndexEntry>() + if is_only_row { chain } else { 0 };
+    let names = data_id.len() + group.len() + namespace.len();
+    let chain = 2 * (size_of::<RowChain>() + size_of::<Holding>()) + names;
+    let bytes = ROW_MEMORY_BYTES + if is_only_row { chain } else { 0 };
     Amount { history_bytes: bytes as i64, ..Amount::default() }
 }
 
@@ -178,8 +186,28 @@ impl History {
         self.bytes
     }
 
+    pub fn memory_bytes(&self) -> u64 {
+        self.index_bytes as u64 + self.shares.memory_bytes()
+    }
+
+    pub fn losses(&self) -> &Losses {
+        &self.losses
+    }
+
+    /// Returns the `count` configs with the largest history and its size, largest first. Visits
+    /// every config.
+    pub fn largest_configs(&self, count: usize) -> Vec<(ConfigKey, u64)> {
+        let mut largest: Vec<&RowChain> = Vec::with_capacity(count + 1);
+        for (_, chain) in self.chains.iter() {
+            let at = largest.partition_point(|other| other.bytes >= chain.bytes);
+            largest.insert(at, chain);
+            largest.truncate(count);
+        }
+        largest.into_iter().map(|chain| (chain.key.clone(), chain.bytes)).collect()
+    }
+
     pub fn row_count(&self, key: &ConfigKey) -> u32 {
-        self.find_chain(key).map_or(0, |config| self.chains[config].rows)
+        self.find_chain(key).map_or(0, |config| self.chains[config].rows.len() as u32)
     }
 
     fn find_chain(&self, key: &ConfigKey) -> Option<u32> {
@@ -189,15 +217,7 @@ impl History {
     /// Returns the numbers of one config's rows, oldest first.
     pub fn row_numbers(&self, key: &ConfigKey) -> Vec<u64> {
         let Some(config) = self.find_chain(key) else { return Vec::new() };
-        let chain = &self.chains[config];
-        let mut position = chain.first;
-        let mut numbers = Vec::with_capacity(chain.rows as usize);
-        for _ in 0..chain.rows {
-            let item = self.items[(position - self.base) as usize];
-            numbers.push(item.number);
-            position = item.next;
-        }
-        numbers
+        self.chains[config].rows.iter().map(|row| row.number()).collect()
     }
 
     /// Returns the numbers of a namespace's matching rows below `before`, newest first, and the
@@ -216,7 +236,7 @@ impl History {
             let item = &self.items[at];
             // Skip removed rows, because their config's chain may no longer exist.
             let Some(chain) = item.size.map(|_| &self.chains[item.config]) else { continue };
-            let is_newest = chain.last == self.base + at as u64;
+            let is_newest = chain.rows.back().is_some_and(|row| row.number() == item.number);
             if is_listed_in_recent_changes(&chain.key, namespace) && filter(&chain.key, is_newest) {
                 numbers.push(item.number);
             }
@@ -227,62 +247,12 @@ impl History {
     /// If the index exceeds `bytes_max`, returns a cutoff time for [`Self::sweep`] to shrink it.
     pub fn sweep_cutoff_ms(&self, bytes_max: u64) -> Option<u64> {
         let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
-        (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
-    }
-
-    /// Adds the newest row. Returns its config's index in `chains`, valid until a row is removed.
-    pub fn add_row(&mut self, number: u64, at_ms: u64, size: RowSize, key: &ConfigKey) -> u32 {
-        let position = self.base + self.items.len() as u64;
-        let config = match self.find_chain(key) {
-            Some(config) => {
-                let chain = &mut self.chains[config];
-                let last = std::mem::replace(&mut chain.last, position);
-                chain.rows += 1;
-                self.items[(last - self.base) as usize].next = position;
-                config
-            }
-            None => {
-                let chain = RowChain { key: key.clone(), first: position, last: position, rows: 1 };
-                let config = self.chains.insert(chain);
-                self.by_key.insert(key, config);
-                config
-            }
-        };
-        let added = row_footprint(key, self.chains[config].rows == 1);
-        self.ledger.add(key.name().namespace, added);
-        self.index_bytes += added.history_bytes;
-        self.bytes += u64::from(size.bytes());
-        self.items.push_back(IndexEntry {
-            number,
-            at_ms,
-            next: position,
-            size: Some(size),
-            config,
-        });
-        config
-    }
-
-    /// Removes the config's rows beyond `entries_max`, then the globally oldest rows beyond
-    /// `bytes_max`. The newest row is never removed.
-    pub fn enforce_limits(
-        &mut self,
-        config: u32,
-        entries_max: u32,
-        bytes_max: u64,
-        records: &mut Vec<Record>,
-    ) {
-        // At least one row of the config remains, so its chain index stays valid.
-        while self.chains[config].rows > entries_max.max(1) {
-            self.drop_oldest_of_config(config, records);
-        }
-        while self.bytes > bytes_max && self.len() > 1 {
-            self.drop_oldest_row(records);
-        }
+        (self.memory_bytes() > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }
 
     pub fn remove_rows_of_config(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
         while let Some(config) = self.find_chain(key) {
-            self.drop_oldest_of_config(config, records);
+            self.remove_row(config, 0, records);
         }
     }
 
@@ -290,8 +260,11 @@ impl History {
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
         self.ledger.flush();
         for _ in 0..SWEEP_ROWS_MAX {
+            // The oldest row overall is also its config's oldest.
             match self.items.front() {
-                Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest_row(records),
+                Some(oldest) if oldest.at_ms < before_ms => {
+                    self.remove_row(oldest.config, 0, records)
+                }
                 _ => return,
             }
         }
@@ -301,68 +274,96 @@ impl History {
         self.items.front().map(|item| item.at_ms)
     }
 
+    /// Removes all rows from the index, but keeps the counts of [`Self::losses`].
     pub fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self { losses: std::mem::take(&mut self.losses), ..Self::default() };
     }
 
-    fn drop_oldest_row(&mut self, records: &mut Vec<Record>) {
-        // The first entry is never a hole, and the oldest row overall is also its config's oldest.
-        if let Some(oldest) = self.items.front() {
-            self.drop_oldest_of_config(oldest.config, records);
-        }
+    /// Adds the newest row. Returns its config's index in `chains`, valid while that has rows.
+    fn add_row(&mut self, row: NewRow<'_>) -> u32 {
+        let config = self.find_or_create_chain(row.key);
+        let old = self.chains[config].holding(config);
+        self.push_row(config, row.number, row.at_ms, row.size, row.kind);
+        self.shares.replace(row.key.name().namespace, old, self.chains[config].holding(config));
+        config
     }
 
-    fn drop_oldest_of_config(&mut self, config: u32, records: &mut Vec<Record>) {
+    fn find_or_create_chain(&mut self, key: &ConfigKey) -> u32 {
+        self.find_chain(key).unwrap_or_else(|| {
+            let config = self.chains.insert(RowChain::new(key.clone()));
+            self.by_key.insert(key, config);
+            config
+        })
+    }
+
+    /// Appends a row without updating `shares`.
+    fn push_row(&mut self, config: u32, number: u64, at_ms: u64, size: RowSize, kind: RowKind) {
         let chain = &mut self.chains[config];
-        let item = &mut self.items[(chain.first - self.base) as usize];
-        let key = record::history_key(item.number);
-        if let Some(size) = item.size.take() {
-            self.bytes -= u64::from(size.bytes());
-            if size.has_own_record() {
-                records.push(record::delete_record(Table::HistoryRow, key.clone()));
-            }
+        chain.push(ChainRow::new(number, kind), size.bytes());
+        self.items.push_back(IndexEntry { number, at_ms, size: Some(size), config });
+        self.bytes += u64::from(size.bytes());
+
+        let added = row_footprint(&chain.key, chain.rows.len() == 1);
+        self.ledger.add(chain.key.name().namespace, added);
+        self.index_bytes += added.history_bytes;
+    }
+
+    /// The position in `items` of an existing row.
+    fn position(&self, number: u64) -> usize {
+        self.items.partition_point(|item| item.number < number)
+    }
+
+    /// Removes the config's row at position `at`, and appends the deletions of its records.
+    fn remove_row(&mut self, config: u32, at: usize, records: &mut Vec<Record>) {
+        let number = self.chains[config].rows[at].number();
+        let position = self.position(number);
+        let size = self.items[position].size.take().expect("a chain has no removed rows");
+        self.holes += 1;
+        self.bytes -= u64::from(size.bytes());
+
+        let key = record::history_key(number);
+        if size.has_own_record() {
+            records.push(record::delete_record(Table::HistoryRow, key.clone()));
         }
         records.push(record::delete_record(Table::History, key));
-        self.holes += 1;
-        chain.first = item.next;
-        chain.rows -= 1;
-        let freed = row_footprint(&chain.key, chain.rows == 0);
-        self.ledger.add(chain.key.name().namespace, -freed);
+
+        let chain = &mut self.chains[config];
+        let old = chain.holding(config);
+        chain.remove(at, size.bytes());
+        let namespace = chain.key.name().namespace;
+        self.shares.replace(namespace, old, chain.holding(config));
+
+        let freed = row_footprint(&chain.key, chain.rows.is_empty());
+        self.ledger.add(namespace, -freed);
         self.index_bytes -= freed.history_bytes;
-        if chain.rows == 0 {
+        if chain.rows.is_empty() {
             self.by_key.remove(&chain.key, config);
             self.chains.remove(config);
         }
-        while self.items.front().is_some_and(|item| item.size.is_none()) {
-            self.items.pop_front();
-            self.base += 1;
-            self.holes -= 1;
-        }
-        if self.holes > HOLES_MIN && self.holes > self.items.len() / 2 {
-            self.compact();
-        }
+
+        self.remove_holes();
     }
 
-    /// Removes the holes. The cost is proportional to the rows removed since the last compaction.
-    fn compact(&mut self) {
-        let items = std::mem::take(&mut self.items);
-        let left: Vec<_> = items.into_iter().filter(|item| item.size.is_some()).collect();
-        let (base, mut seen) = (self.base, HashMap::<u32, u64, RandomState>::default());
-        self.items.reserve(left.len());
-        self.holes = 0;
-        for (at, mut item) in left.into_iter().enumerate() {
-            let position = base + at as u64;
-            item.next = position;
-            let chain = &mut self.chains[item.config];
-            match seen.insert(item.config, position) {
-                None => chain.first = position,
-                Some(before) => self.items[(before - base) as usize].next = position,
-            }
-            chain.last = position;
-            self.items.push_back(item);
+    /// Removes the holes at both ends, and all of them once they are half of the queue.
+    fn remove_holes(&mut self) {
+        while self.items.front().is_some_and(|item| item.size.is_none()) {
+            self.items.pop_front();
+            self.holes -= 1;
+        }
+        while self.items.back().is_some_and(|item| item.size.is_none()) {
+            self.items.pop_back();
+            self.holes -= 1;
+        }
+
+        if self.holes > HOLES_MIN && self.holes > self.items.len() / 2 {
+            self.items.retain(|item| item.size.is_some());
+            self.items.shrink_to(2 * self.items.len());
+            self.holes = 0;
         }
     }
 }
 
+#[cfg(test)]
+mod simulation;
 #[cfg(test)]
 mod tests;

@@ -17,7 +17,7 @@ use bytes::Bytes;
 pub const INITIAL: u16 = 1;
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 9;
+pub const SUPPORTED: u16 = 10;
 
 /// The first cluster version in which a config publish can carry a comment.
 pub const COMMENTS: u16 = 3;
@@ -68,6 +68,10 @@ pub const MOST_STOPPED: u16 = 9;
 
 /// The first cluster version in which administrators can be added and removed.
 pub const ADMINISTRATORS: u16 = 9;
+
+/// The first cluster version in which the history's limits take from whoever holds the most. A
+/// standalone node does so in any version; see [`crate::config::rules::Eviction`].
+pub const FAIR_HISTORY: u16 = 10;
 
 const KEY: &[u8] = b"version";
 
@@ -235,11 +239,10 @@ mod tests {
 
     #[test]
     fn command_with_an_invalid_config_name_does_not_halt_a_node() {
-        use crate::config::rules::Limits;
+        use crate::config::rules::ConfigSettings;
         use crate::durable::command::Remove;
         use crate::key::ConfigName;
-        let limits =
-            Limits { grays_max: 1, history_entries_max: 1, history_bytes_max: 1, quotas: None };
+        let limits = ConfigSettings::default().limits();
         let name = ConfigName { data_id: "a\0b", group: "g", namespace: "public" };
         let remove = Remove { at_ms: 1, limits, name, gray: "", source_user: "", source_ip: "" };
         let command = Command::Remove(remove).encode();

@@ -121,7 +121,10 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
         }
         // Like ephemeral instances, locks are recorded only when a request is denied.
         Command::Lock(_) => return None,
-        Command::SweepHistory { .. } | Command::RaiseVersion { .. } | Command::CheckState => {
+        Command::SweepHistory { .. }
+        | Command::TrimHistory(_)
+        | Command::RaiseVersion { .. }
+        | Command::CheckState => {
             return None;
         }
     })

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::rules::{DefaultQuotas, Limits};
+use crate::config::rules::{DefaultQuotas, Eviction, Limits};
 use crate::durable::admission;
 use crate::durable::query::{Lookup, StateQuery, StateReply};
 use crate::durable::state::ReplicatedState;
@@ -11,6 +11,7 @@ const LIMITS: Limits = Limits {
     grays_max: 1,
     history_entries_max: 9,
     history_bytes_max: 9_999,
+    eviction: Eviction::OldestFirst,
     quotas: Some(DefaultQuotas { cluster: 9, namespace: 3, content_bytes: 4 }),
 };
 

@@ -8,6 +8,7 @@ use crate::config::change::table::StoredChange;
 use crate::config::change::{ChangeItem, Digest};
 use crate::config::details::Details;
 use crate::config::entry::Variant;
+use crate::config::rules::{Eviction, Limits};
 use crate::durable::batch::{Batch, BatchBuilder, BatchEntry, ItemOperation};
 use crate::durable::command::{Command, Publish, Remove};
 use bytes::Bytes;
@@ -122,6 +123,23 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
 
 /// Builds the batch that publishes a config change at `at_ms`, in the name of its author.
 pub fn batch_to_publish(stored: &StoredChange, at_ms: u64) -> Bytes {
+    build_batch(stored, at_ms, &|limits| limits)
+}
+
+/// Like [`batch_to_publish`], but without the history's size limit. That of a draft or a completed
+/// change may be weeks old; the leader trims the history to the current one instead.
+pub(super) fn batch_to_apply(stored: &StoredChange, at_ms: u64, cluster_version: u16) -> Bytes {
+    build_batch(
+        stored,
+        at_ms,
+        &|limits| match limits.in_cluster_version(cluster_version).eviction {
+            Eviction::Fair => Limits { history_bytes_max: u64::MAX, ..limits },
+            Eviction::OldestFirst => limits,
+        },
+    )
+}
+
+fn build_batch(stored: &StoredChange, at_ms: u64, adjust: &dyn Fn(Limits) -> Limits) -> Bytes {
     let (change, mut builder) = (&stored.change, BatchBuilder::default());
     let (source_user, source_ip) = (&*change.author, &*change.author_ip);
     for item in items(&stored.batch) {
@@ -132,10 +150,13 @@ pub fn batch_to_publish(stored: &StoredChange, at_ms: u64) -> Bytes {
                     ("", comment) | (comment, _) => format!("change {}: {comment}", change.id),
                 };
                 let details = Details { source_user, source_ip, ..publish.details };
-                Command::Publish(Publish { at_ms, details, comment: &comment, ..publish }).encode()
+                let limits = adjust(publish.limits);
+                Command::Publish(Publish { at_ms, limits, details, comment: &comment, ..publish })
+                    .encode()
             }
             ItemOperation::Remove(remove) => {
-                Command::Remove(Remove { at_ms, source_user, source_ip, ..remove }).encode()
+                let limits = adjust(remove.limits);
+                Command::Remove(Remove { at_ms, limits, source_user, source_ip, ..remove }).encode()
             }
             ItemOperation::Keep { .. } => continue,
         };

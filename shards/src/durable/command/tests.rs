@@ -1,7 +1,7 @@
 use super::*;
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::config::gray::RuleKind;
-use crate::config::rules::DefaultQuotas;
+use crate::config::rules::{DefaultQuotas, Eviction};
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, OverrideEdit, ServiceRef,
     ServiceSettingsDraft,
@@ -13,6 +13,7 @@ const LIMITS: Limits = Limits {
     grays_max: 10,
     history_entries_max: 1_000,
     history_bytes_max: 1 << 30,
+    eviction: Eviction::OldestFirst,
     quotas: Some(DefaultQuotas { cluster: 100_000, namespace: 200, content_bytes: 102_400 }),
 };
 
@@ -236,5 +237,30 @@ proptest! {
         let at = at % bytes.len();
         bytes[at] = byte;
         let _ = Command::decode(&bytes);
+    }
+}
+
+/// Release 0.5.0 reads these as a deletion with a very high size limit, and as one without effect.
+#[test]
+fn fair_eviction_and_trims_keep_their_released_encoding() {
+    let limits = Limits { eviction: Eviction::Fair, quotas: None, grays_max: 1, ..LIMITS };
+    let name = ConfigName { data_id: "a", group: "g", namespace: "n" };
+    let remove = Remove { at_ms: 7, limits, name, gray: "", source_user: "", source_ip: "" };
+    let trim = HistoryTrim { bytes_max: 5, rows_max: 3 };
+
+    for (command, bytes) in [
+        (
+            Command::Remove(remove),
+            &b"\x01\x02\x07\x01\xe8\x07\x80\x80\x80\x80\x84\x80\x80\x80\x40\0\x01a\x01g\x01n\0\0\0"
+                [..],
+        ),
+        (
+            Command::TrimHistory(trim),
+            b"\x01\x02\x03\0\xff\xff\xff\xff\x0f\x85\x80\x80\x80\x80\x80\x80\x80\x40\0\0\0\0\0\0\0",
+        ),
+    ] {
+        assert_eq!(command.encode(), bytes);
+        assert_eq!(Command::decode(bytes), Ok(command));
+        assert_eq!(command.required_version(), 1);
     }
 }

@@ -5,14 +5,14 @@ use crate::config::details::Details;
 use crate::config::entry;
 use crate::config::entry::{Entry, Gray, Variant, VariantParams};
 use crate::config::gray::{Rule, TAG_PREFIX};
-use crate::config::rules::Limits;
+use crate::config::rules::{Eviction, Limits};
 use crate::config::sharing::sites::MIRROR_SOURCE;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::{self, Batch};
 use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::command::{GrayDraft, Publish, Remove};
 use crate::durable::configs::{Author, Configs, DirtyConfig, Removal};
-use crate::durable::history::{Operation, Row};
+use crate::durable::history::{NewRow, Operation, Row, RowKind};
 use crate::durable::kind::ApplyContext;
 use crate::durable::{Table, record, version};
 use crate::key::{ConfigKey, ConfigName};
@@ -25,6 +25,7 @@ struct HistoryWriteInfo<'a> {
     ip: &'a str,
     comment: &'a str,
     limits: &'a Limits,
+    kind: RowKind,
 }
 
 impl<'a> HistoryWriteInfo<'a> {
@@ -63,12 +64,27 @@ impl Configs {
             ip,
             comment: publish.comment,
             limits: &publish.limits,
+            kind: self.row_kind(publish, current),
         };
         match &publish.gray {
             None => self.publish_formal(publish, current, info, cx),
             Some(gray) => self.publish_gray(publish, gray, current, info, cx),
         }
         cx.done_reply()
+    }
+
+    fn row_kind(&self, publish: &Publish<'_>, current: Option<&Entry>) -> RowKind {
+        let replaced = current.and_then(|entry| match &publish.gray {
+            None => entry.formal.as_ref().map(|formal| (formal, None)),
+            Some(draft) => entry.gray(draft.name).map(|gray| (&gray.variant, Some(gray.rule()))),
+        });
+        let Some((old, old_rule)) = replaced else { return RowKind::Version };
+
+        let new_rule = publish.gray.map(|gray| gray.rule);
+        RowKind::from_update(
+            self.history.fingerprint(old.md5, old_rule, old.details()),
+            self.history.fingerprint(publish.md5, new_rule, publish.details),
+        )
     }
 
     pub fn check_batch(&self, batch: &Batch<'_>) -> Result<(), CommandReply> {
@@ -169,7 +185,7 @@ impl Configs {
             None => {
                 let draft = VariantParams { id: 0, ..draft };
                 let row = info.row(Operation::Insert, publish.name, None, draft);
-                self.write_history_row(&row, &key, info.limits, cx);
+                self.write_history_row(&row, &key, info, cx);
                 self.counts.increment(publish.name.namespace);
             }
         }
@@ -202,7 +218,7 @@ impl Configs {
                 let draft = VariantParams { id: 0, ..draft };
                 let row =
                     info.row(Operation::Insert, publish.name, Some((gray.name, gray.rule)), draft);
-                self.write_history_row(&row, &key, info.limits, cx);
+                self.write_history_row(&row, &key, info, cx);
             }
         }
         cx.records.push(record::gray(publish.name, gray.name, gray.rule, &draft));
@@ -224,6 +240,7 @@ impl Configs {
             ip: remove.source_ip,
             comment: "",
             limits: &remove.limits,
+            kind: RowKind::Deletion,
         };
         let mut removed = "";
         if remove.gray.trim().is_empty() {
@@ -277,34 +294,30 @@ impl Configs {
         };
         let gray = gray.map(|gray| (&*gray.name, gray.rule()));
         let row = info.row(operation, key.name(), gray, draft);
-        self.write_history_row(&row, key, info.limits, cx);
+        self.write_history_row(&row, key, info, cx);
     }
 
     fn write_history_row(
         &mut self,
         row: &Row<'_>,
         key: &ConfigKey,
-        limits: &Limits,
+        info: HistoryWriteInfo<'_>,
         cx: &mut ApplyContext,
     ) {
-        if omits_history(limits, cx) {
+        if omits_history(info.limits, cx) {
             // Drop the config's whole history instead of leaving a gap: an insert's history row
             // stores no content and reads it from the next row.
             return self.history.remove_rows_of_config(key, &mut cx.records);
         }
         let number = cx.revision;
-        let (record, content_record, weight) = record::history_records(number, row);
+        let (record, content_record, size) = record::history_records(number, row);
         cx.records.push(record);
         cx.records.extend(content_record);
+
+        let row = NewRow { key, number, at_ms: row.at_ms, size, kind: info.kind };
+        let limits = info.limits.in_cluster_version(cx.cluster_version);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        let config = self.history.add_row(number, row.at_ms, weight, key);
-        let Limits { history_entries_max, history_bytes_max, .. } = *limits;
-        self.history.enforce_limits(
-            config,
-            history_entries_max,
-            history_bytes_max,
-            &mut cx.records,
-        );
+        self.history.append(row, &limits, &mut cx.records);
     }
 
     /// Stores a config entry. `existed` is whether its formal (non-gray) config existed before.
@@ -332,4 +345,15 @@ fn new_variant_params<'a>(
 
 fn reuse_or_create_key(current: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
     current.map_or_else(|| ConfigKey::from_valid(name), |current| current.key.clone())
+}
+
+impl Limits {
+    /// Returns the limits with the eviction that applies in a cluster of this version.
+    #[must_use]
+    pub fn in_cluster_version(self, cluster_version: u16) -> Self {
+        match cluster_version {
+            version::FAIR_HISTORY.. => Self { eviction: Eviction::Fair, ..self },
+            _ => self,
+        }
+    }
 }

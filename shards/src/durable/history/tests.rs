@@ -1,4 +1,7 @@
+use super::losses::{HistoryLimit, LossCounts};
 use super::*;
+use crate::config::rules::{ConfigSettings, Eviction, Limits};
+use RowKind::{AttributeEdit, Deletion, Repeat, Version};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -7,15 +10,39 @@ fn key(number: u8) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
 }
 
-#[derive(Default)]
-struct Model(Vec<(u64, u64, u32, u8)>);
+fn limits(eviction: Eviction, history_entries_max: u32, history_bytes_max: u64) -> Limits {
+    Limits {
+        eviction,
+        history_entries_max,
+        history_bytes_max,
+        ..ConfigSettings::default().limits()
+    }
+}
 
-impl Model {
+/// The history of releases up to 0.5.0, as a list of (number, time, size, config).
+pub(super) struct OldestFirstModel<K>(Vec<(u64, u64, u32, K)>);
+
+impl<K> Default for OldestFirstModel<K> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<K: Clone + PartialEq> OldestFirstModel<K> {
     fn remove_row(&mut self, at: usize) -> u64 {
         self.0.remove(at).0
     }
 
-    fn enforce_limits(&mut self, config: u8, entries_max: u32, bytes_max: u64) -> Vec<u64> {
+    /// Returns the numbers of the deleted rows.
+    pub fn append(
+        &mut self,
+        row: (u64, u64, u32, K),
+        entries_max: u32,
+        bytes_max: u64,
+    ) -> Vec<u64> {
+        let config = row.3.clone();
+        self.0.push(row);
+
         let mut dropped = Vec::new();
         while self.0.iter().filter(|row| row.3 == config).count() > entries_max.max(1) as usize {
             let first = self.0.iter().position(|row| row.3 == config).unwrap();
@@ -60,17 +87,18 @@ fn deleted_row_numbers(records: &[Record]) -> Vec<u64> {
 
 #[derive(Debug, Clone)]
 enum Action {
-    Add { config: u8, bytes: u32 },
-    EnforceLimits { config: u8, entries_max: u32, bytes_max: u64 },
+    Append { config: u8, bytes: u32, entries_max: u32, bytes_max: u64 },
     Sweep { back_ms: u64 },
 }
 
 fn arb_action() -> impl Strategy<Value = Action> {
     prop_oneof![
-        8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| Action::Add { config, bytes }),
-        2 => (0u8..4, 0u32..6, 0u64..2_000)
-            .prop_map(|(config, entries_max, bytes_max)| {
-                Action::EnforceLimits { config, entries_max, bytes_max }
+        8 => (0u8..4, 1u32..100).prop_map(|(config, bytes)| {
+            Action::Append { config, bytes, entries_max: u32::MAX, bytes_max: u64::MAX }
+        }),
+        2 => (0u8..4, 1u32..100, 0u32..6, 0u64..2_000)
+            .prop_map(|(config, bytes, entries_max, bytes_max)| {
+                Action::Append { config, bytes, entries_max, bytes_max }
             }),
         1 => (0u64..40).prop_map(|back_ms| Action::Sweep { back_ms }),
     ]
@@ -79,23 +107,18 @@ fn arb_action() -> impl Strategy<Value = Action> {
 proptest! {
     #[test]
     fn history_matches_list_model(actions in vec(arb_action(), 0..200)) {
-        let (mut history, mut model) = (History::default(), Model::default());
+        let (mut history, mut model) = (History::default(), OldestFirstModel::default());
         for (now, act) in actions.into_iter().enumerate() {
             let now = now as u64;
             let mut records = Vec::new();
             match act {
-                Action::Add { config, bytes } => {
-                    let weight = RowSize::new(bytes as usize, has_separate_content_record(now));
-                    history.add_row(now, now, weight, &key(config));
-                    model.0.push((now, now, bytes, config));
-                }
-                Action::EnforceLimits { config, entries_max, bytes_max } => {
-                    if let Some(config) = history.find_chain(&key(config)) {
-                        history.enforce_limits(config, entries_max, bytes_max, &mut records);
-                    } else {
-                        continue;
-                    }
-                    let expected = model.enforce_limits(config, entries_max, bytes_max);
+                Action::Append { config, bytes, entries_max, bytes_max } => {
+                    let size = RowSize::new(bytes as usize, has_separate_content_record(now));
+                    let key = &key(config);
+                    let row = NewRow { key, number: now, at_ms: now, size, kind: Repeat };
+                    let limits = limits(Eviction::OldestFirst, entries_max, bytes_max);
+                    history.append(row, &limits, &mut records);
+                    let expected = model.append((now, now, bytes, config), entries_max, bytes_max);
                     prop_assert_eq!(deleted_row_numbers(&records), expected);
                 }
                 Action::Sweep { back_ms } => {
@@ -117,18 +140,124 @@ proptest! {
     }
 }
 
+/// Appends rows with [`Eviction::Fair`]. A config is named `NAMESPACE/DATA_ID`.
+struct Writer {
+    history: History,
+    limits: Limits,
+    number: u64,
+}
+
+fn named(config: &str) -> ConfigKey {
+    let (namespace, data_id) = config.split_once('/').unwrap();
+    ConfigKey::from_valid(ConfigName { data_id, group: "g", namespace })
+}
+
+impl Writer {
+    fn new(entries_max: u32, bytes_max: u64) -> Self {
+        let limits = limits(Eviction::Fair, entries_max, bytes_max);
+        Self { history: History::default(), limits, number: 0 }
+    }
+
+    fn write(&mut self, config: &str, bytes: usize, kinds: &[RowKind]) {
+        for kind in kinds.iter().copied() {
+            self.number += 1;
+            let (number, size) = (self.number, RowSize::new(bytes, true));
+            let row = NewRow { key: &named(config), number, at_ms: number, size, kind };
+            self.history.append(row, &self.limits, &mut Vec::new());
+        }
+    }
+
+    fn rows(&self, config: &str) -> Vec<u64> {
+        self.history.row_numbers(&named(config))
+    }
+
+    fn losses(&self, limit: HistoryLimit) -> (u64, u64) {
+        let LossCounts { changes, repeats } = self.history.losses().counts()[limit as usize];
+        (changes, repeats)
+    }
+}
+
 /// One config is rewritten repeatedly while another keeps its old row, which forces compaction.
 #[test]
 fn history_index_stays_bounded_under_repeated_writes() {
-    let mut history = History::default();
-    let weight = RowSize::new(10, true);
-    history.add_row(0, 0, weight, &key(0));
-    for number in 1..200_000 {
-        let config = history.add_row(number, number, weight, &key(1));
-        history.enforce_limits(config, 5, u64::MAX, &mut Vec::new());
+    let mut writer = Writer::new(5, u64::MAX);
+    writer.write("a/quiet", 10, &[Version]);
+    writer.write("a/busy", 10, &vec![Version; 19_999]);
+
+    assert_eq!(writer.rows("a/busy"), [19_996, 19_997, 19_998, 19_999, 20_000]);
+    assert_eq!((writer.rows("a/quiet"), writer.history.len()), (vec![1], 6));
+    assert!(writer.history.items.len() <= 2 * HOLES_MIN + 6, "{}", writer.history.items.len());
+}
+
+#[test]
+fn entry_limit_deletes_repeats_then_attribute_edits_then_the_oldest() {
+    let mut writer = Writer::new(4, u64::MAX);
+    writer.write("a/c", 10, &[Version, AttributeEdit, Version]);
+    writer.write("a/c", 10, &[Repeat; 100]);
+    assert_eq!(writer.rows("a/c"), [1, 2, 3, 103]);
+    assert_eq!(writer.losses(HistoryLimit::Entries), (0, 99));
+
+    writer.write("a/c", 10, &[Version, Version]);
+    assert_eq!(writer.rows("a/c"), [1, 3, 104, 105]);
+
+    writer.write("a/c", 10, &[Repeat]);
+    assert_eq!(writer.rows("a/c"), [3, 104, 105, 106], "a repeat is still recorded");
+    assert_eq!(writer.losses(HistoryLimit::Entries), (2, 100));
+}
+
+#[test]
+fn size_limit_takes_from_the_largest_config_of_the_largest_namespace() {
+    let mut writer = Writer::new(1_000, 1_000);
+    writer.write("prod/large", 100, &[Version; 4]);
+    writer.write("dev/small", 10, &[Version; 5]);
+    for config in ["dev/a", "dev/b", "dev/c"] {
+        writer.write(config, 50, &[Version; 20]);
     }
-    assert_eq!((history.len(), history.row_count(&key(1))), (6, 5));
-    assert_eq!(history.row_numbers(&key(1)), [199_995, 199_996, 199_997, 199_998, 199_999]);
-    assert_eq!(history.row_numbers(&key(0)), [0]);
-    assert!(history.items.len() <= 2 * HOLES_MIN + 6, "{}", history.items.len());
+
+    assert_eq!(writer.rows("prod/large").len(), 4, "the largest config, in the smaller namespace");
+    assert_eq!(writer.rows("dev/small").len(), 5);
+    assert_eq!(["dev/a", "dev/b", "dev/c"].map(|it| writer.rows(it).len()), [3, 4, 4]);
+    assert_eq!(writer.history.largest_configs(1), [(named("prod/large"), 400)]);
+}
+
+#[test]
+fn size_limit_deletes_the_repeats_of_any_config_first() {
+    let mut writer = Writer::new(1_000, 1_000);
+    writer.write("prod/timer", 100, &[Version, Repeat, Repeat]);
+    writer.write("dev/busy", 100, &[Version; 9]);
+
+    assert_eq!(writer.rows("prod/timer"), [1]);
+    assert_eq!(writer.losses(HistoryLimit::Bytes), (0, 2));
+}
+
+#[test]
+fn row_beyond_the_size_limit_costs_no_other_config_its_history() {
+    let mut writer = Writer::new(1_000, 1_000);
+    writer.write("prod/quiet", 100, &[Version; 3]);
+    for number in 0..10 {
+        writer.write(&format!("dev/huge-{number}"), 2_000 + number, &[Deletion]);
+    }
+    assert_eq!((writer.rows("prod/quiet").len(), writer.history.bytes()), (3, 2_309));
+    assert_eq!(writer.history.needed_trim(1_000, u64::MAX), None);
+
+    let deletions = |namespace| writer.history.losses().deletions_until_ms(namespace);
+    assert_eq!((deletions("dev"), deletions("prod")), (Some(12), None));
+}
+
+#[test]
+fn memory_limit_takes_from_whoever_has_the_most_rows() {
+    let mut writer = Writer::new(u32::MAX, u64::MAX);
+    writer.write("prod/large", 100_000, &[Version; 20]);
+    writer.write("dev/quiet", 10, &[Version; 5]);
+    writer.write("dev/busy", 10, &vec![Version; 3 * SWEEP_ROWS_MAX]);
+
+    let memory_max = writer.history.memory_bytes() / 10;
+    while let Some(trim) = writer.history.needed_trim(u64::MAX, memory_max) {
+        let before = writer.history.len();
+        writer.history.trim(trim, &mut Vec::new());
+        assert!((1..=SWEEP_ROWS_MAX).contains(&(before - writer.history.len())));
+    }
+
+    assert!((memory_max * 9 / 10..=memory_max).contains(&writer.history.memory_bytes()));
+    assert_eq!((writer.rows("prod/large").len(), writer.rows("dev/quiet").len()), (20, 5));
 }

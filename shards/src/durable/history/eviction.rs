@@ -1,0 +1,166 @@
+//! Which history rows the limits delete.
+//!
+//! A config loses its repeats first, then its attribute edits, then its oldest rows. So every
+//! content since its oldest row stays in the history. That row is deleted only as the oldest,
+//! because it shows how far back the history reaches.
+
+use super::losses::HistoryLimit;
+use super::shares::Holding;
+use super::{History, RowKind, RowSize, SWEEP_ROWS_MAX};
+use crate::config::rules::{Eviction, Limits};
+use crate::durable::Record;
+use crate::key::ConfigKey;
+use std::collections::{BTreeMap, BinaryHeap};
+
+#[derive(Debug, Clone, Copy)]
+pub struct NewRow<'a> {
+    pub key: &'a ConfigKey,
+    pub number: u64,
+    pub at_ms: u64,
+    pub size: RowSize,
+    pub kind: RowKind,
+}
+
+/// The limits to which the leader reduces the history between writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HistoryTrim {
+    pub bytes_max: u64,
+    /// Stands for the memory limit, because the memory of a row may differ between releases.
+    pub rows_max: u64,
+}
+
+impl History {
+    /// Adds the newest row, and deletes others to meet the limits. The new row always stays, so
+    /// the history can exceed its size limit by one row.
+    pub fn append(&mut self, row: NewRow<'_>, limits: &Limits, records: &mut Vec<Record>) {
+        let entries_max = limits.history_entries_max.max(1) as usize;
+        let bytes_max = limits.history_bytes_max;
+        match limits.eviction {
+            Eviction::Fair => self.append_fairly(row, entries_max, bytes_max, records),
+            Eviction::OldestFirst => {
+                let config = self.add_row(row);
+                while self.chains[config].rows.len() > entries_max {
+                    self.evict(config, 0, HistoryLimit::Entries, records);
+                }
+                while self.bytes > bytes_max && self.len() > 1 {
+                    self.evict(self.items[0].config, 0, HistoryLimit::Bytes, records);
+                }
+            }
+        }
+    }
+
+    fn append_fairly(
+        &mut self,
+        row: NewRow<'_>,
+        entries_max: usize,
+        bytes_max: u64,
+        records: &mut Vec<Record>,
+    ) {
+        // The previous row may have exceeded the limit, and is no longer protected.
+        self.evict_largest(bytes_max, None, records);
+
+        let config = self.add_row(row);
+        while self.chains[config].rows.len() > entries_max {
+            let chain = &self.chains[config];
+            let at = chain.first_to_evict(chain.rows.len() - 1);
+            self.evict(config, at, HistoryLimit::Entries, records);
+        }
+
+        self.evict_largest(bytes_max, Some(row.number), records);
+    }
+
+    /// Evicts down to `bytes_max`. Stops at the row `protected`, rather than take from the others.
+    fn evict_largest(&mut self, bytes_max: u64, protected: Option<u64>, records: &mut Vec<Record>) {
+        while self.bytes > bytes_max
+            && let Some(Holding { config, .. }) = self.shares.largest()
+        {
+            let chain = &self.chains[config];
+            let at = chain.first_to_evict(chain.rows.len());
+            if Some(chain.rows[at].number()) == protected {
+                return;
+            }
+            self.evict(config, at, HistoryLimit::Bytes, records);
+        }
+    }
+
+    /// Returns the command's limits if the history exceeds its size or its memory limit.
+    pub fn needed_trim(&self, bytes_max: u64, memory_bytes_max: u64) -> Option<HistoryTrim> {
+        let row_bytes = self.memory_bytes() / self.len().max(1) as u64;
+        let excess_bytes = self.memory_bytes().saturating_sub(memory_bytes_max);
+        let excess_rows = excess_bytes.div_ceil(row_bytes.max(1));
+        let rows_max = match excess_rows {
+            0 => u64::MAX,
+            excess => (self.len() as u64).saturating_sub(excess),
+        };
+
+        let is_needed = self.exceeds_size(bytes_max) || self.len() as u64 > rows_max;
+        is_needed.then_some(HistoryTrim { bytes_max, rows_max })
+    }
+
+    /// Like a write, this tolerates the excess of the newest row.
+    fn exceeds_size(&self, bytes_max: u64) -> bool {
+        let newest = self.items.back().and_then(|item| item.size);
+        self.bytes - newest.map_or(0, |size| size.bytes().into()) > bytes_max
+    }
+
+    /// Deletes at most [`SWEEP_ROWS_MAX`] rows that exceed the limits.
+    pub fn trim(&mut self, trim: HistoryTrim, records: &mut Vec<Record>) {
+        let floor = self.len().saturating_sub(SWEEP_ROWS_MAX);
+        while self.len() > floor
+            && self.exceeds_size(trim.bytes_max)
+            && let Some(Holding { config, .. }) = self.shares.largest()
+        {
+            self.evict_from(config, HistoryLimit::Bytes, records);
+        }
+
+        let floor = floor.max(usize::try_from(trim.rows_max).unwrap_or(usize::MAX));
+        while self.len() > floor
+            && let Some(Holding { config, has_repeats: true, .. }) = self.shares.largest()
+        {
+            self.evict_from(config, HistoryLimit::Memory, records);
+        }
+        if self.len() > floor {
+            self.evict_longest(floor, records);
+        }
+        self.ledger.flush();
+    }
+
+    /// Evicts down to `rows_max` from the namespace with the most rows, and there from the configs
+    /// with the most. The size of a row does not matter, because its content is not in memory.
+    fn evict_longest(&mut self, rows_max: usize, records: &mut Vec<Record>) {
+        let rank = |it: Holding| (it.rows, it.oldest, it.config);
+        let mut namespaces: BinaryHeap<_> = self.shares.rows_by_namespace().collect();
+        let mut configs = BTreeMap::<_, BinaryHeap<_>>::new();
+
+        while self.len() > rows_max
+            && let Some((rows, namespace)) = namespaces.pop()
+        {
+            let longest = configs
+                .entry(namespace.clone())
+                .or_insert_with(|| self.shares.configs(&namespace).map(rank).collect());
+            let Some((.., config)) = longest.pop() else { continue };
+
+            self.evict_from(config, HistoryLimit::Memory, records);
+            longest.extend(self.chains.get(config).and_then(|it| it.holding(config)).map(rank));
+            namespaces.push((rows.saturating_sub(1), namespace));
+        }
+    }
+
+    fn evict_from(&mut self, config: u32, limit: HistoryLimit, records: &mut Vec<Record>) {
+        let chain = &self.chains[config];
+        self.evict(config, chain.first_to_evict(chain.rows.len()), limit, records);
+    }
+
+    /// Deletes the config's row at position `at` before its age limit.
+    fn evict(&mut self, config: u32, at: usize, limit: HistoryLimit, records: &mut Vec<Record>) {
+        let chain = &self.chains[config];
+        let row = chain.rows[at];
+        self.losses.record(limit, &chain.key, row.kind());
+        if row.kind() == RowKind::Deletion && chain.rows.len() == 1 {
+            let at_ms = self.items[self.position(row.number())].at_ms;
+            self.losses.record_deletion(chain.key.name().namespace, at_ms);
+        }
+
+        self.remove_row(config, at, records);
+    }
+}
