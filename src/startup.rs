@@ -35,6 +35,7 @@ pub mod prepare;
 mod progress;
 pub mod protocols;
 mod redirect;
+mod retention;
 mod roster;
 pub mod run;
 pub mod saved_instances;

@@ -36,6 +36,7 @@ pub mod owner;
 pub mod problems;
 pub mod proxies;
 pub mod response;
+pub mod retention;
 pub mod settings;
 pub mod shard;
 #[cfg(any(test, feature = "sim"))]

@@ -455,7 +455,7 @@ impl ChangeSession<'_> {
         Ok(ChangeRequest {
             namespace: self.namespace.to_owned(),
             at_ms: self.authenticator.now().unix_ms,
-            closed_bytes_max: closed_bytes_max(self.tables.budget(), self.namespace),
+            closed_bytes_max: closed_bytes_max(self.tables, self.namespace),
             actor: self.actor(),
             comment: comment.trim().to_owned(),
             operation,

@@ -2,16 +2,20 @@
 //! read the result.
 
 pub mod monitor;
+mod retention;
 mod settings;
 
 use arc_swap::ArcSwapOption;
 use futures_lite::future;
 use futures_util::task::AtomicWaker;
-use nacre_messages::health::{ClusterHealth, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK};
+use nacre_messages::health::{
+    ClusterHealth, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK,
+};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_runtime::executor::{now, sleep, tick};
+use nacre_shards::retention::RetentionValues;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,6 +39,9 @@ pub struct NodeHealth {
     /// Separate from `settings`, in which 0.4.0 would take a difference for a fault.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub webhooks: BTreeMap<String, SettingFingerprint>,
+    /// `None` if the node has not responded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<RetentionValues>,
 }
 
 #[derive(Debug)]
@@ -106,6 +113,7 @@ impl HealthState {
 
         findings.extend(settings::compare(reports));
         findings.extend(settings::compare_webhooks(reports));
+        findings.extend(retention::compare_memory(reports));
 
         let cluster = ClusterHealth::new(findings);
         self.latest.store(Some(Arc::new(Assessment { started_at, cluster })));

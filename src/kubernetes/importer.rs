@@ -21,6 +21,7 @@ use nacre_shards::key::{SLOTS, ServiceKey};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config;
 use nacre_shards::message::result::CallResult;
+use nacre_shards::retention::RetentionSetting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -145,6 +146,13 @@ impl Importer {
         };
         let deletions: BTreeSet<_> = batch.iter().filter(|it| is_deletion(it)).cloned().collect();
         let is_source_empty = !deletions.is_empty() && is_source_empty();
+
+        // Another member may select these services, so check them again until all members agree.
+        if self.tables.retention().is_disputed(RetentionSetting::KubernetesImport) {
+            batch.retain(|object| !deletions.contains(object));
+            self.cache.due.extend(deletions.iter().map(|it| (it.clone(), now_ms + DRIFT_CHECK_MS)));
+        }
+
         let paused = self.deletions.hold_back(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(

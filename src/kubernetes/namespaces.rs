@@ -3,6 +3,7 @@
 use super::limits::NAMESPACES_MAX;
 use nacre_proto::list;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// A mapping such as `shop, staging=test, *=public`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +34,19 @@ pub enum NamespacesError {
 }
 
 const WILDCARD: &str = "*";
+
+/// Equal mappings have the same text. Members of different releases compare it.
+impl fmt::Display for NamespaceMap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let wildcard = match &self.wildcard {
+            Wildcard::None => None,
+            Wildcard::Same => Some(WILDCARD.to_owned()),
+            Wildcard::All(target) => Some(format!("{WILDCARD}={target}")),
+        };
+        let explicit = self.explicit.iter().map(|(source, target)| format!("{source}={target}"));
+        f.write_str(&explicit.chain(wildcard).collect::<Vec<_>>().join(","))
+    }
+}
 
 impl NamespaceMap {
     /// Parses a list of mappings. An empty list maps every namespace to the same name.

@@ -414,7 +414,8 @@ impl Importer {
             }
 
             let batch = self.change(follower, |follower, now| {
-                follower.build_batch(&mut writes, &response.configs, self.limits, now)
+                let limits = self.limits.with_peers(self.tables.retention());
+                follower.build_batch(&mut writes, &response.configs, limits, now)
             });
             if let Some(batch) = batch {
                 let outcome = self.commit(follower, batch).await;

@@ -1,7 +1,9 @@
-//! The settings that members compare, because a client may reach any of them.
+//! The settings that members compare, because a client may reach any of them, or because they
+//! delete replicated data.
 
 use crate::settings::certificates::ClientAuthMode;
 use crate::settings::{Settings, keys};
+use crate::startup::retention;
 use nacre_auth::token::TokenSigner;
 use nacre_node::hooks::webhook;
 use nacre_node::telemetry::members::Members;
@@ -38,7 +40,7 @@ pub fn record(settings: &Settings, members: &Members) {
     for (key, quota) in
         [(&keys::INSTANCE_QUOTA, &quotas.instances), (&keys::STORAGE_QUOTA, &quotas.stored_bytes)]
     {
-        set(key, json!([quota.default, quota.by_namespace]).to_string().as_bytes());
+        set(key, retention::quota_text(quota).as_bytes());
     }
     set(&keys::CAPACITY_CHECK, &[settings.config.quotas.is_some().into()]);
     let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
@@ -64,6 +66,7 @@ pub fn record(settings: &Settings, members: &Members) {
     }
 
     record_webhooks(settings, members);
+    retention::record(settings, members);
 }
 
 /// Also records the absent webhooks, because a node without one loses events.

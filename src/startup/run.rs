@@ -16,7 +16,7 @@ use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::sites::Sites;
 use crate::startup::token_key::{self, TokenKeyFiles};
 use crate::startup::{
-    ai, backups, banner, clock_file, common_settings, passwords, ports, timeline,
+    ai, backups, banner, clock_file, common_settings, passwords, ports, retention, timeline,
 };
 use nacre_admin::commands::socket;
 use nacre_admin::run_console_operation;
@@ -194,7 +194,10 @@ fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), Fatal
 
 fn new_tables(settings: &Settings) -> Tables {
     let controlled = settings.auth.ext_authz.as_ref().map_or(&[][..], |it| &it.namespaces);
-    Tables::new(budget::create_budget(settings))
+    let budget = budget::create_budget(settings);
+    let retention = retention::new_retention(settings, budget.limit());
+    Tables::new(budget)
+        .with_retention(retention)
         .with_function_mode(settings.function_mode)
         .with_controlled_namespaces(controlled)
 }

@@ -14,6 +14,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "time",
             "limits",
             "budget",
+            "retention",
             "codec",
             "wheel",
             "health",

@@ -1,6 +1,7 @@
 //! Settings of the config module. They are read once at startup.
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::retention::{Retention, RetentionSetting};
 
 /// Effective settings of the config module. `Default` returns the defaults of Nacos.
 #[derive(Debug, Clone, PartialEq)]
@@ -55,7 +56,7 @@ impl Default for ConfigSettings {
 }
 
 impl ConfigSettings {
-    /// The limits by this node's settings alone.
+    /// The limits by this node's settings alone. A write uses [`Limits::with_peers`].
     pub fn limits(&self) -> Limits {
         Limits {
             grays_max: self.grays_max,
@@ -107,6 +108,19 @@ impl Limits {
 
     /// Added to the encoded size limit for [`Eviction::Fair`], which therefore must be lower.
     const FAIR_OFFSET: u64 = 1 << 62;
+
+    /// Raises the history's limits to the most generous ones among the cluster's members.
+    #[must_use]
+    pub fn with_peers(self, retention: &Retention) -> Self {
+        let entries = self.history_entries_max.into();
+        let entries = retention.most_generous(RetentionSetting::HistoryEntries, entries);
+        let bytes = retention.most_generous(RetentionSetting::HistoryBytes, self.history_bytes_max);
+        Self {
+            history_entries_max: entries.try_into().unwrap_or(u32::MAX),
+            history_bytes_max: bytes,
+            ..self
+        }
+    }
 
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u64(u64::from(self.grays_max));

@@ -24,6 +24,7 @@ use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
 use crate::problems::Problems;
 use crate::proxies::Proxies;
+use crate::retention::{Retention, RetentionSetting};
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -88,6 +89,7 @@ pub struct Tables {
     namespace_revisions: Arc<NamespaceRevisions>,
     config_revisions: Box<NamespaceRevisions>,
     modules: ClusterFunctionModes,
+    retention: Retention,
     problems: Box<Problems>,
     proxies: Proxies,
     changed_cores: ChangedCores,
@@ -122,6 +124,7 @@ impl Tables {
             namespace_revisions: Arc::default(),
             config_revisions: Box::default(),
             modules: ClusterFunctionModes::default(),
+            retention: Retention::default(),
             problems: Box::default(),
             proxies: Proxies::default(),
             changed_cores: ChangedCores::default(),
@@ -131,6 +134,11 @@ impl Tables {
 
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {
         Self { modules: ClusterFunctionModes::new(mode), ..self }
+    }
+
+    #[must_use]
+    pub fn with_retention(self, retention: Retention) -> Self {
+        Self { retention, ..self }
     }
 
     /// Sets the namespaces whose access is decided by the external authorization service.
@@ -145,6 +153,16 @@ impl Tables {
 
     pub fn modules(&self) -> &ClusterFunctionModes {
         &self.modules
+    }
+
+    /// The members' values of the settings that delete replicated data.
+    pub fn retention(&self) -> &Retention {
+        &self.retention
+    }
+
+    /// The memory limit that bounds what is kept for going back: the highest among the members.
+    pub fn retention_memory_bytes(&self) -> u64 {
+        self.retention.most_generous(RetentionSetting::MemoryBytes, self.budget.limit())
     }
 
     /// The recent problems of this node's clients. Unlike the rest, they are not replicated.

@@ -6,6 +6,8 @@ use crate::message::CoreRequest;
 use crate::message::effect::Effect;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, ServiceId, Services};
+use crate::owner::environment::OwnerEnv;
+use crate::retention::RetentionSetting;
 use crate::time::Now;
 use std::collections::VecDeque;
 
@@ -92,9 +94,16 @@ impl ListingTracker {
         &mut self,
         now: Now,
         services: &mut Services,
-        rules: &NamingSettings,
+        env: &OwnerEnv,
         mut on_unlisted: impl FnMut(ServiceId, &mut Service),
     ) {
+        let rules = &env.rules;
+        // The stored settings of a service expire once it is unlisted.
+        let expired_ms = env
+            .tables
+            .retention()
+            .most_generous(RetentionSetting::EmptyServiceMs, rules.empty_expired_ms);
+
         if self.scan_left == 0 && now.tick_ms >= self.next_scan_ms {
             self.next_scan_ms = now.tick_ms + rules.empty_scan_ms;
             self.scan_left = self.empty_services.len();
@@ -105,7 +114,7 @@ impl ListingTracker {
             let Some(service) = services.get_mut(id) else { continue };
             if service.has_instances() || !service.listed {
                 service.clean_queued = false;
-            } else if now.tick_ms < service.changed_ms + rules.empty_expired_ms {
+            } else if now.tick_ms < service.changed_ms.saturating_add(expired_ms) {
                 self.empty_services.push_back(id);
             } else {
                 service.clean_queued = false;

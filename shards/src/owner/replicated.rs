@@ -14,8 +14,10 @@ use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::shared::ServiceSlot;
 use crate::owner::context::Context;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::proposals::ProposalQueue;
+use crate::retention::RetentionSetting;
 use crate::time::Now;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -207,7 +209,8 @@ impl ReplicatedView {
     pub(super) fn run_cleanup(&mut self, cx: &mut Context<'_>, proposals: &mut ProposalQueue) {
         cx.services.bump_mcp_revisions(cx.now, cx.env);
         self.expire_persistent_claims(cx);
-        let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
+        let is_due =
+            |since_ms| cx.now.tick_ms >= unused_metadata_ms(cx.env).saturating_add(since_ms);
         let may_delete = self.cleanup_since_ms.is_some_and(is_due);
         if cx.env.tables.modules().is_served(Module::Naming) {
             if may_delete {
@@ -236,7 +239,7 @@ impl ReplicatedView {
     fn propose_settings_removal(&mut self, cx: &mut Context<'_>, proposals: &mut ProposalQueue) {
         for _ in 0..self.expired.len().min(CLEANED_PER_TICK_MAX) {
             let Some((since_ms, id)) = self.expired.pop_front() else { return };
-            if cx.now.tick_ms < since_ms + cx.env.rules.expired_metadata_ms {
+            if cx.now.tick_ms < since_ms.saturating_add(unused_metadata_ms(cx.env)) {
                 self.expired.push_front((since_ms, id));
                 return;
             }
@@ -273,7 +276,7 @@ impl ReplicatedView {
             self.sweep_left -= 1;
             let Some(id) = self.sweeps.pop_front() else { return };
             let Some(service) = cx.services.get(id) else { continue };
-            let due = scan_overrides(service, cx.now.tick_ms, cx.env.rules.expired_metadata_ms);
+            let due = scan_overrides(service, cx.now.tick_ms, unused_metadata_ms(cx.env));
             let key = service.key.clone();
             let Some(part) = &mut service.replicated else { continue };
             let has_any = part.entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty());
@@ -299,6 +302,12 @@ impl ReplicatedView {
     }
 }
 
+/// How long unused service settings and overrides are kept.
+fn unused_metadata_ms(env: &OwnerEnv) -> u64 {
+    let local = env.rules.expired_metadata_ms;
+    env.tables.retention().most_generous(RetentionSetting::UnusedMetadataMs, local)
+}
+
 /// Tracks overrides whose instance is not registered, and returns a batch of the expired ones.
 fn scan_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
     let Some(entry) = service.replicated_entry().cloned() else { return Vec::new() };
@@ -318,6 +327,9 @@ fn scan_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Ar
         Some(HOLD_ON_NACOS) if over.enabled.is_none() => HOLD_RETENTION_MS,
         _ => expired_ms,
     };
-    let due = part.expired_overrides.iter().filter(|(over, ms)| now_ms >= ms + retention_ms(over));
+    let due = part
+        .expired_overrides
+        .iter()
+        .filter(|(over, ms)| now_ms >= ms.saturating_add(retention_ms(over)));
     due.map(|(over, _)| over.clone()).take(OVERRIDE_REMOVALS_MAX).collect()
 }

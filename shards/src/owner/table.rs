@@ -678,7 +678,7 @@ impl ServiceTable {
         env: &OwnerEnv,
         on_unlisted: impl FnMut(ServiceId, &mut Service),
     ) {
-        self.listing.unlist_empty_services(now, &mut self.services, &env.rules, on_unlisted);
+        self.listing.unlist_empty_services(now, &mut self.services, env, on_unlisted);
     }
 
     /// Returns the counts that this table tracks. The other fields of [`ServiceCounts`] are 0.

@@ -112,7 +112,7 @@ fn add_item(
                 tenant: request.tenant.clone(),
                 tag: None,
             };
-            builder.add_write(base, &config::removal_command(&request, rules, caller)?);
+            builder.add_write(base, &config::removal_command(&request, tables, rules, caller)?);
         }
         BatchAction::Keep => builder.add_unchanged(base, name, false),
         BatchAction::Claim => builder.add_unchanged(base, name, true),

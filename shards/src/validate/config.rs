@@ -71,16 +71,16 @@ impl WriteOrigin {
     fn limits_if_allowed(
         self,
         name: ConfigName<'_>,
+        tables: &Tables,
         rules: &ConfigSettings,
     ) -> Result<Limits, ValidationError> {
+        let limits = rules.limits().with_peers(tables.retention());
         match self {
-            Self::AiRegistry => {
-                Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..rules.limits() })
-            }
+            Self::AiRegistry => Ok(Limits { history_entries_max: Limits::NO_HISTORY, ..limits }),
             Self::Client if is_internal_group(name.group) => {
                 Err(invalid_error(format!("group {} is reserved for the AI registry", name.group)))
             }
-            Self::Client => Ok(rules.limits()),
+            Self::Client => Ok(limits),
         }
     }
 }
@@ -172,7 +172,7 @@ fn publish_command_for(
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
     check_data_id_and_group(parts)?;
-    let limits = writer.limits_if_allowed(name, rules)?;
+    let limits = writer.limits_if_allowed(name, tables, rules)?;
     let content = checked_content(request.content.as_deref(), rules)?;
     let member = |key| request.addition.get(key).filter(|value| !is_blank(value));
     check_tag(member("tag"))?;
@@ -257,6 +257,7 @@ fn normalize_beta_addresses<'a>(
 
 pub fn removal_command(
     request: &ConfigRemoveRequest<'_>,
+    tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
@@ -268,19 +269,25 @@ pub fn removal_command(
     Ok(encode_remove(
         name,
         tag.unwrap_or(""),
-        WriteOrigin::Client.limits_if_allowed(name, rules)?,
+        WriteOrigin::Client.limits_if_allowed(name, tables, rules)?,
         caller,
     ))
 }
 
 pub fn ai_removal_command(
     request: &ConfigRemoveRequest<'_>,
+    tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = check_name(parts, rules)?;
-    Ok(encode_remove(name, "", WriteOrigin::AiRegistry.limits_if_allowed(name, rules)?, caller))
+    Ok(encode_remove(
+        name,
+        "",
+        WriteOrigin::AiRegistry.limits_if_allowed(name, tables, rules)?,
+        caller,
+    ))
 }
 
 /// Checks that a command of a bulk operation does not change a config of the AI registry.
@@ -313,13 +320,19 @@ pub fn reject_ai_registry_config(
 /// Builds the command that removes a named gray release; the request's `tag` is its name.
 pub fn gray_removal_command(
     request: &ConfigRemoveRequest<'_>,
+    tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
 ) -> Result<Bytes, CallError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let gray = super::gray::validate_gray_name(request.tag.as_deref().unwrap_or(""))?;
     let name = check_name(parts, rules)?;
-    Ok(encode_remove(name, gray, WriteOrigin::Client.limits_if_allowed(name, rules)?, caller))
+    Ok(encode_remove(
+        name,
+        gray,
+        WriteOrigin::Client.limits_if_allowed(name, tables, rules)?,
+        caller,
+    ))
 }
 
 fn encode_remove(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Caller<'_>) -> Bytes {

@@ -1,5 +1,6 @@
 //! Collects the health of all members.
 
+use super::retention::{PeerRetention, assumed_values};
 use super::{HealthState, NodeHealth};
 use crate::admin_channel::AdminQuery;
 use crate::context::Context;
@@ -33,6 +34,7 @@ pub fn monitor_health(cx: Context, checks: NodeChecks) -> Context {
 }
 
 async fn assess_continuously(cx: Context) {
+    let mut peer_retention = PeerRetention::default();
     loop {
         let started_at = now();
         let key = rand::random();
@@ -41,6 +43,7 @@ async fn assess_continuously(cx: Context) {
         let peers = peers.map(async |it| (it.address.clone(), peer_health(&cx, it, key).await));
         let (mut reports, local) = future::zip(join_all(peers), local_health(&cx, &key)).await;
 
+        peer_retention.update(&members, &reports, cx.tables.retention());
         reports.insert(0, (local_address(&cx), local));
         cx.state::<HealthState>().publish(started_at, &reports);
 
@@ -74,6 +77,7 @@ async fn local_health(cx: &Context, key: &FingerprintKey) -> NodeHealth {
         findings,
         settings: cx.members.common_settings().fingerprints(key),
         webhooks: cx.members.webhook_settings().fingerprints(key),
+        retention: Some(cx.tables.retention().local().clone()),
     }
 }
 
@@ -84,23 +88,24 @@ async fn peer_health(cx: &Context, member: &Member, key: FingerprintKey) -> Node
     }
 
     let query = NodeHealthQuery { key };
-    if let Some(health) = query_node(cx, member, &query).await {
+    if let Some(mut health) = query_node(cx, member, &query).await {
+        health.retention.get_or_insert_with(assumed_values);
         return health;
     }
 
     // Earlier releases lack that query, but report their status.
     let line = query_node(cx, member, &AdminQuery(Request::Status)).await;
     let status = line.and_then(|line| serde_json::from_str::<StatusResponse>(&line).ok());
-    let findings = match status.map(|it| it.done).filter(StatusHealth::is_from_earlier_release) {
-        Some(status) => {
-            let remark = "not compared, because the node runs an earlier release";
-            let mut findings = status.into_findings();
-            findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, remark));
-            findings
-        }
-        None => vec![HealthFinding::unreadable("the node does not report its health")],
+    let Some(status) = status.map(|it| it.done).filter(StatusHealth::is_from_earlier_release)
+    else {
+        let findings = vec![HealthFinding::unreadable("the node does not report its health")];
+        return NodeHealth { findings, ..NodeHealth::default() };
     };
-    NodeHealth { findings, ..NodeHealth::default() }
+
+    let remark = "not compared, because the node runs an earlier release";
+    let mut findings = status.into_findings();
+    findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, remark));
+    NodeHealth { findings, retention: Some(assumed_values()), ..NodeHealth::default() }
 }
 
 /// Waits for a new assessment. If none arrives in time, the verdict is unknown.

@@ -155,7 +155,7 @@ async fn propose_step(
     let request = ChangeRequest {
         namespace: change.namespace.clone(),
         at_ms: cx.now().unix_ms,
-        closed_bytes_max: closed_bytes_max(cx.tables.budget(), &change.namespace),
+        closed_bytes_max: closed_bytes_max(&cx.tables, &change.namespace),
         actor: Actor::default(),
         comment: text.clone(),
         operation: ChangeOperation::Step { id: change.id, revision: change.revision(), step },

@@ -1,6 +1,7 @@
 //! Limits of config changes and policies. They affect how commands apply, so all nodes must agree.
 
-use crate::budget::Budget;
+use crate::config::table::Tables;
+use crate::retention::RetentionSetting;
 
 pub const ITEMS_MAX: usize = 100;
 
@@ -17,9 +18,10 @@ pub const CLOSED_BYTES_MAX: u64 = 16 << 20;
 
 /// Returns the size limit for a namespace's closed config changes, which leaves most of its storage
 /// for configs. This node includes the limit in the commands that it proposes.
-pub fn closed_bytes_max(budget: &Budget, namespace: &str) -> u64 {
-    let quota = budget.storage_quota(namespace).unwrap_or(u64::MAX);
-    CLOSED_BYTES_MAX.min(quota / 10).min(budget.state_limit() / 100)
+pub fn closed_bytes_max(tables: &Tables, namespace: &str) -> u64 {
+    let is_agreed = !tables.retention().is_disputed(RetentionSetting::StorageQuotas);
+    let quota = tables.budget().storage_quota(namespace).filter(|_| is_agreed).unwrap_or(u64::MAX);
+    CLOSED_BYTES_MAX.min(quota / 10).min(tables.retention_memory_bytes() / 200)
 }
 
 /// Maximum events per config change. Beyond it, the oldest event except the creation is removed.

@@ -41,13 +41,14 @@ impl HomeState {
             }
             Call::RemoveGray { request, source } => {
                 let caller = to_caller(&source, turn);
-                let command = validate::config::gray_removal_command(&request, rules, caller)?;
+                let command =
+                    validate::config::gray_removal_command(&request, tables, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
                 let caller = to_caller(&source, turn);
-                let command = validate::config::removal_command(&request, rules, caller)?;
+                let command = validate::config::removal_command(&request, tables, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
@@ -59,7 +60,8 @@ impl HomeState {
             }
             Call::RegistryRemove { request, source } => {
                 let caller = to_caller(&source, turn);
-                let command = validate::config::ai_removal_command(&request, rules, caller)?;
+                let command =
+                    validate::config::ai_removal_command(&request, tables, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }

@@ -131,7 +131,7 @@ impl ConfigFixture {
                 validate::config::publish(&request, None, self.state.tables(), rules, caller)
             }
             Request::ConfigRemove(request) => {
-                validate::config::removal_command(&request, rules, caller)
+                validate::config::removal_command(&request, self.state.tables(), rules, caller)
             }
             other => panic!("{other:?}"),
         };

@@ -41,8 +41,9 @@ impl UnaryRequest for ConfigRemoveRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let ip = home.cx.conns.client_ip(call.waiter);
         let caller = Caller { client_ip: &ip, user: call.author, now: turn.now };
+        let env = &home.cx.env;
         let command =
-            validate::config::removal_command(self, &home.cx.env.settings.config, caller)?;
+            validate::config::removal_command(self, &env.tables, &env.settings.config, caller)?;
         home.cx.env.counters.configs.removes += 1;
         home.propose(call.waiter, Purpose::Remove, command, turn)
     }

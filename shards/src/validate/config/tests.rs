@@ -160,7 +160,8 @@ fn remove_request_is_converted_to_a_command() {
     let json = br#"{"dataId":"d","group":"g","tenant":"dev","tag":"t1"}"#;
     let request = Request::parse(Kind::ConfigRemove, json).unwrap().unwrap();
     let Request::ConfigRemove(request) = request else { panic!("{request:?}") };
-    let bytes = removal_command(&request, &ConfigSettings::default(), caller()).unwrap();
+    let bytes = removal_command(&request, &Tables::default(), &ConfigSettings::default(), caller())
+        .unwrap();
     let Ok(Command::Remove(remove)) = Command::decode(&bytes) else { panic!("{bytes:?}") };
     assert_eq!((remove.gray, remove.name.namespace, remove.source_ip), ("t1", "dev", "192.0.2.2"));
 }

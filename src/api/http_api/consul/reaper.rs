@@ -12,6 +12,7 @@ use nacre_shards::key::ServiceKey;
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::naming::replicated::{Entry, PersistentInstance};
+use nacre_shards::retention::RetentionSetting;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,8 +28,8 @@ pub async fn remove_dead_instances(api: Api) {
     if !api.function_mode().serves(Module::Naming) {
         return;
     }
-    let timeout_ms = settings.remove_after_ms;
-    let interval = Duration::from_millis((timeout_ms / SCANS_MIN).min(SCAN_INTERVAL_MAX_MS));
+    let local_ms = settings.remove_after_ms;
+    let interval = Duration::from_millis((local_ms / SCANS_MIN).min(SCAN_INTERVAL_MAX_MS));
     let api = Api { shard_client: api.shard_client.for_component("consul"), ..api };
     // When each instance was first found dead, keyed by its unique registration revision.
     let mut dead_since_ms: HashMap<u64, u64> = HashMap::new();
@@ -41,6 +42,8 @@ pub async fn remove_dead_instances(api: Api) {
             continue;
         }
         let now_ms = api.metrics.1.elapsed_ms();
+        let timeout_ms =
+            api.tables.retention().most_generous(RetentionSetting::DeadSidecarMs, local_ms);
         for (service, instance) in dead {
             let since_ms = earlier.get(&instance.revision).copied().unwrap_or(now_ms);
             dead_since_ms.insert(instance.revision, since_ms);

@@ -106,7 +106,8 @@ impl Replicas {
         let settings = ConfigSettings::default();
         if content.is_empty() {
             let request = ConfigRemoveRequest { data_id, group, tenant, tag: None };
-            return config::removal_command(&request, &settings, caller).unwrap();
+            return config::removal_command(&request, &Default::default(), &settings, caller)
+                .unwrap();
         }
         let addition = Pairs(fields.iter().map(|it| (it.0.into(), it.1.into())).collect());
         let content = Some(content.into());
