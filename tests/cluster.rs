@@ -34,6 +34,7 @@ mod outages;
 mod partial_faults;
 mod partitions;
 mod proxy_restarts;
+mod retention;
 mod revocation;
 mod roster;
 mod runbooks;

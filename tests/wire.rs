@@ -53,6 +53,7 @@ mod gray_labels;
 mod gray_types;
 mod hand_made;
 mod health_checks;
+mod history_limits;
 mod hooks;
 mod http;
 mod http_abuse;

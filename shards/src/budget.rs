@@ -257,11 +257,6 @@ impl Budget {
         Ok(())
     }
 
-    /// The maximum size in bytes of the in-memory config history index.
-    pub fn history_limit(&self) -> u64 {
-        percent_of(self.limit, HISTORY_PERCENT)
-    }
-
     pub fn count_rejection(&self, rejection: BudgetRejection) -> BudgetRejection {
         self.rejections[rejection as usize].fetch_add(1, Relaxed);
         rejection
@@ -283,6 +278,11 @@ impl Budget {
     fn cluster_capacity(&self) -> u64 {
         self.capacity().min(self.cluster_limit.load(Relaxed).saturating_sub(self.baseline))
     }
+}
+
+/// The maximum size in bytes of the config history's index, under the memory limit `limit`.
+pub const fn history_limit(limit: u64) -> u64 {
+    percent_of(limit, HISTORY_PERCENT)
 }
 
 const fn percent_of(bytes: u64, percent: u64) -> u64 {

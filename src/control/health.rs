@@ -9,7 +9,7 @@ use arc_swap::ArcSwapOption;
 use futures_lite::future;
 use futures_util::task::AtomicWaker;
 use nacre_messages::health::{
-    ClusterHealth, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK,
+    ClusterHealth, HISTORY_CHECK, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK,
 };
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
@@ -97,13 +97,20 @@ impl HealthState {
 
     /// Combines the reports of all members.
     pub(crate) fn publish(&self, started_at: Instant, reports: &[(String, NodeHealth)]) {
-        let mut findings = Vec::new();
+        let mut findings: Vec<HealthFinding> = Vec::new();
         for (node, report) in reports {
             for finding in &report.findings {
-                // Nodes with the same filter report the same problem.
-                if finding.check != WEBHOOK_FILTER_CHECK {
-                    findings.push(finding.clone().on_node(node));
-                } else if !findings.contains(finding) {
+                let is_new = match &*finding.check {
+                    // Nodes with the same filter report the same problem.
+                    WEBHOOK_FILTER_CHECK => !findings.contains(finding),
+                    // All nodes have the same history.
+                    HISTORY_CHECK => findings.iter().all(|it| it.check != HISTORY_CHECK),
+                    _ => {
+                        findings.push(finding.clone().on_node(node));
+                        continue;
+                    }
+                };
+                if is_new {
                     findings.push(finding.clone());
                 }
             }

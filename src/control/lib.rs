@@ -1,8 +1,9 @@
 //! The controllers of the cluster: the features that need the data of all nodes.
 //!
 //! A feature takes its core's [`context::Context`], and asks the other nodes with a
-//! [`query::NodeQuery`]. [`rollout`], [`alerts`] and [`health`] run as tasks on the Raft core.
-//! [`drain`], [`failover`], [`problems`] and [`enforcement`] run on the core of their caller.
+//! [`query::NodeQuery`]. [`rollout`], [`alerts`], [`health`] and [`history_limits`] run as tasks on
+//! the Raft core. [`drain`], [`failover`], [`problems`] and [`enforcement`] run on the core of
+//! their caller.
 //!
 //! * This crate knows no HTTP request. A function that filters by permission takes a
 //!   [`caller::Caller`].
@@ -21,6 +22,8 @@ pub mod drain;
 pub mod enforcement;
 pub mod failover;
 pub mod health;
+pub mod history_limits;
+pub mod history_report;
 pub mod link_problems;
 pub mod lookups;
 pub mod mirrors;

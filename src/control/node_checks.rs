@@ -2,6 +2,7 @@
 
 mod webhooks;
 
+use crate::history_report::HistoryMonitor;
 use nacre_messages::health::HealthFinding;
 use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook::Webhooks;
@@ -28,6 +29,7 @@ pub struct NodeChecks {
     pub cores: CoreQuery,
     pub shard_client: ShardClient,
     pub webhooks: Arc<Webhooks>,
+    pub history: Arc<HistoryMonitor>,
 }
 
 impl fmt::Debug for NodeChecks {
@@ -79,6 +81,7 @@ impl NodeChecks {
             }
         }
 
+        findings.extend(self.history.finding(&self.replica));
         findings.extend(
             webhooks::check(&self.webhooks, &self.replica.tables, &self.shard_client).await,
         );

@@ -10,6 +10,9 @@ use std::fmt;
 pub const SETTINGS_CHECK: &str = "settings";
 pub const ROLLING_CHANGE_CHECK: &str = "rolling-change";
 
+/// The warning that config history was deleted before its age limit. Its verdict is `yes`.
+pub const HISTORY_CHECK: &str = "history";
+
 /// The checks of the webhooks. Their findings have the verdict `yes`, because a receiver's fault
 /// must not stop a rolling restart.
 pub const WEBHOOK_CHECKS: [&str; 3] =
@@ -94,7 +97,7 @@ impl HealthFinding {
 
     /// Whether it needs attention, although it does not affect the verdict.
     pub fn is_warning(&self) -> bool {
-        WEBHOOK_CHECKS.contains(&&*self.check)
+        WEBHOOK_CHECKS.contains(&&*self.check) || self.check == HISTORY_CHECK
     }
 
     pub fn on_node(self, node: &str) -> Self {

@@ -11,16 +11,11 @@ use crate::startup::saved_instances::SavedInstances;
 use nacre_admin::commands::{database_marker, reset, restore};
 use nacre_auth::AuthPolicy;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
-use nacre_node::telemetry::counter::Counter;
-use nacre_node::telemetry::metrics;
-use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::Stop;
-use nacre_shards::config::function_mode::Module;
 use nacre_shards::distro::peers::SyncStatus;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::history::SWEEP_ROWS_MAX;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
@@ -31,13 +26,6 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How often expired config history is deleted; the same as in Nacos.
-const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
-
-const INDEX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-const DAY_MS: u64 = 86_400_000;
 
 /// A cluster member must not start without peers: it would serve incomplete instance lists.
 const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no other member is listed; \
@@ -228,74 +216,6 @@ async fn try_store_signing_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> 
             .await;
     }
     is_available()
-}
-
-/// Periodically deletes expired history, except while a clock jump is unconfirmed. With the
-/// embedded store only the leader does so, so that a follower's wrong clock deletes nothing.
-pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_days: u32) {
-    let mut clock = Clock::new(epoch);
-    loop {
-        executor::sleep(SWEEP_INTERVAL).await;
-        if !durable.tables.modules().is_served(Module::Config) {
-            continue;
-        }
-        if durable.database().is_some() && !epoch.has_unconfirmed_jump() {
-            let now_ms = clock.start_iteration().now.unix_ms;
-            let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
-            // Ignore a failure: the history sweep runs again at the next interval.
-            let _ = durable.execute(Command::SweepHistory { before_ms }.encode()).await;
-            continue;
-        }
-        let Some(group) = durable.raft_group().filter(|_| !epoch.has_unconfirmed_jump()) else {
-            continue;
-        };
-        let status = group.status();
-        if status.leader != Some(status.node) {
-            continue;
-        }
-        let before_ms =
-            clock.start_iteration().now.unix_ms.saturating_sub(DAY_MS * u64::from(retention_days));
-        let is_old = |replica: &mut Replica| {
-            replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
-        };
-        let command = Command::SweepHistory { before_ms }.encode();
-        while group.try_with_machine(is_old) == Some(true)
-            && group.propose_and_wait(command.clone()).await.is_ok()
-        {
-            tracing::debug!(
-                target: "nacre::boot::durable",
-                max_rows = SWEEP_ROWS_MAX,
-                "deleted expired config history"
-            );
-        }
-    }
-}
-
-/// On the leader, deletes the oldest config history while its index exceeds its memory budget.
-pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::CoreMetricsHandle) {
-    while durable.database().is_none() {
-        executor::tick(INDEX_CHECK_INTERVAL).await;
-        let Some(group) = durable.raft_group() else { continue };
-        let limit = durable.tables.budget().history_limit();
-        let excess = |replica: &mut Replica| replica.state().history().sweep_cutoff_ms(limit);
-        let is_leader = |status: raft::GroupStatus| status.leader == Some(status.node);
-        let mut sweeps = 0;
-        while let Some(before_ms) = group.try_with_machine(excess).flatten()
-            && is_leader(group.status())
-            && group.propose_and_wait(Command::SweepHistory { before_ms }.encode()).await.is_ok()
-        {
-            sweeps += 1;
-        }
-        if sweeps > 0 {
-            metrics.add(Counter::LimitHistoryIndex, sweeps);
-            tracing::warn!(
-                target: "nacre::boot::durable",
-                limit,
-                "deleted the oldest config history, because its index exceeded its share of \
-                 nacre.memory.limit"
-            );
-        }
-    }
 }
 
 /// Stops the group. Acknowledged writes are already durable; a last checkpoint speeds up restart.

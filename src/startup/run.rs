@@ -29,6 +29,7 @@ use nacre_auth::{AuthPolicy, worker};
 use nacre_control::alerts::ServiceAvailability;
 use nacre_control::context::SharedStates;
 use nacre_control::health::HealthState;
+use nacre_control::history_report::HistoryMonitor;
 use nacre_control::timeline::state::Timeline;
 use nacre_control::timeline::writer::WriterThread;
 use nacre_node::cluster::CoreLinks;
@@ -212,6 +213,7 @@ fn start_metrics(
     let states = Arc::<SharedStates>::default();
     let config = config
         .with_source(states.get::<HealthState>())
+        .with_source(states.get::<HistoryMonitor>())
         .with_source(states.get::<Timeline>())
         .with_source(states.get::<ServiceAvailability>());
 

@@ -8,6 +8,7 @@ use crate::startup::dns::DnsSockets;
 use crate::startup::durable::{self, StoreThreads};
 use crate::startup::hooks;
 use crate::startup::kubernetes::Kubernetes;
+use crate::startup::retention;
 use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
 use crate::startup::{ai, first_admin, listen, passwords, shortages};
@@ -22,6 +23,7 @@ use nacre_control::admin_channel::AdminChannel;
 use nacre_control::alerts::watch_services;
 use nacre_control::context::Context;
 use nacre_control::health::monitor::monitor_health;
+use nacre_control::history_limits;
 use nacre_control::node_checks::NodeChecks;
 use nacre_control::rollout::controller::drive_rollouts;
 use nacre_control::timeline::collector::record_timeline;
@@ -177,6 +179,17 @@ fn spawn_leader_tasks(cx: &Context, shared: &NodeContext, replica: Rc<ReplicaHan
     let timeline = record_timeline(cx.clone(), shared.was_killed, Box::new(leader_term.clone()));
     executor::spawn(timeline).detach();
     executor::spawn(drive_rollouts(cx.clone(), Box::new(leader_term))).detach();
+}
+
+/// On the Raft core, starts the tasks that keep the config history within its limits.
+fn spawn_history_tasks(cx: Context, shared: &NodeContext, replica: Rc<ReplicaHandle>) {
+    let config = &shared.info.config;
+    if retention::prunes_history(&shared.settings) {
+        let task =
+            history_limits::delete_expired(cx.clone(), replica.clone(), config.retention_days);
+        executor::spawn(task).detach();
+    }
+    executor::spawn(history_limits::trim(cx, replica, config.limits())).detach();
 }
 
 /// On the Raft core, starts the task that reports locks left blocked by a restore from backup.
@@ -344,6 +357,7 @@ fn node_checks(
         cores: CoreQuery::new(shard_client.clone(), shared.info.cores),
         shard_client: shard_client.clone(),
         webhooks: shared.webhooks.clone(),
+        history: shared.states.get(),
     }
 }
 
@@ -432,6 +446,7 @@ async fn open_store(
     let saved_instances =
         SavedInstances::new(data, cipher, &shard_client, shared.metrics.handle(core), cores);
     let cx = monitor_health(control(&api).clone(), node_checks(shared, replica, &shard_client));
+    let history_cx = cx.clone();
     let it = shared.settings.cluster.as_ref();
     let node = cluster_context(shared, shard_client);
     spawn_leader_tasks(&cx, shared, replica.clone());
@@ -469,12 +484,7 @@ async fn open_store(
     }
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
-    let days = shared.settings.config.retention_days;
-    if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
-        executor::spawn(durable::sweep_history(replica.clone(), shared.epoch, days)).detach();
-    }
-    let metrics = shared.metrics.handle(core);
-    executor::spawn(durable::limit_history_index(replica.clone(), metrics)).detach();
+    spawn_history_tasks(history_cx, shared, replica.clone());
     first_admin::start(shared, replica).await;
     Ok(())
 }

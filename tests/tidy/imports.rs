@@ -75,8 +75,10 @@ const LAYERS: &[(&str, &[&str])] = &[
         &[
             "caller",
             "site_replication",
+            "history_report",
             "node_checks",
             "context",
+            "history_limits",
             "query",
             "admin_channel",
             "lookups",

@@ -11,7 +11,8 @@ use tracing_subscriber::filter::{Directive, LevelFilter, ParseError};
 use tracing_subscriber::{EnvFilter, reload};
 
 /// Logs all warnings, the startup lines and the Kubernetes sync's writes.
-const DEFAULT_FILTER: &str = "warn,nacre::start=info,nacre::kubernetes=info,nacre::outage=info";
+const DEFAULT_FILTER: &str =
+    "warn,nacre::start=info,nacre::kubernetes=info,nacre::outage=info,nacre::history=info";
 
 /// Silences openraft, which logs every retry and the end of its tasks as errors. The Raft group
 /// logs a fatal error once, and the cluster monitor a member that is unreachable or behind.

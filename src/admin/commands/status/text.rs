@@ -5,7 +5,7 @@ use crate::commands::display::{self, cell, escape_line, format_bytes, optional_c
 use crate::commands::wire::CommandError;
 use crate::commands::{expiry, labels};
 use nacre_auth::keys::GENERATED_KEY_WARNING;
-use nacre_messages::health::ClusterHealth;
+use nacre_messages::health::{ClusterHealth, HISTORY_CHECK};
 use nacre_messages::status::{
     CoreStatus, LimitUsage, MemberState, NodeStatus, STATE_UP, THIS_NODE, UNREACHABLE,
 };
@@ -42,7 +42,8 @@ pub fn format_node(status: &NodeStatus, health: &ClusterHealth) -> String {
 
     let near_limits = near_limit_lines(status);
     // An alert may be about a limit that `limits` does not list, such as the memory budget.
-    if near_limits.is_empty() && health.verdict == Verdict::Yes {
+    let is_history_full = health.findings.iter().any(|it| it.check == HISTORY_CHECK);
+    if near_limits.is_empty() && health.verdict == Verdict::Yes && !is_history_full {
         let _ = writeln!(text, "all limits are below {NEAR_PERCENT} % utilization");
     }
     text + &near_limits

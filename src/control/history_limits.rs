@@ -1,0 +1,116 @@
+//! Deletes the config history that exceeds its age, size or memory limit.
+
+use crate::context::Context;
+use crate::history_report::HistoryMonitor;
+use nacre_node::reactor::replica::{Replica, ReplicaHandle};
+use nacre_node::telemetry::counter::Counter;
+use nacre_runtime::executor;
+use nacre_shards::budget::history_limit;
+use nacre_shards::config::function_mode::Module;
+use nacre_shards::config::rules::{Eviction, Limits};
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::history::{History, SWEEP_ROWS_MAX};
+use nacre_shards::retention::RetentionSetting;
+use nacre_storage::raft::Group;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How often expired config history is deleted; the same as in Nacos.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
+
+const TRIM_INTERVAL: Duration = Duration::from_secs(1);
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Periodically deletes expired history, except while a clock jump is unconfirmed. With the
+/// embedded store only the leader does so, so that a follower's wrong clock deletes nothing.
+pub async fn delete_expired(cx: Context, replica: Rc<ReplicaHandle>, retention_days: u32) {
+    loop {
+        executor::sleep(SWEEP_INTERVAL).await;
+        if !cx.tables.modules().is_served(Module::Config) || cx.epoch.has_unconfirmed_jump() {
+            continue;
+        }
+
+        let retention = cx.tables.retention();
+        let days = retention.most_generous(RetentionSetting::HistoryDays, retention_days.into());
+        let Some(before_ms) = cx.now().unix_ms.checked_sub(DAY_MS.saturating_mul(days)) else {
+            continue;
+        };
+        let command = Command::SweepHistory { before_ms }.encode();
+        if replica.database().is_some() {
+            // Ignore a failure: the history sweep runs again at the next interval.
+            let _ = replica.execute(command).await;
+            continue;
+        }
+
+        let Some(group) = replica.raft_group().filter(is_leader) else { continue };
+        let is_old = |replica: &mut Replica| {
+            replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
+        };
+        while group.try_with_machine(is_old) == Some(true)
+            && group.propose_and_wait(command.clone()).await.is_ok()
+        {
+            tracing::debug!(
+                target: "nacre::boot::durable",
+                max_rows = SWEEP_ROWS_MAX,
+                "deleted expired config history"
+            );
+        }
+    }
+}
+
+/// Reports the history on every node. On the leader, also deletes what exceeds the size limit, as
+/// after that was lowered, or the index's share of the memory. `limits` are this node's own.
+pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, limits: Limits) {
+    let monitor = cx.state::<HistoryMonitor>();
+    while replica.database().is_none() {
+        executor::tick(TRIM_INTERVAL).await;
+        monitor.observe(&replica);
+        let Some(group) = replica.raft_group() else { continue };
+
+        let mut memory_trims = 0;
+        while is_leader(&group) {
+            let limits = limits.with_peers(cx.tables.retention());
+            let limits = limits.in_cluster_version(replica.cluster_version());
+            let memory_max = history_limit(cx.tables.retention_memory_bytes());
+            let next = group.try_with_machine(|replica| {
+                let history = replica.state().history();
+                let command = trim_command(history, &limits, memory_max)?;
+                Some((command.encode(), history.memory_bytes() > memory_max))
+            });
+
+            let Some((command, exceeds_memory)) = next.flatten() else { break };
+            if group.propose_and_wait(command).await.is_err() {
+                break;
+            }
+            memory_trims += u64::from(exceeds_memory);
+        }
+
+        if memory_trims > 0 {
+            cx.metrics.add(Counter::LimitHistoryIndex, memory_trims);
+            tracing::warn!(
+                target: "nacre::boot::durable",
+                limit = history_limit(cx.tables.retention_memory_bytes()),
+                "deleted config history, because its index exceeded its share of \
+                 nacre.memory.limit"
+            );
+        }
+    }
+}
+
+fn trim_command(history: &History, limits: &Limits, memory_max: u64) -> Option<Command<'static>> {
+    match limits.eviction {
+        Eviction::Fair => {
+            history.needed_trim(limits.history_bytes_max, memory_max).map(Command::TrimHistory)
+        }
+        // A member of an earlier release would ignore a trim.
+        Eviction::OldestFirst => {
+            history.sweep_cutoff_ms(memory_max).map(|before_ms| Command::SweepHistory { before_ms })
+        }
+    }
+}
+
+fn is_leader(group: &Group<Replica>) -> bool {
+    let status = group.status();
+    status.leader == Some(status.node)
+}
