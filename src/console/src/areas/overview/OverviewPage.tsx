@@ -20,7 +20,7 @@ import { type Overview, loadOverview } from "./data";
 import { GettingStarted } from "./GettingStarted";
 import { RecentChanges } from "./RecentChanges";
 import { t } from "./texts";
-import { WebhookWarnings, isWebhookWarning } from "./WebhookWarnings";
+import { Warnings, isWarning } from "./Warnings";
 import "./overview.css";
 
 function Summary({ data, namespace }: { data: Overview; namespace: string }) {
@@ -97,7 +97,7 @@ function Findings({ query }: { query: Query<ClusterHealth> }) {
             ))}
         </Alert>
       ))}
-      <WebhookWarnings findings={query.data?.findings ?? []} />
+      <Warnings findings={query.data?.findings ?? []} />
     </>
   );
 }
@@ -115,7 +115,7 @@ export function OverviewPage({ namespace }: PageProps) {
     [],
     { live: true },
   );
-  const hasWarnings = health.data?.findings.some(isWebhookWarning) ?? false;
+  const hasWarnings = health.data?.findings.some(isWarning) ?? false;
   const attention = (
     <Attention
       data={query.data}

@@ -34,15 +34,17 @@ export const t = defineTexts(
     alert: (name: string) => `Alert: ${name}`,
     healthUnknown: "The health could not be fully checked",
     askAdministrator: "An administrator can see the details.",
-    webhookProblems: {
+    warnings: {
       "webhook-delivery": "A webhook fails to deliver",
       "webhook-filter": "A webhook's filter matches no namespace",
       "webhook-settings": "The nodes have different webhooks",
+      history: "Configuration history was deleted before its age limit",
     },
-    webhookRemedies: {
+    warningRemedies: {
       "webhook-delivery": "Remove the cause, then run “nacre webhook test” on each affected node.",
       "webhook-filter": "The filter takes the IDs of namespaces, not their names.",
       "webhook-settings": "Only one node sends each event, so give all nodes the same settings.",
+      history: "Slow down the writer of the largest history, or raise the limit on every node.",
     },
     elsewhere: "In other namespaces:",
     viewAll: "View all",
@@ -106,15 +108,17 @@ export const t = defineTexts(
     alert: (name) => `告警：${name}`,
     healthUnknown: "无法完整检查健康状态",
     askAdministrator: "管理员可查看详情。",
-    webhookProblems: {
+    warnings: {
       "webhook-delivery": "Webhook 投递失败",
       "webhook-filter": "Webhook 的过滤条件未匹配任何命名空间",
       "webhook-settings": "各节点的 Webhook 设置不一致",
+      history: "配置历史在保留期限之前被删除",
     },
-    webhookRemedies: {
+    warningRemedies: {
       "webhook-delivery": "排除原因后，请在每个受影响的节点上运行“nacre webhook test”。",
       "webhook-filter": "过滤条件应填写命名空间的 ID，而不是名称。",
       "webhook-settings": "每个事件只由一个节点发送，请为所有节点使用相同的设置。",
+      history: "请降低历史最多的配置的写入频率，或在每个节点上提高上限。",
     },
     elsewhere: "其他命名空间：",
     viewAll: "查看全部",

@@ -3,12 +3,12 @@ import { Alert } from "@/ui";
 import { FindingText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-const CHECKS = ["webhook-delivery", "webhook-filter", "webhook-settings"] as const;
+const CHECKS = ["webhook-delivery", "webhook-filter", "webhook-settings", "history"] as const;
 
-export const isWebhookWarning = ({ check }: HealthFinding) => CHECKS.some((it) => it === check);
+export const isWarning = ({ check }: HealthFinding) => CHECKS.some((it) => it === check);
 
 /** Shows one warning for each kind of problem, with a line for each node that reports it. */
-export function WebhookWarnings({ findings }: { findings: HealthFinding[] }) {
+export function Warnings({ findings }: { findings: HealthFinding[] }) {
   return (
     <>
       {CHECKS.map((check) => {
@@ -16,8 +16,8 @@ export function WebhookWarnings({ findings }: { findings: HealthFinding[] }) {
         if (found.length === 0) return null;
 
         return (
-          <Alert key={check} tone="warning" title={t.webhookProblems[check]}>
-            <div>{t.webhookRemedies[check]}</div>
+          <Alert key={check} tone="warning" title={t.warnings[check]}>
+            <div>{t.warningRemedies[check]}</div>
             {found.map((finding, index) => (
               <div key={index}>
                 <FindingText {...finding} />
