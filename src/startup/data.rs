@@ -3,7 +3,9 @@
 use nacre_admin::commands::restore::LOCK_FILE;
 use nacre_runtime::file::DIRECTORY_MODE;
 use nacre_storage::raft::DIR;
-use nacre_storage::raft::files::exchange::resolve_interrupted_exchange;
+use nacre_storage::raft::files::exchange::{
+    complete_interrupted_exchange, resolve_interrupted_exchange,
+};
 use rustix::fs::{Access, AtFlags, CWD};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
@@ -115,8 +117,11 @@ impl DataDirectory {
             }
             Err(error) => return Err(unusable("cannot be locked", error)),
         }
-        resolve_interrupted_exchange(&path.join(DIR))
-            .map_err(|error| unusable("cannot be written", error))?;
+        let resolved = match opener {
+            OpenerKind::Node => complete_interrupted_exchange(&path.join(DIR)),
+            OpenerKind::Tool => resolve_interrupted_exchange(&path.join(DIR)),
+        };
+        resolved.map_err(|error| unusable("cannot be written", error))?;
         let was_killed = read_holder_pid(&lock).is_some();
         write_holder_pid(&lock, &std::process::id().to_string())
             .map_err(|error| unusable("cannot be written", error))?;
@@ -136,6 +141,13 @@ impl DataDirectory {
             }
         }
         Ok(())
+    }
+
+    /// Deletes the new store of an interrupted exchange. Call it once the old one is verified.
+    pub fn discard_interrupted_exchange(&self) -> Result<(), DataDirError> {
+        resolve_interrupted_exchange(&self.path.join(DIR)).map_err(|error| {
+            DataDirError::new(OpenerKind::Node, &self.path, "cannot be written", &error)
+        })
     }
 
     pub fn path(&self) -> &Path {

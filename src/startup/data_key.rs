@@ -1,16 +1,19 @@
 //! The data encryption key: loaded or generated at startup, and rewrapped on KMS key rotation.
 
 use crate::settings::Settings;
-use crate::startup::saved_instances;
+use crate::startup::store_check::CheckedStore;
+use crate::startup::{roster, saved_instances};
 use nacre_admin::commands::reset;
+use nacre_node::consistency::state_check;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor::now;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
-use nacre_storage::at_rest::{DataKeyStore, KeyEnvelope, SmallFileCipher};
+use nacre_storage::at_rest::{self, Base64Bytes, DataKeyStore, KeyEnvelope, SmallFileCipher};
 use nacre_storage::raft::files::sealed::{encrypt_directory, remove_staging};
+use nacre_storage::raft::files::{FileLoss, FileWatch};
 use nacre_storage::raft::{self, store};
 use std::fs;
 use std::io;
@@ -26,6 +29,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How often to check whether the key service has rotated its key.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often to check that the key file is still in place.
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct KeyCheckMetrics {
@@ -70,26 +76,51 @@ impl DataKey {
     }
 }
 
-/// Loads the data directory's key and watches its key service. If a service is configured and there
-/// is no key, generates one and encrypts the existing data.
+fn failed(error: io::Error) -> FatalError {
+    FatalError::new(exit::DATA, format!("encrypted data: {error}"))
+}
+
+/// Decrypts the key in the data directory's `envelope`, if it has one. Writes nothing.
 ///
 /// # Errors
-/// The key service is unreachable or rejects the request, or the files cannot be written.
-pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalError> {
-    let dir = settings.data.join(raft::DIR);
-    let failed = |error: io::Error| FatalError::new(exit::DATA, format!("encrypted data: {error}"));
-    let key_store = match (KeyEnvelope::read(&dir).map_err(failed)?, &settings.kms) {
-        (None, None) if reset::needs_key_service(&settings.data) => {
+/// The key service is unknown or unreachable, or rejects the request.
+pub fn decrypt(
+    settings: &Settings,
+    signals: &Signals,
+    envelope: Option<KeyEnvelope>,
+) -> Result<Option<DataKeyStore>, FatalError> {
+    let Some(envelope) = envelope else {
+        if settings.kms.is_none() && reset::needs_key_service(&settings.data) {
             let reason = "a reset could not read the node's key service; set nacre.data.kms";
             return Err(failed(io::Error::other(reason)));
         }
+        return Ok(None);
+    };
+
+    // Prefer the configured KMS socket to the stored one, which may be out of date.
+    let kms = settings.kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
+    let key_store = retry_while_kms_unreachable(signals, || kms.unwrap_key(envelope.clone()));
+    key_store.map(Some).map_err(|error| {
+        failed(io::Error::other(format!(
+            "{error}; check the key service, and that raft/data.key is this node's own"
+        )))
+    })
+}
+
+/// Watches the store's key and its key service. If a service is configured and the store has no
+/// key, generates one and encrypts the existing data, which the check has found to be plaintext.
+///
+/// # Errors
+/// The key service is unreachable or rejects the request, or the files cannot be written.
+pub fn open(
+    settings: &Settings,
+    signals: &Signals,
+    store: &CheckedStore,
+) -> Result<DataKey, FatalError> {
+    let dir = settings.data.join(raft::DIR);
+    let key_store = match (&store.key_store, &settings.kms) {
+        (Some(key_store), _) => key_store.clone(),
         (None, None) => return Ok(DataKey::default()),
-        (Some(envelope), kms) => {
-            // Prefer the configured KMS socket to the stored one, which may be out of date.
-            let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-            retry_while_kms_unreachable(signals, || kms.unwrap_key(envelope.clone()))
-                .map_err(failed)?
-        }
         (None, Some(kms)) => {
             let key_store =
                 retry_while_kms_unreachable(signals, || kms.create_data_key()).map_err(failed)?;
@@ -104,7 +135,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         encrypt_file(&settings.data, &name, &cipher).map_err(failed)?;
     }
     saved_instances::encrypt_plaintext_file(&settings.data, &cipher).map_err(failed)?;
-    let (running, checks) = spawn_key_watcher(&key_store, &dir).map_err(failed)?;
+    let (running, checks) = spawn_key_watcher(&key_store, &dir, &store.watch).map_err(failed)?;
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
@@ -140,7 +171,8 @@ fn enable_encryption(dir: &Path, key_store: &DataKeyStore) -> io::Result<()> {
             path = %dir.display(),
             "encrypting the data directory"
         );
-        return encrypt_directory(dir, &store::FILES, key_store);
+        let plain_names = [roster::FILE, state_check::MARKER_FILE];
+        return encrypt_directory(dir, &store::FILES, &plain_names, key_store);
     }
     raft::Directory::new(dir)?;
     key_store.envelope.write(dir)
@@ -156,10 +188,11 @@ fn encrypt_file(data: &Path, name: &str, cipher: &SmallFileCipher) -> io::Result
     nacre_runtime::file::write_atomic(&path, &cipher.seal(name, text)?)
 }
 
-/// Polls the key service for key rotation until the returned sender is dropped.
+/// Polls the key file, and the key service for key rotation, until the returned sender is dropped.
 fn spawn_key_watcher(
     key_store: &DataKeyStore,
     dir: &Path,
+    watch: &Arc<FileWatch>,
 ) -> io::Result<(SyncSender<()>, Arc<KeyCheckMetrics>)> {
     let (running, ended) = sync_channel(1);
     let checks = Arc::new(KeyCheckMetrics::new());
@@ -167,13 +200,20 @@ fn spawn_key_watcher(
         kms: Kms::new(key_store.envelope.kms.clone()),
         dir: dir.to_owned(),
         key_store: key_store.clone(),
+        unsaved_key: None,
+        watch: watch.clone(),
         checks: checks.clone(),
         last_error: None,
     };
     let body = move || {
+        let mut rotation_due_at = now();
         loop {
-            watcher.check_rotation();
-            if ended.recv_timeout(CHECK_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+            watcher.check_file();
+            if now() >= rotation_due_at {
+                watcher.check_rotation();
+                rotation_due_at = now() + CHECK_INTERVAL;
+            }
+            if ended.recv_timeout(FILE_CHECK_INTERVAL) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
         }
@@ -186,12 +226,34 @@ struct KeyWatcher {
     kms: Kms,
     dir: PathBuf,
     key_store: DataKeyStore,
+    /// The re-encrypted key of the last write, which may be in the file even if the write failed.
+    unsaved_key: Option<Base64Bytes>,
+    watch: Arc<FileWatch>,
     checks: Arc<KeyCheckMetrics>,
     /// The error of the last key check, kept so that a repeated error is logged only once.
     last_error: Option<String>,
 }
 
 impl KeyWatcher {
+    /// Reports a key file with which the node could not start again. A read error is no evidence.
+    fn check_file(&self) {
+        let path = self.dir.join(at_rest::FILE);
+        let is_own = |text: &[u8]| {
+            serde_json::from_slice(text).is_ok_and(|KeyEnvelope { ciphertext, .. }| {
+                ciphertext == self.key_store.envelope.ciphertext
+                    || Some(ciphertext) == self.unsaved_key
+            })
+        };
+
+        match fs::read(&path) {
+            Ok(text) if !is_own(&text) => self.watch.report(&path, FileLoss::Replaced),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.watch.report(&path, FileLoss::Removed);
+            }
+            _ => {}
+        }
+    }
+
     fn check_rotation(&mut self) {
         match self.rewrap_if_rotated() {
             Ok(is_new) => {
@@ -223,6 +285,14 @@ impl KeyWatcher {
             return Ok(false);
         }
         let renewed = self.kms.rewrap_key(&self.key_store)?;
+
+        // The directory may now be another store's, whose key must not be overwritten.
+        self.check_file();
+        if self.watch.loss().is_some() {
+            return Ok(false);
+        }
+
+        self.unsaved_key = Some(renewed.envelope.ciphertext.clone());
         renewed.envelope.write(&self.dir)?;
         let key_id = &renewed.envelope.key_id;
         tracing::info!(target: "nacre::start", %key_id, "re-encrypted the data key");

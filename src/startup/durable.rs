@@ -8,11 +8,11 @@ use crate::startup::initial_version;
 use crate::startup::join::{self, run_unless_stopped};
 use crate::startup::roster;
 use crate::startup::saved_instances::SavedInstances;
-use nacre_admin::commands::{database_marker, reset, restore};
+use crate::startup::store_check::{CheckedStore, node_kind};
+use nacre_admin::commands::database_marker;
 use nacre_auth::AuthPolicy;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor;
-use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::peers::SyncStatus;
 use nacre_shards::durable::command::Command;
@@ -23,6 +23,7 @@ use nacre_storage::raft::group::InitMode;
 use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::{self, Directory, StorageThreads, StoreError};
 use std::io;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,31 +39,19 @@ pub struct StoreThreads {
     disk: StorageThreads,
     database: Option<nacre_sql::DatabaseChannels>,
     pub cipher: SmallFileCipher,
-}
-
-/// Fails if a restore or a reset was interrupted. Call it before anything is written to the data
-/// directory, so that the restore can be repeated.
-pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalError> {
-    let data = settings.data.display();
-    if reset::is_reset_interrupted(&settings.data) {
-        let message = format!("a reset of {data} was interrupted; run `nacre cluster reset` again");
-        return Err(FatalError::new(exit::DATA, message));
-    }
-    if !restore::is_restore_interrupted(&settings.data) {
-        return Ok(());
-    }
-    let message = format!(
-        "a restore into {data} was interrupted; run `nacre restore` again, or delete raft.new to \
-         start empty"
-    );
-    Err(FatalError::new(exit::DATA, message))
+    key_service: Option<PathBuf>,
 }
 
 /// Starts the store's threads. Call it on the main thread: threads inherit the CPU affinity.
-pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<StoreThreads> {
+pub fn start_store_threads(
+    settings: &Settings,
+    store: &CheckedStore,
+    key: &DataKey,
+) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::create_or_release_ballast(&dir)?;
-    let disk = StorageThreads::start(files(Directory::new(&dir)?, key.key_store()))?;
+    let directory = Directory::new(&dir)?.trust_cache().with_watch(store.watch.clone());
+    let disk = StorageThreads::start(files(directory, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());
     database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
@@ -71,13 +60,14 @@ pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<Sto
         nacre_sql::start(database_ref.targets.clone(), tenants, database_ref.reads_configs)
     };
     let database = settings.database.as_ref().map(start_database).transpose()?;
-    Ok(StoreThreads { disk, database, cipher: key.file_cipher() })
+    let key_service = key.key_store().map(|key_store| key_store.envelope.kms.clone());
+    Ok(StoreThreads { disk, database, cipher: key.file_cipher(), key_service })
 }
 
 /// Opens the group on the Raft core and replays its log. Readers see the state when this returns.
 /// `mirrors` completes when the node has its mirrored instances.
 pub async fn open_raft_group(
-    StoreThreads { disk, database, cipher: file_cipher }: StoreThreads,
+    StoreThreads { disk, database, cipher: file_cipher, key_service }: StoreThreads,
     settings: &Settings,
     policy: &Arc<AuthPolicy>,
     replica: &Rc<ReplicaHandle>,
@@ -87,7 +77,7 @@ pub async fn open_raft_group(
     let database = database.map(|channels| replica.use_database(channels)).transpose();
     let database = database.map_err(|error| StoreError::Rejected(error.to_string()))?;
     let dir = settings.data.join(raft::DIR);
-    let mut store = standalone_settings(settings, replica, file_cipher);
+    let mut store = standalone_settings(settings, replica, file_cipher, key_service);
     if let Some(node) = &cluster {
         let config = &node.settings;
         (store.address, store.admitted) = (config.address.clone(), config.members.clone());
@@ -105,8 +95,8 @@ pub async fn open_raft_group(
     } else if Marker::Joining.is_set(&dir) {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
-    store.dir = dir.clone();
-    let group = replica.open_group(disk, store).await?;
+    let group = replica.open_group(disk, store).await.map_err(|it| add_remedy(it, settings))?;
+    mark_store_created(settings.data.clone()).await;
     replica.set_group(group.clone());
     if cluster.is_none() && group.has_other_voters().await? {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
@@ -147,6 +137,22 @@ pub async fn open_raft_group(
     Ok(())
 }
 
+fn add_remedy(error: StoreError, settings: &Settings) -> StoreError {
+    let StoreError::Corrupt(reason) = error else { return error };
+    let remedy = node_kind(settings).start_remedy(&settings.data);
+    StoreError::Corrupt(format!("{reason}. {remedy}"))
+}
+
+/// A failure is only logged, because a node must start on a full disk.
+async fn mark_store_created(data: PathBuf) {
+    let marker = Marker::StoreCreated;
+    let mark = move || if marker.is_set(&data) { Ok(()) } else { marker.set(&data) };
+    if let Err(error) = executor::run_blocking(mark).await {
+        let file = marker.file_name();
+        tracing::warn!(target: "nacre::start", file, %error, "failed to write a marker file");
+    }
+}
+
 /// Expires the instances of the previous run, and then tells the peers that none is left.
 async fn await_returning_clients(restored: Option<SavedInstances>, cluster: Option<Rc<Node>>) {
     if let Some(restored) = restored {
@@ -161,13 +167,16 @@ fn standalone_settings(
     settings: &Settings,
     replica: &ReplicaHandle,
     cipher: SmallFileCipher,
+    key_service: Option<PathBuf>,
 ) -> raft::Settings {
     let address = settings.grpc.first().or(settings.http.first());
     raft::Settings {
         address: address.map(ToString::to_string).unwrap_or_default(),
         reserve_bytes: settings.config.reserve_bytes,
         memory_limit: replica.tables.budget().limit(),
+        dir: settings.data.join(raft::DIR),
         cipher,
+        key_service,
         ..raft::Settings::default()
     }
 }

@@ -5,6 +5,7 @@ use crate::startup::data::DataDirectory;
 use crate::startup::dns::DnsSockets;
 use crate::startup::host::HostCapabilities;
 use crate::startup::ports::ReservedPorts;
+use crate::startup::store_check::{CheckedStore, check_store};
 use crate::startup::{address_server, host_check};
 use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{FatalError, exit};
@@ -15,12 +16,14 @@ pub struct PreparedNode {
     pub settings: Settings,
     /// The data directory, locked while the node runs.
     pub data: DataDirectory,
+    pub store: CheckedStore,
     pub signals: Signals,
     /// The listen addresses, reserved while the node runs.
     pub ports: ReservedPorts,
 }
 
-/// Checks the host, locks the data directory, and sets up logging, ports and signal handling.
+/// Checks the host, locks the data directory, sets up logging, ports and signal handling, and
+/// verifies the store.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     process::record_start_time();
 
@@ -36,11 +39,6 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     }
     let data = DataDirectory::open_to_serve(&settings.data)
         .map_err(|unusable| FatalError::new(exit::DATA, unusable.0))?;
-    if let Some(list) = &settings.address_server_list {
-        address_server::save_to_cache(list, &settings.data).map_err(|error| {
-            FatalError::new(exit::DATA, format!("failed to save the member list: {error}"))
-        })?;
-    }
     log::init(settings.log.filter.as_deref(), settings.log.json)
         .map_err(|error| FatalError::new(exit::FAILED, error.to_string()))?;
     let ports = ReservedPorts::acquire(&settings, data.was_killed())?;
@@ -59,5 +57,14 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
             "ignoring settings that apply only to Nacos; `nacre check-config` lists them"
         );
     }
-    Ok(PreparedNode { settings, data, signals, ports })
+
+    let store = check_store(&settings, &signals)?;
+
+    data.discard_interrupted_exchange().map_err(|error| FatalError::new(exit::DATA, error.0))?;
+    if let Some(list) = &settings.address_server_list {
+        address_server::save_to_cache(list, &settings.data).map_err(|error| {
+            FatalError::new(exit::DATA, format!("failed to save the member list: {error}"))
+        })?;
+    }
+    Ok(PreparedNode { settings, data, store, signals, ports })
 }

@@ -19,7 +19,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The name of the file in the store's directory. It has one address per line.
-const FILE: &str = "roster";
+pub const FILE: &str = "roster";
 
 const SAVE_INTERVAL: Duration = Duration::from_millis(100);
 

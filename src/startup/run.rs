@@ -75,8 +75,7 @@ pub fn run(prepared: PreparedNode) -> Result<(), FatalError> {
 }
 
 fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
-    let PreparedNode { settings, data, signals, ports: mut reserved } = prepared;
-    durable::check_no_interrupted_restore(&settings)?;
+    let PreparedNode { settings, data, store, signals, ports: mut reserved } = prepared;
     let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
     let (stop, ports) = create_channels(count)?;
@@ -84,7 +83,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let time = clock_file::start(&settings.data);
     let redo = ReregistrationPeriod::new(time.epoch, REDO_WINDOW);
     let limits = Arc::<RateLimits>::default();
-    let key = data_key::open(&settings, &signals)?;
+    let key = data_key::open(&settings, &signals, &store)?;
     let config = metrics_config(&settings, (&limits, &key));
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &config.members, &key)?;
@@ -121,7 +120,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         was_killed: data.was_killed(),
     };
     let timeline = timeline::start(&shared, &key)?;
-    let disk = durable::start_store_threads(&settings, &key).map_err(store_error)?;
+    let disk = durable::start_store_threads(&settings, &store, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
     let (mut socket, (started, starts)) = (open_admin_socket(&settings.data), sync_channel(count));
     let threads = ports.into_iter().enumerate().map(|(core, port)| {

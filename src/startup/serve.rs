@@ -11,7 +11,7 @@ use crate::startup::kubernetes::Kubernetes;
 use crate::startup::retention;
 use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
-use crate::startup::{ai, first_admin, listen, passwords, shortages};
+use crate::startup::{ai, first_admin, listen, passwords, rescue, shortages};
 use futures_lite::future;
 use nacre_admin::commands::handler::{self, AdminHandler};
 use nacre_admin::commands::{remote, socket};
@@ -400,6 +400,8 @@ fn serve_admin_socket(
         sites: shared.sites.replication(),
     };
     let Ok(handler) = AdminHandler::new(parts) else { return };
+
+    executor::spawn(rescue::keep_admin_socket(handler.clone())).detach();
 
     let calls = shared.states.get::<AdminChannel>().open();
     let remote_handler = handler.clone();

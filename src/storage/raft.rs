@@ -14,6 +14,7 @@ mod machine;
 pub mod marker;
 pub mod messages;
 pub mod network;
+mod remedy;
 pub mod runtime;
 mod snapshot;
 mod spool;
@@ -34,6 +35,7 @@ pub use error::StoreError;
 pub use files::{Directory, StoreFiles};
 pub use group::{Group, GroupStatus, ProposeError, RaftRole, Settings, State};
 pub use machine::{Machine, MachineError};
+pub use remedy::NodeKind;
 pub use store::StorageThreads;
 
 #[cfg(test)]

@@ -24,14 +24,14 @@ use std::sync::atomic::{AtomicU8, Ordering};
 const SECRET: &str = "a-very-secret-password";
 
 /// A mock KMS that "encrypts" by adding a numeric key, so ciphertexts of different keys differ.
-struct MockKms {
+pub struct MockKms {
     socket: PathBuf,
     key: Arc<AtomicU8>,
     server: Option<GrpcServer>,
 }
 
 impl MockKms {
-    fn start(dir: &Path) -> Self {
+    pub fn start(dir: &Path) -> Self {
         let socket = dir.join("kms.sock");
         let mut service = Self { socket, key: Arc::new(AtomicU8::new(1)), server: None };
         service.listen();
@@ -74,7 +74,7 @@ impl MockKms {
         }));
     }
 
-    fn kms_setting(&self) -> String {
+    pub fn kms_setting(&self) -> String {
         format!("nacre.data.kms=unix:{}", self.socket.display())
     }
 }

@@ -114,7 +114,7 @@ groups:
         expr: nacre_store_latched == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} failed to write to its disk and needs a restart."
+          summary: "{{ $labels.instance }} has a failed disk or has lost its files."
           runbook: docs/monitoring.md#nacrediskfailed
       - alert: NacreDiskFull
         expr: nacre_store_read_only == 1

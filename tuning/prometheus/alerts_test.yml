@@ -235,7 +235,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a}
             exp_annotations:
-              summary: "a failed to write to its disk and needs a restart."
+              summary: "a has a failed disk or has lost its files."
               runbook: docs/monitoring.md#nacrediskfailed
   - name: "NacreDiskFull: the store is read-only"
     interval: 1m

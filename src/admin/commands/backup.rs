@@ -167,6 +167,10 @@ struct BackupHead {
     index: u64,
     stale: Option<String>,
     families: BTreeMap<u8, TableSummary>,
+    /// The key service of a running node whose chunks the receiver must encrypt. The node's key
+    /// file may be gone, so it is no evidence that the node is unencrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    key_service: Option<PathBuf>,
     /// Only a [`Sealer`] sets the key, the clock and the database.
     key: Option<KeyEnvelope>,
     clock: Option<Value>,
@@ -205,6 +209,7 @@ pub async fn send_backup(
         index: checkpoint.index,
         stale: stale.map(str::to_owned),
         families: tables.collect(),
+        key_service: group.key_service(),
         key: None,
         clock: None,
         database: None,
@@ -230,18 +235,19 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Blocks, and fails if the key service is unavailable.
-    pub fn read(data: &Path) -> Result<Self, CommandError> {
-        let envelope = KeyEnvelope::read(&data.join(DIR));
-        let create = |envelope: KeyEnvelope| Kms::new(envelope.kms).create_data_key();
-        let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
+    pub fn read(data: &Path, key_service: Option<PathBuf>) -> Result<Self, CommandError> {
         let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
 
         Ok(Self {
-            key_store: key_store.map_err(no_backup)?,
+            key_store: create_backup_key(key_service).map_err(no_backup)?,
             clock: read_clock_file(data),
             database: database_marker::read(data),
         })
     }
+}
+
+fn create_backup_key(key_service: Option<PathBuf>) -> io::Result<Option<DataKeyStore>> {
+    key_service.map(|socket| Kms::new(socket).create_data_key()).transpose()
 }
 
 /// Prepares a backup for another host: adds its origin to the header, and encrypts the chunks.
@@ -261,6 +267,7 @@ impl<W: ResponseWriter> ResponseWriter for Sealer<'_, W> {
     async fn write_part(&mut self, part: Value) -> io::Result<()> {
         let Origin { key_store, clock, database } = &self.origin;
         let head = BackupHead {
+            key_service: None,
             key: key_store.as_ref().map(|key_store| key_store.envelope.clone()),
             clock: clock.clone(),
             database: database.clone(),
@@ -285,6 +292,8 @@ pub struct BackupWriter {
     file: File,
     hasher: Sha256,
     key_store: Option<DataKeyStore>,
+    /// The data directory of a node on this host, whose backup this writer encrypts.
+    local_data: Option<PathBuf>,
     head: Option<Value>,
     clock: Option<Value>,
     chunks: u64,
@@ -293,12 +302,12 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key. Fails if
-    /// the key service is unavailable or [`BackupWriter::new`] fails.
+    /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key when the
+    /// node responds. Fails if [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
-        let origin = Origin::read(data)?;
-        let mut writer = Self::new(target, origin.key_store)?;
-        writer.clock = origin.clock;
+        let mut writer = Self::new(target, None)?;
+        writer.local_data = Some(data.to_owned());
+        writer.clock = read_clock_file(data);
         Ok(writer)
     }
 
@@ -335,6 +344,7 @@ impl BackupWriter {
             file,
             hasher: sum,
             key_store,
+            local_data: None,
             head,
             clock: None,
             chunks: chunk_count,
@@ -414,6 +424,15 @@ impl BackupWriter {
 
 impl Sink for BackupWriter {
     fn on_part(&mut self, part: Value) -> io::Result<()> {
+        if let Some(data) = &self.local_data {
+            // A stopped node, or one of an earlier release, does not name its key service.
+            let key_service = match BackupHead::deserialize(&part)?.key_service {
+                None => KeyEnvelope::read(&data.join(DIR))?.map(|envelope| envelope.kms),
+                named => named,
+            };
+            self.key_store = create_backup_key(key_service)?;
+        }
+
         self.head = Some(part);
         Ok(())
     }

@@ -10,6 +10,7 @@ use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::process::cores;
+use nacre_storage::at_rest;
 use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
 use nacre_storage::raft::store::LogFile;
@@ -110,8 +111,12 @@ fn with_store(
         return Err(CommandError::cannot_run(text));
     }
     let files = open_store_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
-    let checked = check::check_files(&*files, CheckDepth::Thorough);
-    if let Some(finding) = checked.map_err(open_error)?.findings.first() {
+    let mut checked = check::check_files(&*files, CheckDepth::Thorough).map_err(open_error)?;
+    // Outdated files may be read, but a write would keep the current ones from being put back.
+    if !is_read_only || !checked.findings.is_empty() {
+        checked.add_start_findings(&*files, data.join(DIR).join(at_rest::FILE).exists());
+    }
+    if let Some(finding) = checked.findings.first() {
         let text =
             format!("WRONG {finding}\nrun `nacre verify` for all findings and recovery steps");
         return Err(CommandError::rejected(text));

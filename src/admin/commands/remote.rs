@@ -72,7 +72,9 @@ async fn handle(
         Request::User(change) => handler.change_user(&change, user).await,
         Request::Backup => {
             let data = handler.context.settings.data.clone();
-            let origin = executor::run_blocking(move || backup::Origin::read(&data)).await?;
+            let key_service = handler.raft_group()?.key_service();
+            let read_origin = move || backup::Origin::read(&data, key_service);
+            let origin = executor::run_blocking(read_origin).await?;
             handler.handle(request, &mut Sealer::new(origin, out)).await
         }
         request => handler.handle(request, out).await,

@@ -6,6 +6,7 @@ use super::restore::STAGING_DIR;
 use super::wire::CommandError;
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::KeyEnvelope;
+use nacre_storage::raft::marker::Marker;
 use nacre_storage::raft::{DIR, Directory};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
@@ -15,8 +16,15 @@ use std::{fmt, io};
 /// The entries of a data directory that hold node state, which a reset moves aside. Other entries
 /// stay, because an operator may keep secrets or certificates there. The store moves last, so a
 /// node that starts after an interruption still has its data.
-const STATE_ENTRIES: [&str; 6] =
-    ["token.key", "first-administrator.token", "instances", "instances.mirrors", "database", DIR];
+const STATE_ENTRIES: [&str; 7] = [
+    "token.key",
+    "first-administrator.token",
+    "instances",
+    "instances.mirrors",
+    "database",
+    Marker::StoreCreated.file_name(),
+    DIR,
+];
 
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED_PREFIX: &str = "replaced-";

@@ -24,8 +24,9 @@ use std::sync::Arc;
 pub const CLOCK_FILE: &str = "clock";
 
 /// Entries that a target directory may contain and still count as empty: settings, a volume's
-/// `lost+found`, leftovers of an earlier attempt, and the clock file of the node's previous data.
-const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, STAGING_DIR, CLOCK_FILE];
+/// `lost+found`, leftovers of an earlier attempt, and the clock file and marker of previous data.
+const IGNORED_ENTRIES: [&str; 6] =
+    ["conf", "lost+found", LOCK_FILE, STAGING_DIR, CLOCK_FILE, Marker::StoreCreated.file_name()];
 
 pub(super) const STAGING_DIR: &str = "raft.new";
 

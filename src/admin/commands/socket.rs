@@ -84,6 +84,11 @@ fn open_socket_file(data: &Path) -> io::Result<UnixListener> {
     Ok(UnixListener::from(fd))
 }
 
+/// Whether the data directory has a file that leads to an admin socket.
+pub fn has_socket_file(data: &Path) -> bool {
+    data.join(FILE).exists() || data.join(fallback::FILE).exists()
+}
+
 pub fn remove_socket_file(data: &Path) {
     // If the removal fails, connections are refused and the next start replaces the file.
     let _ = fs::remove_file(data.join(FILE));

@@ -5,6 +5,7 @@ use super::wire::CommandError;
 use super::{backup, restore};
 use nacre_node::kms::Kms;
 use nacre_node::kms::open_store_files;
+use nacre_storage::at_rest;
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckDepth, CheckReport, check_files};
 use std::fmt::Write;
@@ -17,15 +18,19 @@ pub const EXIT_CORRUPT: u8 = 1;
 pub const EXIT_UNREADABLE: u8 = 2;
 
 const REMEDY: &str = "\
-What to do: no file was modified. In a cluster, move this node's data directory aside and start the
-node, so that it copies the data from the leader. For a standalone node, restore a backup. Keep the
-damaged files, and check the host's disk and memory.
+What to do: if a file was removed or replaced, put it back. Otherwise, in a cluster, run `nacre
+cluster reset` and start the node, so that it copies the data from the leader. For a standalone
+node, restore a backup. Keep the damaged files, and check the host's disk and memory.
 ";
 
 /// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
 pub fn verify_data_dir(dir: &Path) -> (String, u8) {
-    let opened = open_store_files(Directory::open_read_only(dir));
-    match opened.and_then(|files| check_files(&*files, CheckDepth::Thorough)) {
+    let checked = open_store_files(Directory::open_read_only(dir)).and_then(|files| {
+        let mut report = check_files(&*files, CheckDepth::Thorough)?;
+        report.add_start_findings(&*files, dir.join(at_rest::FILE).exists());
+        Ok(report)
+    });
+    match checked {
         Ok(checked) => format_report(&checked),
         Err(error) => unreadable_report(dir, &error),
     }

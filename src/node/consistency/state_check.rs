@@ -20,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The file in the Raft directory that keeps a diverged node out of service across restarts.
-const MARKER_FILE: &str = "diverged";
+pub const MARKER_FILE: &str = "diverged";
 
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 

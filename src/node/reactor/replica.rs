@@ -551,7 +551,7 @@ fn to_commit_error(error: ProposeError) -> CommitError {
         ProposeError::Full => CommitError::Full,
         ProposeError::TooLarge(_) => CommitError::TooLarge,
         ProposeError::ReadOnly(_) => CommitError::ReadOnly,
-        ProposeError::Latched(_) => CommitError::Latched,
+        ProposeError::Latched(_) | ProposeError::FilesLost(_) => CommitError::Latched,
         ProposeError::Starting => CommitError::Starting,
         ProposeError::NoLeader(_) => CommitError::NoLeader,
         ProposeError::SplitCluster => CommitError::SplitCluster,

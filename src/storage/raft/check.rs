@@ -2,18 +2,22 @@
 
 use super::DecodeError;
 use super::encoding::{StoredEntry, Totals, encode_log_id, encode_stored_membership, unpack_batch};
-use super::files::{Overlay, StoreFiles, sync_and_drop_cache};
+use super::files::{Overlay, ReadOnlyDirectory, StoreFiles, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
+use super::store::StoreContext;
+use super::store::early_open::PagesVerifiedSignal;
 use super::store::log_file::{self, legacy, replay};
 use super::store::redb_file::{EMPTY_FILE_ERROR, FileError, Identity, META, read_identity};
 use super::store::state_file::{self, RECORDS, check_totals, verify_record};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
+use crate::at_rest;
 use openraft::LogIdOptionExt;
-use redb::{Builder, Database, ReadableDatabase, ReadableTable, StorageBackend};
+use redb::{Builder, Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend};
 use std::cell::Cell;
 use std::fmt;
 use std::hash::Hasher;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 /// Checking a file stops after this many findings, since one corrupt page affects many records.
 const FINDINGS_MAX: usize = 20;
@@ -79,6 +83,8 @@ pub struct CheckReport {
 pub enum CheckDepth {
     /// Verifies every page and every checksum.
     Thorough,
+    /// Verifies every page, but does not read the checkpoint's records.
+    Pages,
     /// Skips the page integrity check and the checkpoint's records.
     Quick,
 }
@@ -89,7 +95,7 @@ pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result
     let mut digest = StableChecksum::default();
     let names = [log_file::NAME, state_file::NAME];
     let exists = [files.exists(names[0])?, files.exists(names[1])?];
-    if !exists[0] && files.exists(legacy::NAME)? {
+    if has_only_legacy_log(files)? {
         return Err(std::io::Error::new(
             std::io::ErrorKind::Unsupported,
             format!(
@@ -118,18 +124,133 @@ pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result
         report.log = Some(log);
     }
     if exists[1] {
-        let file = open_uncached(files, names[1])?;
-        let mut state = StateReport { bytes: file.len()?, ..StateReport::default() };
-        let overlay = Overlay::new(file)?;
-        check_file(files, names[1], &mut report.findings, |found| {
-            let database = open_state(overlay, state.bytes, depth)?;
-            scan_state(&database, &mut state, depth, found, &mut digest)
-        });
-        report.state = Some(state);
+        check_state(files, depth, &mut report, &mut digest)?;
     }
     check_log_against_state(files, &mut report);
     report.digest = digest.0.finish();
     Ok(report)
+}
+
+/// Returns the reasons why a node must not start on these files, the most likely cause first.
+/// Nothing is written. Unlike [`check_files`], it also reads a log in the legacy format.
+///
+/// # Errors
+/// There is no store, or a file cannot be opened or synced.
+pub fn check_before_start(
+    files: &Arc<dyn StoreFiles>,
+    has_key: bool,
+) -> std::io::Result<Vec<CheckFinding>> {
+    let mut report = match has_only_legacy_log(&**files)? {
+        true => check_legacy_files(files)?,
+        false => check_files(&**files, CheckDepth::Pages)?,
+    };
+
+    report.add_start_findings(&**files, has_key);
+    Ok(report.findings)
+}
+
+impl CheckReport {
+    /// Adds the findings about files that are intact, but are not the node's current ones. They
+    /// prevent a start, although the data that is left can still be backed up.
+    pub fn add_start_findings(&mut self, files: &dyn StoreFiles, has_key: bool) {
+        let finding = |name, what: String| CheckFinding { file: files.display_path(name), what };
+        let log_identity = self.log.as_ref().and_then(|log| log.identity);
+        let state_identity = self.state.as_ref().and_then(|state| state.identity);
+
+        match (&self.log, &self.state) {
+            (Some(_), Some(_)) if log_identity.or(state_identity).is_none() => {
+                let what = match has_key {
+                    true => "the key decrypts no file of the store; it may be another node's",
+                    false => "the file is missing, and the store is encrypted or damaged",
+                };
+                self.findings.insert(0, finding(at_rest::FILE, what.to_owned()));
+            }
+            _ if !self.findings.is_empty() => {}
+            // A new node creates its checkpoint before it votes.
+            (Some(log), None) if log.vote.is_some() => {
+                let what = "the file is missing; `nacre backup` can save the data from the log";
+                self.findings.push(finding(state_file::NAME, what.to_owned()));
+            }
+            (Some(log), Some(state)) if is_log_outdated(log, state) => {
+                let applied = state.head.applied.index().unwrap_or(0);
+                let what = format!(
+                    "the log is an older copy: it lacks entry {applied}, which state.redb has. \
+                     `nacre backup` can save the data up to that entry"
+                );
+                self.findings.push(finding(log_file::NAME, what));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A sole voter applies only entries that are in its own log. Other members also apply those that
+/// a quorum has, and get the missing ones from their leader.
+fn is_log_outdated(log: &LogReport, state: &StateReport) -> bool {
+    let voters = state.head.membership.membership().voter_ids();
+    let is_sole_voter = voters.eq(log.identity.map(|identity| identity.node));
+
+    is_sole_voter && log.last.or(log.purged).index() < state.head.applied.index()
+}
+
+fn has_only_legacy_log(files: &dyn StoreFiles) -> std::io::Result<bool> {
+    Ok(!files.exists(log_file::NAME)? && files.exists(legacy::NAME)?)
+}
+
+fn check_legacy_files(files: &Arc<dyn StoreFiles>) -> std::io::Result<CheckReport> {
+    let mut report = CheckReport::default();
+    let mut log = LogReport::default();
+    let read_only = StoreContext::new(Arc::new(ReadOnlyDirectory::new(files.clone())));
+    check_file(&**files, legacy::NAME, &mut report.findings, |_| {
+        let read = legacy::read_legacy_log(&read_only).map_err(|error| error.to_string())?;
+        (log.identity, log.vote, log.purged) = (Some(read.identity), read.vote, read.purged);
+        Ok(read.entries.iter().try_for_each(|entry| add_entry_to_report(&mut log, entry))?)
+    });
+    report.log = Some(log);
+
+    if files.exists(state_file::NAME)? {
+        check_state(&**files, CheckDepth::Pages, &mut report, &mut StableChecksum::default())?;
+    }
+    check_log_against_state(&**files, &mut report);
+    Ok(report)
+}
+
+fn check_state(
+    files: &dyn StoreFiles,
+    depth: CheckDepth,
+    report: &mut CheckReport,
+    digest: &mut StableChecksum,
+) -> std::io::Result<()> {
+    let file = open_uncached(files, state_file::NAME)?;
+    let mut state = StateReport { bytes: file.len()?, ..StateReport::default() };
+    let overlay = Overlay::new(file)?;
+
+    check_file(files, state_file::NAME, &mut report.findings, |found| {
+        if depth == CheckDepth::Pages && state.bytes > 0 {
+            verify_pages(Overlay::new(files.open(state_file::NAME)?)?)?;
+        }
+        let database = open_state(overlay, state.bytes, depth)?;
+        scan_state(&database, &mut state, depth, found, digest)
+    });
+    report.state = Some(state);
+    Ok(())
+}
+
+/// Runs only the first pass of redb's integrity check, which verifies the pages' checksums.
+fn verify_pages(overlay: Overlay) -> Result<(), FileError> {
+    let mut builder = Builder::new();
+    builder.set_cache_size(STORE_CACHE_BYTES);
+    builder.set_check_integrity_on_open(true);
+    builder.set_repair_callback(|session| {
+        if session.progress() >= PagesVerifiedSignal::PAGES_CHECKED {
+            session.abort();
+        }
+    });
+
+    match builder.create_with_backend(overlay) {
+        Ok(_) | Err(DatabaseError::RepairAborted) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Opens a file and drops its cached pages, so that the check sees what would survive a power cut.
@@ -243,7 +364,7 @@ fn scan_state(
     digest.add_bytes(&encode_stored_membership(&state.head.membership));
     digest.add_bytes(&state.head.totals.encode());
     let records = txn.open_table(RECORDS)?;
-    if depth == CheckDepth::Quick {
+    if depth != CheckDepth::Thorough {
         state.found = state.head.totals.clone();
         return Ok(());
     }
@@ -265,12 +386,15 @@ fn scan_state(
 fn check_log_against_state(files: &dyn StoreFiles, report: &mut CheckReport) {
     let finding = |what: String| CheckFinding { file: files.display_path(state_file::NAME), what };
     let (Some(log), Some(state)) = (&report.log, &report.state) else {
-        let alone = match &report.log {
+        let (name, what) = match &report.log {
             Some(log) if log.purged.is_none() => return,
-            Some(_) => "the checkpoint is missing, and the log has been compacted",
-            None => "the log and the vote are missing, but a checkpoint exists",
+            Some(_) => {
+                (state_file::NAME, "the checkpoint is missing, and the log has been compacted")
+            }
+            None => (log_file::NAME, "the log and the vote are missing, but a checkpoint exists"),
         };
-        report.findings.push(finding(alone.to_owned()));
+        let file = files.display_path(name);
+        report.findings.push(CheckFinding { file, what: what.to_owned() });
         return;
     };
     let (Some(ours), Some(theirs)) = (log.identity, state.identity) else { return };

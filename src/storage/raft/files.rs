@@ -7,9 +7,11 @@ mod overlay;
 pub mod sealed;
 #[cfg(test)]
 pub mod sim;
+mod watch;
 
 pub use guard::{DiskHealth, GuardedFile};
 pub use overlay::Overlay;
+pub use watch::{FileLoss, FileWatch};
 
 use nacre_runtime::file::{DIRECTORY_MODE, FILE_MODE};
 use redb::StorageBackend;
@@ -61,6 +63,11 @@ pub trait StoreFiles: fmt::Debug + Send + Sync {
     /// Returns the free bytes available to this user on the file system.
     fn free_bytes(&self) -> io::Result<u64>;
 
+    /// The watch over the files of a running node.
+    fn watch(&self) -> Option<&FileWatch> {
+        None
+    }
+
     fn display_path(&self, name: &str) -> String;
 }
 
@@ -68,6 +75,8 @@ pub trait StoreFiles: fmt::Debug + Send + Sync {
 pub struct Directory {
     path: PathBuf,
     is_read_only: bool,
+    is_cache_trusted: bool,
+    watch: Option<Arc<FileWatch>>,
 }
 
 impl Directory {
@@ -82,15 +91,40 @@ impl Directory {
         if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             File::open(parent)?.sync_all()?;
         }
-        Ok(Self { path: path.to_owned(), is_read_only: false })
+        Ok(Self::open_read_only(path).into_writable())
     }
 
     pub fn open_read_only(path: &Path) -> Self {
-        Self { path: path.to_owned(), is_read_only: true }
+        Self { path: path.to_owned(), is_read_only: true, is_cache_trusted: false, watch: None }
     }
 
     pub fn into_writable(self) -> Self {
         Self { is_read_only: false, ..self }
+    }
+
+    /// Keeps the page cache when a file is opened. Use it only after
+    /// [`check_before_start`](super::check::check_before_start), which has filled it from the disk.
+    pub fn trust_cache(self) -> Self {
+        Self { is_cache_trusted: true, ..self }
+    }
+
+    /// Makes `watch` watch every file that is opened from now on.
+    pub fn with_watch(self, watch: Arc<FileWatch>) -> Self {
+        Self { watch: Some(watch), ..self }
+    }
+
+    fn open_with(&self, name: &str, options: &OpenOptions) -> io::Result<Box<dyn StorageBackend>> {
+        let path = self.path.join(name);
+        match &self.watch {
+            Some(watch) => watch.open(path.clone(), || options.open(&path)),
+            None => Ok(Box::new(PlainFile(options.open(path)?))),
+        }
+    }
+
+    fn stop_watching(&self, name: &str) {
+        if let Some(watch) = &self.watch {
+            watch.forget(&self.path.join(name));
+        }
     }
 }
 
@@ -100,12 +134,13 @@ impl StoreFiles for Directory {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        let file =
-            OpenOptions::new().read(true).write(!self.is_read_only).open(self.path.join(name))?;
-        Ok(Box::new(PlainFile(file)))
+        self.open_with(name, OpenOptions::new().read(true).write(!self.is_read_only))
     }
 
     fn drop_cache(&self, name: &str) -> io::Result<()> {
+        if self.is_cache_trusted {
+            return Ok(());
+        }
         let file = File::open(self.path.join(name))?;
         Ok(fadvise(file, 0, None, Advice::DontNeed)?)
     }
@@ -113,15 +148,21 @@ impl StoreFiles for Directory {
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true).mode(FILE_MODE);
-        Ok(Box::new(PlainFile(options.open(self.path.join(name))?)))
+        self.stop_watching(name);
+        self.open_with(name, &options)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.path.join(from), self.path.join(to))?;
+        let (from, to) = (self.path.join(from), self.path.join(to));
+        match &self.watch {
+            Some(watch) => watch.rename(&from, &to)?,
+            None => fs::rename(from, to)?,
+        }
         File::open(&self.path)?.sync_all()
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        self.stop_watching(name);
         fs::remove_file(self.path.join(name))?;
         File::open(&self.path)?.sync_all()
     }
@@ -129,6 +170,10 @@ impl StoreFiles for Directory {
     fn free_bytes(&self) -> io::Result<u64> {
         let system = rustix::fs::statvfs(&self.path)?;
         Ok(system.f_bavail.saturating_mul(system.f_frsize))
+    }
+
+    fn watch(&self) -> Option<&FileWatch> {
+        self.watch.as_deref()
     }
 
     fn display_path(&self, name: &str) -> String {

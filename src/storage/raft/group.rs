@@ -29,7 +29,7 @@ use super::log::RaftLog;
 use super::machine::{self, AppliedState, Applier, Machine};
 use super::marker::Marker;
 use super::network::{PeerClients, StandaloneTransport, Transport};
-use super::runtime::{TaskHandle, spawn};
+use super::runtime::{TaskHandle, WakerSet, spawn};
 use super::snapshot::{BackupSnapshot, SnapshotStream};
 use super::store::redb_file::Identity;
 use super::store::{StorageThreads, Store};
@@ -62,6 +62,8 @@ pub struct Settings {
     /// The directory for temporary files, and their cipher.
     pub dir: PathBuf,
     pub cipher: SmallFileCipher,
+    /// The socket of the key service, if the store is encrypted.
+    pub key_service: Option<PathBuf>,
     pub transport: Rc<dyn Transport>,
     pub init_mode: InitMode,
     /// The configured member addresses, which may join uninvited. Empty on a standalone node.
@@ -94,6 +96,7 @@ impl Default for Settings {
             memory_limit: u64::MAX,
             dir: std::env::temp_dir(),
             cipher: SmallFileCipher::default(),
+            key_service: None,
             transport: Rc::new(StandaloneTransport),
             init_mode: InitMode::Standalone,
             admitted: Vec::new(),
@@ -125,6 +128,7 @@ struct Inner<M: Machine> {
     queue: ProposalQueue<M>,
     leaderless: NoLeaderTracker,
     state: RefCell<State>,
+    state_waiters: WakerSet,
     /// A write failed because the disk was full; the files must be reopened.
     must_reopen: Cell<bool>,
     driver: RefCell<Option<TaskHandle<()>>>,
@@ -152,7 +156,9 @@ impl<M: Machine> Group<M> {
     /// the group. A sole voter is the leader and has applied all acknowledged commands on return;
     /// if its disk is full, it is read-only until there is space. Call it once, on the Raft core.
     ///
-    /// Fails without modifying anything on a disk error, corruption, or another node's files.
+    /// Fails on a disk error, corruption, or another node's files. It may have repaired or
+    /// converted a file by then, so call [`check_before_start`](super::check::check_before_start)
+    /// first.
     pub async fn open(
         disk: StorageThreads,
         settings: Settings,
@@ -185,8 +191,8 @@ impl<M: Machine> Group<M> {
         let machine::OpenedStateFile { identity: owner, head, is_loaded } = state;
         if owner != identity {
             return Err(StoreError::Corrupt(format!(
-                "log.wal belongs to node {:016x}, but state.redb to node {:016x}; restore both \
-                 files from the same data directory",
+                "log.wal belongs to node {:016x}, but state.redb to node {:016x}: the files are \
+                 not from the same data directory",
                 identity.node, owner.node
             )));
         }
@@ -214,6 +220,7 @@ impl<M: Machine> Group<M> {
             queue: ProposalQueue::default(),
             leaderless: NoLeaderTracker::default(),
             state: RefCell::new(State::Starting),
+            state_waiters: WakerSet::default(),
             must_reopen: Cell::new(false),
             driver: RefCell::default(),
             reported_checkpoint: Cell::new(None),
@@ -289,6 +296,16 @@ impl<M: Machine> Group<M> {
 
     pub fn identity(&self) -> Identity {
         self.0.identity
+    }
+
+    /// The socket of the key service, if the store is encrypted.
+    pub fn key_service(&self) -> Option<PathBuf> {
+        self.0.settings.key_service.clone()
+    }
+
+    /// Completes when writes are rejected because a file of the store was removed or replaced.
+    pub async fn wait_for_lost_files(&self) {
+        self.0.state_waiters.wait_until(|| self.0.has_lost_files()).await;
     }
 
     /// Returns true if the log's latest membership, applied or not, has other voters.
@@ -384,7 +401,7 @@ fn check_log_continuity(
     if opened.purged.index() > applied_index {
         return Err(StoreError::Corrupt(format!(
             "log.wal starts after entry {}, but the checkpoint in state.redb ends at entry {}: \
-             the entries in between are missing; restore both files from the same backup",
+             the entries in between are missing",
             opened.purged.index().unwrap_or(0),
             applied_index.map_or("none".to_owned(), |index| index.to_string()),
         )));
@@ -395,7 +412,7 @@ fn check_log_continuity(
     match applied.as_ref().and_then(|id| Some((term_of(id), term_in_log(id)?))) {
         Some((expected, found)) if expected != found => Err(StoreError::Corrupt(format!(
             "the last entry of the checkpoint in state.redb has term {expected}, but term {found} in \
-             log.wal: the files have different histories; restore both from the same backup"
+             log.wal: the files have different histories"
         ))),
         _ => Ok(()),
     }
@@ -505,6 +522,10 @@ impl<M: Machine> Inner<M> {
         self.store.first_error().unwrap_or_else(fallback)
     }
 
+    fn has_lost_files(&self) -> bool {
+        self.store.shared.file_loss().is_some()
+    }
+
     fn set_state(&self, state: State) {
         let counters = &self.store.shared.counters;
         counters.read_only.set(u64::from(matches!(state, State::ReadOnly(_))));
@@ -514,7 +535,15 @@ impl<M: Machine> Inner<M> {
         if std::mem::discriminant(&old) == std::mem::discriminant(&state) {
             return;
         }
+        self.state_waiters.wake_all();
         match &state {
+            State::Latched(cause) if self.has_lost_files() => {
+                tracing::error!(
+                    target: "nacre::raft::group",
+                    reason = %cause,
+                    "the store has lost a file; writes are rejected"
+                )
+            }
             State::Ok if old != State::Starting => {
                 tracing::warn!(target: "nacre::raft::group", "disk space is available again")
             }

@@ -1,4 +1,4 @@
-//! Empty marker files that record an unfinished step of cluster formation, for a restart to resume.
+//! Empty marker files that record a step in the creation of a node's store, for its next start.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,13 +12,16 @@ pub enum Marker {
     /// The node is the first member of a bootstrapped, restored or recovered cluster. With a member
     /// list, it serves only after enough of the listed nodes have joined it.
     Forming,
+    /// The node has had a store. This marker is in the data directory, so that it outlasts `raft/`.
+    StoreCreated,
 }
 
 impl Marker {
-    fn file_name(self) -> &'static str {
+    pub const fn file_name(self) -> &'static str {
         match self {
             Self::Joining => "joining",
             Self::Forming => "forming",
+            Self::StoreCreated => "store.created",
         }
     }
 

@@ -403,7 +403,7 @@ fn encode_propose_error(into: &mut Vec<u8>, cause: &ProposeError) {
             return into.put_u64_le(*bytes as u64);
         }
         ProposeError::ReadOnly(cause) => (3, &**cause),
-        ProposeError::Latched(cause) => (4, &**cause),
+        ProposeError::Latched(cause) | ProposeError::FilesLost(cause) => (4, &**cause),
         ProposeError::Starting => (5, ""),
         ProposeError::NoLeader(_) | ProposeError::SplitCluster => (6, ""),
         ProposeError::Interrupted(cause) => (7, &**cause),

@@ -49,6 +49,19 @@ impl StoreContext {
     pub fn new(files: Arc<dyn StoreFiles>) -> Self {
         Self { files, health: Arc::default(), counters: Arc::default() }
     }
+
+    /// The error for a file that was found removed or replaced. Never blocks.
+    pub fn file_loss(&self) -> Option<StoreError> {
+        let loss = self.files.watch()?.loss()?;
+        Some(StoreError::Latched(loss.to_owned()))
+    }
+
+    /// Checks whether the files are still in place. Call it on a storage thread.
+    fn watch_files(&self) {
+        if let Some(watch) = self.files.watch() {
+            watch.check();
+        }
+    }
 }
 
 /// The storage threads, before their files are opened. Create them before the cores start, because
@@ -169,9 +182,10 @@ impl Store {
         }
     }
 
-    /// The first disk error since the files were opened. A failed fsync takes precedence.
+    /// The first disk error since the files were opened. A lost file or a failed fsync takes
+    /// precedence.
     pub fn first_error(&self) -> Option<StoreError> {
-        let first_error = self.first_error.borrow().clone();
+        let first_error = self.shared.file_loss().or_else(|| self.first_error.borrow().clone());
         if self.shared.health.has_sync_failed()
             && !matches!(first_error, Some(StoreError::Latched(_)))
         {

@@ -33,11 +33,23 @@ pub fn resolve_interrupted_exchange(store: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    if store.try_exists()? {
+    if has_entries(store)? {
         fs::remove_dir_all(pending)?;
         return sync_parent(store);
     }
     rename_durably(&pending, store)
+}
+
+/// Like [`resolve_interrupted_exchange`], but deletes nothing: it only supplies a missing `store`.
+pub fn complete_interrupted_exchange(store: &Path) -> io::Result<()> {
+    if !pending_path(store).try_exists()? || has_entries(store)? {
+        return Ok(());
+    }
+    resolve_interrupted_exchange(store)
+}
+
+fn has_entries(dir: &Path) -> io::Result<bool> {
+    Ok(dir.try_exists()? && fs::read_dir(dir)?.next().is_some())
 }
 
 fn pending_path(store: &Path) -> PathBuf {

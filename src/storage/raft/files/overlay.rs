@@ -13,7 +13,8 @@ const BLOCK_BYTES: u64 = 4_096;
 #[derive(Debug)]
 pub struct Overlay {
     base: Box<dyn StorageBackend>,
-    base_bytes: u64,
+    /// The part of the file that has never been truncated.
+    base_bytes: AtomicU64,
     len: AtomicU64,
     // Used by one thread only, but `StorageBackend` requires `Sync`.
     #[allow(clippy::disallowed_types)]
@@ -22,13 +23,14 @@ pub struct Overlay {
 
 impl Overlay {
     pub fn new(base: Box<dyn StorageBackend>) -> io::Result<Self> {
-        let base_bytes = base.len()?;
-        Ok(Self { base, base_bytes, len: AtomicU64::new(base_bytes), written: Default::default() })
+        let bytes = base.len()?;
+        Ok(Self { base, base_bytes: bytes.into(), len: bytes.into(), written: Default::default() })
     }
 
     /// Reads from the underlying file. Bytes past its end read as zeros.
     fn read_base(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let available = self.base_bytes.saturating_sub(offset).min(out.len() as u64) as usize;
+        let base_bytes = self.base_bytes.load(Ordering::Acquire);
+        let available = base_bytes.saturating_sub(offset).min(out.len() as u64) as usize;
         if available > 0 {
             self.base.read(offset, &mut out[..available])?;
         }
@@ -81,16 +83,13 @@ impl StorageBackend for Overlay {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let mut written = self.written.lock().map_err(poisoned_lock_error)?;
-        let old = self.len.swap(len, Ordering::AcqRel);
+        self.len.store(len, Ordering::Release);
+
         // Bytes that were truncated read as zeros if the file grows again.
-        for (start, within, bytes) in split_into_blocks(len, old.saturating_sub(len) as usize) {
-            let mut block = vec![0; BLOCK_BYTES as usize].into_boxed_slice();
-            match written.get(&start) {
-                Some(old) => block.copy_from_slice(old),
-                None => self.read_base(start, &mut block)?,
-            }
-            block[within..within + bytes].fill(0);
-            written.insert(start, block);
+        self.base_bytes.fetch_min(len, Ordering::AcqRel);
+        written.split_off(&len);
+        if let Some(block) = written.get_mut(&(len - len % BLOCK_BYTES)) {
+            block[(len % BLOCK_BYTES) as usize..].fill(0);
         }
         Ok(())
     }

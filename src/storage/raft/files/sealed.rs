@@ -1,8 +1,9 @@
 //! Files that are transparently encrypted on disk.
 
 use super::exchange::exchange_store;
-use super::{DIRECTORY_MODE, Directory, StoreFiles};
+use super::{DIRECTORY_MODE, Directory, FileWatch, StoreFiles};
 use crate::at_rest::{DataKey, DataKeyStore, SECTOR_BYTES};
+use nacre_runtime::file::write_atomic;
 use redb::StorageBackend;
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -56,6 +57,10 @@ impl StoreFiles for EncryptedDirectory {
 
     fn free_bytes(&self) -> io::Result<u64> {
         self.dir.free_bytes()
+    }
+
+    fn watch(&self) -> Option<&FileWatch> {
+        self.dir.watch()
     }
 
     fn display_path(&self, name: &str) -> String {
@@ -163,8 +168,13 @@ pub fn files(dir: Directory, key_store: Option<&DataKeyStore>) -> Arc<dyn StoreF
 
 /// Encrypts the files of a plaintext directory. They are copied to a sibling directory, and the two
 /// are exchanged. After a crash or a disk error either the old or the new one is the store, and
-/// [`remove_staging`] removes the other.
-pub fn encrypt_directory(dir: &Path, names: &[&str], key_store: &DataKeyStore) -> io::Result<()> {
+/// [`remove_staging`] removes the other. The small files in `plain_names` are copied as they are.
+pub fn encrypt_directory(
+    dir: &Path,
+    names: &[&str],
+    plain_names: &[&str],
+    key_store: &DataKeyStore,
+) -> io::Result<()> {
     let staging = staging_path(dir);
     remove_staging(dir)?;
     DirBuilder::new().mode(DIRECTORY_MODE).create(&staging)?;
@@ -180,6 +190,11 @@ pub fn encrypt_directory(dir: &Path, names: &[&str], key_store: &DataKeyStore) -
         let entry = entry?;
         if entry.metadata()?.len() == 0 {
             File::create(staging.join(entry.file_name()))?;
+        }
+    }
+    for name in plain_names {
+        if from.exists(name)? {
+            write_atomic(&staging.join(name), &fs::read(dir.join(name))?)?;
         }
     }
     key_store.envelope.write(&staging)?;

@@ -31,6 +31,8 @@ pub enum ProposeError {
     ReadOnly(Arc<str>),
     /// The disk may have lost data; an operator must check it and restart the node.
     Latched(Arc<str>),
+    /// A file of the store was removed or replaced. Holds what happened, and the remedy.
+    FilesLost(Arc<str>),
     Starting,
     /// This node is not the leader. Holds the leader's ID, if known.
     NoLeader(Option<u64>),
@@ -52,6 +54,7 @@ impl fmt::Display for ProposeError {
                 write!(f, "writes are rejected until disk space is available: {reason}")
             }
             Self::Latched(reason) => write!(f, "writes are rejected until a restart: {reason}"),
+            Self::FilesLost(reason) => write!(f, "writes are rejected: {reason}"),
             Self::Starting => f.write_str("the node is starting; retry shortly"),
             Self::NoLeader(Some(node)) => {
                 write!(f, "this node is not the leader; the leader is member {node:016x}")
@@ -164,6 +167,9 @@ impl<M: Machine> Inner<M> {
             State::ReadOnly(cause) => {
                 (&counters.refused_read_only, ProposeError::ReadOnly(cause.clone()))
             }
+            State::Latched(cause) if self.has_lost_files() => {
+                (&counters.refused_latched, ProposeError::FilesLost(cause.clone()))
+            }
             State::Latched(cause) => {
                 (&counters.refused_latched, ProposeError::Latched(cause.clone()))
             }
@@ -252,8 +258,18 @@ impl<M: Machine> Inner<M> {
         raft: &OpenRaft<M>,
         batch: Batch,
     ) -> Result<Option<(LogId, Outputs)>, ProposeError> {
-        let is_read_only = matches!(*self.state.borrow(), State::ReadOnly(_));
-        if is_read_only || self.leadership.are_writes_paused() || !self.has_quorum(raft) {
+        if matches!(*self.state.borrow(), State::ReadOnly(_)) {
+            return Ok(None);
+        }
+        self.write_if_leading(raft, batch).await
+    }
+
+    async fn write_if_leading(
+        &self,
+        raft: &OpenRaft<M>,
+        batch: Batch,
+    ) -> Result<Option<(LogId, Outputs)>, ProposeError> {
+        if self.leadership.are_writes_paused() || !self.has_quorum(raft) {
             return Ok(None);
         }
         let bytes = batch.0.len();

@@ -41,7 +41,7 @@ pub struct PagesVerifiedWaiter {
 
 impl PagesVerifiedSignal {
     /// redb's repair progress at the start of its second pass, when all pages have been checked.
-    const PAGES_CHECKED: f64 = 0.5;
+    pub const PAGES_CHECKED: f64 = 0.5;
 
     pub fn new() -> (Self, PagesVerifiedWaiter) {
         let ((signal, receiver), (opening, opened)) = (sync_channel(1), sync_channel(1));

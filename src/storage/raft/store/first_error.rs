@@ -75,8 +75,5 @@ impl FirstError {
 }
 
 fn corruption_error(path: &str, reason: &str) -> StoreError {
-    StoreError::Corrupt(format!(
-        "{path}: {reason}; no file was modified. Run `nacre verify` to list all errors, then \
-         restore a backup or, in a cluster, rejoin with an empty data directory"
-    ))
+    StoreError::Corrupt(format!("{path}: {reason}; run `nacre verify` to list all errors"))
 }

@@ -89,8 +89,7 @@ impl LogFile {
             };
         if !exists && !has_legacy && has_state {
             return Err(StoreError::Corrupt(format!(
-                "state.redb exists, but {NAME} with the log and the vote is missing; restore the \
-                 data directory from a backup"
+                "state.redb exists, but {NAME} with the log and the vote is missing"
             )));
         }
         let legacy_log =
@@ -252,6 +251,12 @@ impl LogFile {
         operation: &str,
         work: impl FnOnce(&mut LogWriter) -> Result<(), FileError>,
     ) -> Result<(), StoreError> {
+        // This stops votes and acknowledgements, as a failed disk does. It also stops purges, so
+        // that the log still continues a checkpoint that is put back.
+        if let Some(loss) = self.shared.file_loss() {
+            return Err(loss);
+        }
+
         let result = match &mut self.open {
             Some(open) => work(open),
             None => Err(FileError::Redb(redb::Error::DatabaseClosed)),

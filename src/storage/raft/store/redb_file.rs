@@ -113,6 +113,10 @@ impl RedbFile {
         &self.shared.counters
     }
 
+    pub fn context(&self) -> &StoreContext {
+        &self.shared
+    }
+
     pub fn free_bytes(&self) -> std::io::Result<u64> {
         self.files().free_bytes()
     }
@@ -251,6 +255,9 @@ impl RedbFile {
     }
 
     fn database(&self) -> Result<&Database, FileError> {
+        // redb may panic on the pages of an overwritten file. Once detected, they are not read.
+        self.shared.watch_files();
+
         let closed = || FileError::Redb(redb::Error::DatabaseClosed);
         self.db.as_ref().ok_or_else(closed)
     }

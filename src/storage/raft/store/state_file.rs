@@ -84,12 +84,12 @@ impl StateFile {
         may_create: bool,
         verified: Option<PagesVerifiedSignal>,
     ) -> Result<(Identity, CheckpointMeta), StoreError> {
-        self.update_free_space();
+        self.check_disk();
         let is_new = !self.file.exists()?;
         if is_new && !may_create {
             return Err(StoreError::Corrupt(
                 "the checkpoint is missing: state.redb does not exist, and log.wal has been \
-                 compacted; restore the data directory from a backup"
+                 compacted"
                     .to_owned(),
             ));
         }
@@ -234,7 +234,7 @@ impl StateFile {
         self.file.close()
     }
 
-    fn update_free_space(&mut self) {
+    fn check_disk(&mut self) {
         if self.space_checked_at.is_some_and(|checked_at| now() - checked_at < MAINTENANCE_INTERVAL)
         {
             return;
@@ -243,12 +243,13 @@ impl StateFile {
         // If the free space is unknown, assume enough: a write on a full disk fails anyway.
         let free = self.file.free_bytes().unwrap_or(u64::MAX);
         self.file.counters().free_bytes.set(free);
+        self.file.context().watch_files();
     }
 }
 
 impl WorkerState for StateFile {
     fn maintain(&mut self, is_idle: bool) {
-        self.update_free_space();
+        self.check_disk();
         if is_idle && std::mem::take(&mut self.should_release_memory) {
             memory::release_free_pages();
         }

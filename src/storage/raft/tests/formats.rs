@@ -1,7 +1,7 @@
 //! Tests of older file formats, and of disk-only records (those not loaded at startup).
 
 use super::*;
-use crate::raft::check::{CheckDepth, check_files};
+use crate::raft::check::{CheckDepth, check_before_start, check_files};
 use crate::raft::counters::{Count, Counters};
 use crate::raft::encoding::{encode_log_id, encode_vote};
 use crate::raft::files::GuardedFile;
@@ -135,6 +135,17 @@ fn legacy_log_conversion_survives_power_loss() {
     convert_to_legacy_log(&files);
     let error = check_files(&files, CheckDepth::Thorough).unwrap_err().to_string();
     assert!(error.contains("start nacre once"), "{error}");
+
+    let findings = |files: &SimFiles| {
+        let files: Arc<dyn StoreFiles> = Arc::new(files.clone());
+        check_before_start(&files, false).unwrap()
+    };
+    assert_eq!(findings(&files), []);
+    let mixed = files.deep_clone();
+    mixed.copy_file_from(&files_of_stopped_node(), "state.redb");
+    assert!(findings(&mixed)[0].what.contains("different nodes"));
+    assert!(mixed.exists(legacy::NAME).unwrap() && !mixed.exists(log_file::NAME).unwrap());
+
     // Cut the power during the conversion: one of the two files must stay complete. Only the long
     // run does so at every call.
     let step = if std::env::var_os("NACRE_POWER_CUTS").is_some() { 1 } else { 7 };

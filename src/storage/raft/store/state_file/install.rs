@@ -27,6 +27,11 @@ impl fmt::Debug for SnapshotInstall {
 impl StateFile {
     pub fn begin_install(&mut self) -> Result<(), StoreError> {
         self.install = None;
+        // A member that has lost a file must not acknowledge a snapshot.
+        if let Some(loss) = self.file.context().file_loss() {
+            return Err(loss);
+        }
+
         let mut txn = self.file.begin_write("install a snapshot")?;
         txn.set_quick_repair(true);
         let emptied = (|| {
