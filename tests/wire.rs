@@ -88,6 +88,7 @@ mod spare_shards;
 mod starting;
 mod store_files;
 mod store_matrix;
+mod store_space;
 mod store_watch;
 pub mod support;
 mod switches;

@@ -155,6 +155,8 @@ pub struct StoreStatus {
     pub free_bytes: u64,
     pub log_bytes: u64,
     pub state_bytes: u64,
+    pub state_used_bytes: u64,
+    pub state_allocated_bytes: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

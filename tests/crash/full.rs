@@ -1,6 +1,6 @@
 //! A full disk rejects writes with a message until there is space; everything else keeps working.
 
-use crate::crash::configs::{FULL, WriteResult, connect, metric, until};
+use crate::crash::configs::{FULL, WriteResult, connect, metric, publish_sized, until};
 use crate::crash::mount::Mount;
 use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -76,6 +76,33 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     remove_ballast(&mount);
     let client = connect(server.grpc_address()).expect("connect");
     until("writes come back", || published.publish_next(&client) == WriteResult::Done);
+    assert_still_serves(&server, &published);
+}
+
+/// The disk has no space for a second copy of the data when the node starts.
+#[test]
+fn node_that_history_has_filled_accepts_writes_once_it_is_gone() {
+    const RESERVE_BYTES: u64 = 16 << 20;
+    let Some(mount) = Mount::tmpfs(DISK_BYTES) else { return };
+    let mut server = start_with_reserve(&mount, 0);
+    let client = connect(server.grpc_address()).expect("connect");
+    let mut published = PublishedConfigs::with_size(3_000);
+    for version in 0..50 {
+        assert_eq!(publish_sized(&client, "rules", version, 500_000), WriteResult::Done);
+        published.publish_ok(&client, 1);
+    }
+    server.terminate();
+
+    server.add_arguments(&["-D", "nacre.config.history.max-bytes=1048576"]);
+    server.start_again();
+    published.publish_ok(&connect(server.grpc_address()).expect("connect"), 1);
+    server.terminate();
+    let _ = fs::write(mount.data_dir().join("more"), vec![1; DISK_BYTES as usize]);
+
+    server.remove_setting("nacre.store.reserve-bytes");
+    server.add_arguments(&["-D", &format!("nacre.store.reserve-bytes={RESERVE_BYTES}")]);
+    server.start_again();
+    published.publish_ok(&connect(server.grpc_address()).expect("connect"), 1);
     assert_still_serves(&server, &published);
 }
 

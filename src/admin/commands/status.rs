@@ -250,6 +250,8 @@ pub fn store_status(status: &raft::GroupStatus) -> StoreStatus {
         free_bytes: status.counters.free_bytes,
         log_bytes: status.counters.log_file_bytes,
         state_bytes: status.counters.state_file_bytes,
+        state_used_bytes: status.counters.state_used_bytes,
+        state_allocated_bytes: status.counters.state_allocated_bytes,
     }
 }
 

@@ -128,6 +128,10 @@ impl Machine for Replica {
         Ok(version::check_command_supported(command)?)
     }
 
+    fn frees_space(command: &[u8]) -> bool {
+        matches!(Command::decode(command), Ok(Command::SweepHistory { .. }))
+    }
+
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
         self.state.apply(position, command, records)
     }

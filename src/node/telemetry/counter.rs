@@ -262,6 +262,9 @@ entries! {
     "nacre_store_reopened", "Times the store was reopened after a full disk" {
         StoreReopened [] = store?.reopened
     }
+    "nacre_store_compactions", "Compactions of the checkpoint file" {
+        StoreCompactions [] = store?.compactions
+    }
     "nacre_store_refused", "Commands rejected before they reached the log, by reason" {
         StoreRefusedFull ["reason" = "queue_full"] = store?.refused_full,
         StoreRefusedReadOnly ["reason" = "read_only"] = store?.refused_read_only,
@@ -523,6 +526,12 @@ entries! {
     }
     "nacre_store_state_bytes", "Size of the checkpoint file in bytes" {
         StoreStateBytes [] = store?.state_file_bytes
+    }
+    "nacre_store_state_used_bytes", "Estimated bytes of the checkpoint file that hold data" {
+        StoreStateUsedBytes [] = store?.state_used_bytes
+    }
+    "nacre_store_state_allocated_bytes", "Disk space that the checkpoint file takes, in bytes" {
+        StoreStateAllocatedBytes [] = store?.state_allocated_bytes
     }
     "nacre_store_free_bytes", "Free bytes of the file system" {
         StoreFreeBytes [] = store?.free_bytes

@@ -83,6 +83,12 @@ counters! {
     leader_transfers,
     log_file_bytes,
     state_file_bytes,
+    /// Estimated bytes of the pages of `state.redb` that hold records.
+    state_used_bytes,
+    /// The disk space that `state.redb` takes. Unlike its length, this excludes holes.
+    state_allocated_bytes,
+    /// Completed compactions of `state.redb`.
+    compactions,
     /// Free bytes of the file system when last checked.
     free_bytes,
 }

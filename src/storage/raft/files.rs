@@ -19,7 +19,7 @@ use rustix::fs::{Advice, fadvise};
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -62,6 +62,11 @@ pub trait StoreFiles: fmt::Debug + Send + Sync {
 
     /// Returns the free bytes available to this user on the file system.
     fn free_bytes(&self) -> io::Result<u64>;
+
+    /// The disk space that a file takes, without its holes. 0 if it takes none that can be freed.
+    fn allocated_bytes(&self, _name: &str) -> io::Result<u64> {
+        Ok(0)
+    }
 
     /// The watch over the files of a running node.
     fn watch(&self) -> Option<&FileWatch> {
@@ -170,6 +175,11 @@ impl StoreFiles for Directory {
     fn free_bytes(&self) -> io::Result<u64> {
         let system = rustix::fs::statvfs(&self.path)?;
         Ok(system.f_bavail.saturating_mul(system.f_frsize))
+    }
+
+    fn allocated_bytes(&self, name: &str) -> io::Result<u64> {
+        // The unit is 512 bytes on every file system.
+        Ok(fs::metadata(self.path.join(name))?.blocks().saturating_mul(512))
     }
 
     fn watch(&self) -> Option<&FileWatch> {

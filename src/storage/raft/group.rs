@@ -202,6 +202,8 @@ impl<M: Machine> Group<M> {
         } else {
             machine::load_checkpoint(store, &mut machine).await?;
         }
+        let reserve_bytes = settings.reserve_bytes;
+        store.run_state_job(move |file| file.start_compacting(reserve_bytes)).await?;
         let log = RaftLog::new(store.clone(), opened, head.applied)?;
         let applied =
             AppliedState::new(store.clone(), log.clone(), machine, head.applied, head.membership);
@@ -266,6 +268,11 @@ impl<M: Machine> Group<M> {
         command: Bytes,
         on_result: impl FnOnce(Result<M::Output, ProposeError>) + 'static,
     ) {
+        if self.0.leads_below_reserve() && M::frees_space(&command) {
+            let inner = self.0.clone();
+            spawn(async move { inner.write_into_reserve(command, Box::new(on_result)).await });
+            return;
+        }
         self.0.propose(command, Box::new(on_result));
     }
 

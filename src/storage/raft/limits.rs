@@ -116,6 +116,17 @@ pub const RESERVE_BYTES: u64 = 64 << 20;
 /// reserve by 25%, so that the node does not flap between read-only and writable.
 pub const REOPEN_FREE_BYTES_MIN: u64 = 8 << 20;
 
+/// `state.redb` is compacted if that may free this many bytes, and a quarter of its used bytes.
+pub const COMPACTION_GAIN_BYTES_MIN: u64 = 4 << 20;
+
+/// Checkpoints and reads of the history wait for a compaction, whose duration depends on the used
+/// bytes. Above this size it is left to the next start, unless the disk is at its reserve.
+pub const ONLINE_COMPACTION_BYTES_MAX: u64 = 64 << 20;
+
+/// Minimum time between compactions, unless the disk is at its reserve. Pages that a burst of
+/// writes frees are often used again by the next one.
+pub const COMPACTION_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The interval of checks for free disk space, and for whether a read-only node can write again.
 pub const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -48,6 +48,12 @@ pub trait Machine: 'static {
         Ok(())
     }
 
+    /// Whether the command only deletes data. A leader writes it even below its disk reserve,
+    /// without a queue limit, so it must be one that clients cannot propose.
+    fn frees_space(_command: &[u8]) -> bool {
+        false
+    }
+
     /// Applies one command. `at` is its position: the entry's index × 1,024 + its offset in the
     /// entry. Positions increase strictly and are the same on every member. Changed records are
     /// pushed to `records` with their new values. The command shares the memory of its entry, so

@@ -2,6 +2,7 @@
 
 mod bit_flips;
 mod cluster;
+mod disk_space;
 mod early_open;
 mod faults;
 mod formats;

@@ -2541,7 +2541,9 @@ export interface StoreStatus {
   node: string;
   role: string;
   state: string;
+  state_allocated_bytes: number;
   state_bytes: number;
+  state_used_bytes: number;
   term: number;
   /**
    * Why writes are rejected.

@@ -59,6 +59,10 @@ impl StoreFiles for EncryptedDirectory {
         self.dir.free_bytes()
     }
 
+    fn allocated_bytes(&self, name: &str) -> io::Result<u64> {
+        self.dir.allocated_bytes(name)
+    }
+
     fn watch(&self) -> Option<&FileWatch> {
         self.dir.watch()
     }

@@ -156,6 +156,32 @@ impl<M: Machine> Inner<M> {
         }
     }
 
+    /// Whether this node leads although its disk is below the reserve, and so rejects commands.
+    pub(super) fn leads_below_reserve(&self) -> bool {
+        matches!(*self.state.borrow(), State::ReadOnly(_))
+            && !self.must_reopen.get()
+            && !self.is_split()
+            && !self.is_forming_cluster()
+            && self.raft.borrow().as_ref().is_some_and(OpenRaft::<M>::is_leader)
+    }
+
+    /// Writes a command that [frees space](Machine::frees_space) into the disk's reserve. It
+    /// bypasses the queue, whose other commands are rejected.
+    pub(super) async fn write_into_reserve(&self, command: Bytes, callback: Callback<M>) {
+        self.store.shared.counters.proposals.add(1);
+        let raft = self.raft.borrow().clone();
+        let written = match raft {
+            Some(raft) => self.write_if_leading(&raft, pack_batch(&[command])).await,
+            None => Err(ProposeError::Stopped),
+        };
+
+        match written {
+            Ok(Some((_, reply))) => self.complete_with_reply(vec![callback], reply),
+            Ok(None) => callback(Err(ProposeError::NoLeader(None))),
+            Err(error) => callback(Err(error)),
+        }
+    }
+
     /// If commands are currently rejected, counts one rejection and returns its error.
     pub(super) fn check_and_count_rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;

@@ -17,6 +17,10 @@ impl FirstError {
         Self { shared: shared.clone(), name, first: None }
     }
 
+    pub fn is_set(&self) -> bool {
+        self.first.is_some()
+    }
+
     pub fn clear(&mut self) {
         self.first = None;
     }

@@ -113,6 +113,11 @@ impl RedbFile {
         &self.shared.counters
     }
 
+    /// Whether the file is open, and has had no error since.
+    pub fn is_healthy(&self) -> bool {
+        self.db.is_some() && !self.first_error.is_set()
+    }
+
     pub fn context(&self) -> &StoreContext {
         &self.shared
     }
@@ -260,6 +265,16 @@ impl RedbFile {
 
         let closed = || FileError::Redb(redb::Error::DatabaseClosed);
         self.db.as_ref().ok_or_else(closed)
+    }
+
+    /// Moves pages to free ones further ahead, and truncates the file. Each step is a durable
+    /// transaction, so a crash loses nothing. No other transaction may be open.
+    pub fn compact(&mut self) -> Result<(), StoreError> {
+        let compacted = match &mut self.db {
+            Some(database) => database.compact().map_err(redb::Error::from),
+            None => Err(redb::Error::DatabaseClosed),
+        };
+        compacted.map(drop).map_err(|error| self.record_error("compact", FileError::Redb(error)))
     }
 
     /// Closes the file cleanly, or as far as possible after an error.

@@ -1,5 +1,6 @@
 //! `state.redb`: the last checkpoint of the applied state. Lives on the state file's thread.
 
+mod compaction;
 mod install;
 
 use super::StoreContext;
@@ -18,6 +19,7 @@ use crate::raft::error::StoreError;
 use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, SNAPSHOT_READERS_MAX};
 use crate::raft::types::{LogId, StoredMembership};
 use bytes::Bytes;
+use compaction::{CompactionState, estimate_record_bytes};
 use install::SnapshotInstall;
 use nacre_runtime::executor::now;
 use nacre_runtime::process::memory;
@@ -53,6 +55,7 @@ pub type RecordCursor = Vec<u8>;
 pub struct StateFile {
     file: RedbFile,
     space_checked_at: Option<Instant>,
+    compaction: CompactionState,
     install: Option<SnapshotInstall>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
@@ -65,6 +68,7 @@ impl StateFile {
         Self {
             file: RedbFile::new(shared, NAME, |counters| &counters.state_file_bytes),
             space_checked_at: None,
+            compaction: CompactionState::default(),
             install: None,
             readers: HashMap::new(),
             next_reader: 0,
@@ -102,6 +106,7 @@ impl StateFile {
         }
         let identity = self.file.open(verified)?;
         let head = self.file.read("read", |txn| read_checkpoint_meta(&txn.open_table(META)?))?;
+        self.measure_used_bytes()?;
         Ok((identity, head))
     }
 
@@ -130,6 +135,7 @@ impl StateFile {
         let start = now();
         // Sort by key, so that adjacent records of the B-tree are written consecutively.
         records.sort_unstable_by(|a, b| (a.table, &a.key).cmp(&(b.table, &b.key)));
+        let mut growth = 0;
         let totals = self.file.write("write a checkpoint", true, |txn| {
             let mut meta = txn.open_table(META)?;
             let mut head =
@@ -137,7 +143,7 @@ impl StateFile {
             let mut table = txn.open_table(RECORDS)?;
             let mut key = Vec::new();
             for record in records.iter() {
-                write_record(&mut table, &mut head.totals, &mut key, record)?;
+                growth += write_record(&mut table, &mut head.totals, &mut key, record)?;
             }
             drop(table);
             write_checkpoint_meta(&mut meta, &head)?;
@@ -146,6 +152,8 @@ impl StateFile {
         self.should_release_memory = true;
         let micros = (now() - start).as_micros() as u64;
         let counters = self.file.counters();
+        let used_bytes = counters.state_used_bytes.get().saturating_add_signed(growth);
+        counters.state_used_bytes.set(used_bytes);
         counters.checkpoints.add(1);
         counters.checkpoint_records.add(records.len() as u64);
         counters.checkpoint_us.add(micros);
@@ -234,6 +242,7 @@ impl StateFile {
         self.file.close()
     }
 
+    /// Once a second: updates the disk's gauges, and checks that the files are still in place.
     fn check_disk(&mut self) {
         if self.space_checked_at.is_some_and(|checked_at| now() - checked_at < MAINTENANCE_INTERVAL)
         {
@@ -243,6 +252,7 @@ impl StateFile {
         // If the free space is unknown, assume enough: a write on a full disk fails anyway.
         let free = self.file.free_bytes().unwrap_or(u64::MAX);
         self.file.counters().free_bytes.set(free);
+        self.update_allocated_bytes();
         self.file.context().watch_files();
     }
 }
@@ -250,6 +260,10 @@ impl StateFile {
 impl WorkerState for StateFile {
     fn maintain(&mut self, is_idle: bool) {
         self.check_disk();
+        // The file keeps an error, and returns it to the next checkpoint.
+        if is_idle && let Err(error) = self.compact_if_due() {
+            tracing::warn!(target: "nacre::raft::group", %error, "failed to compact state.redb");
+        }
         if is_idle && std::mem::take(&mut self.should_release_memory) {
             memory::release_free_pages();
         }
@@ -390,12 +404,13 @@ pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError
     Ok(())
 }
 
+/// Returns the estimated change of the used bytes.
 fn write_record(
     table: &mut redb::Table<'_, &'static [u8], &'static [u8]>,
     totals: &mut Totals,
     key: &mut Vec<u8>,
     record: &Record,
-) -> Result<(), FileError> {
+) -> Result<i64, FileError> {
     let table_id = record.table as u8;
     key.clear();
     key.push(table_id);
@@ -404,12 +419,11 @@ fn write_record(
         if let Some((checksum, value)) = old.split_first_chunk() {
             totals.remove(table_id, u32::from_le_bytes(*checksum), value.len());
         }
+        estimate_record_bytes(record.key.len(), old.len())
     };
     let Some(value) = &record.value else {
-        if let Some(old) = table.remove(key.as_slice())? {
-            subtract(totals, old.value());
-        }
-        return Ok(());
+        let old = table.remove(key.as_slice())?;
+        return Ok(-old.map_or(0, |old| subtract(totals, old.value())));
     };
     let checksum = record_checksum(record.table, &record.key, value);
     totals.add_record(table_id, checksum, value.len());
@@ -418,10 +432,8 @@ fn write_record(
     key.extend_from_slice(&checksum.to_le_bytes());
     key.extend_from_slice(value);
     let (key, stored) = key.split_at(at);
-    if let Some(old) = table.insert(key, stored)? {
-        subtract(totals, old.value());
-    }
-    Ok(())
+    let freed = table.insert(key, stored)?.map_or(0, |old| subtract(totals, old.value()));
+    Ok(estimate_record_bytes(record.key.len(), stored.len()) - freed)
 }
 
 pub fn read_checkpoint_meta(

@@ -29,6 +29,10 @@ impl Machine for TestMachine {
     /// The number of keys in the store after a command was applied.
     type Output = u64;
 
+    fn frees_space(command: &[u8]) -> bool {
+        command.split(|byte| *byte == b'\n').all(|line| line.ends_with(b"="))
+    }
+
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {
         assert!(self.positions.last().is_none_or(|last| *last < position), "in order");
         self.positions.push(position);

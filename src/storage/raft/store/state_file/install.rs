@@ -16,6 +16,7 @@ use std::fmt;
 pub struct SnapshotInstall {
     txn: WriteTransaction,
     totals: Totals,
+    used_bytes: u64,
 }
 
 impl fmt::Debug for SnapshotInstall {
@@ -40,7 +41,7 @@ impl StateFile {
             Ok(())
         })();
         emptied.map_err(|error| self.file.record_error("install a snapshot", error))?;
-        self.install = Some(SnapshotInstall { txn, totals: Totals::default() });
+        self.install = Some(SnapshotInstall { txn, totals: Totals::default(), used_bytes: 0 });
         Ok(())
     }
 
@@ -65,7 +66,7 @@ impl StateFile {
         membership: StoredMembership,
         expected: Option<Totals>,
     ) -> Result<(), StoreError> {
-        let Some(SnapshotInstall { txn, totals }) = self.install.take() else {
+        let Some(SnapshotInstall { txn, totals, used_bytes }) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
         };
         if let Some(expected) = expected {
@@ -82,7 +83,10 @@ impl StateFile {
         })();
         ended.map_err(|file_error: FileError| {
             self.file.record_error("install a snapshot", file_error)
-        })
+        })?;
+
+        self.file.counters().state_used_bytes.set(used_bytes);
+        Ok(())
     }
 }
 
@@ -91,7 +95,8 @@ impl SnapshotInstall {
         let mut table = self.txn.open_table(RECORDS)?;
         let mut key = Vec::new();
         for record in records {
-            write_record(&mut table, &mut self.totals, &mut key, record)?;
+            let growth = write_record(&mut table, &mut self.totals, &mut key, record)?;
+            self.used_bytes = self.used_bytes.saturating_add_signed(growth);
         }
         Ok(())
     }
