@@ -148,6 +148,11 @@ spec:
             httpGet: {path: /v3/console/health/readiness, port: http, scheme: HTTP}
             periodSeconds: 2
             timeoutSeconds: 5
+          # The node opens its ports when it has verified its store, which reads the whole file.
+          startupProbe:
+            httpGet: {path: /v3/console/health/liveness, port: http, scheme: HTTP}
+            periodSeconds: 2
+            failureThreshold: 300
           # Succeeds while the node waits for its peers or catches up, so neither causes a restart.
           livenessProbe:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: HTTP}
