@@ -70,7 +70,7 @@ impl Trial<'_> {
         match fault {
             Fault::Remove => {}
             Fault::Empty => fs::write(&path, "").unwrap(),
-            Fault::Swap => fs::write(&path, &self.donor[name]).unwrap(),
+            Fault::Swap => fs::write(&path, self.donor_file(name)).unwrap(),
         }
 
         let before = read_files(&data);
@@ -89,6 +89,14 @@ impl Trial<'_> {
         fs::rename(saved, path).unwrap();
         self.server.start_again();
         self.assert_has_all_writes();
+    }
+
+    /// The timeline's files are numbered, so the donor may have another one of that kind.
+    fn donor_file(&self, name: &Path) -> &[u8] {
+        let is_same_kind =
+            |other: &Path| (other.parent(), other.extension()) == (name.parent(), name.extension());
+        let similar = || self.donor.iter().find(|(other, _)| is_same_kind(other)).map(|it| it.1);
+        self.donor.get(name).or_else(similar).expect("a file of the donor")
     }
 
     fn try_start(&mut self) -> bool {
