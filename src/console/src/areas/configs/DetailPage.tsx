@@ -46,6 +46,7 @@ import {
   type Config,
   type HistoryRow,
   authorOf,
+  findInHistory,
   getConfig,
   getDelivery,
   getHistory,
@@ -63,7 +64,7 @@ import { TransferReport } from "./transfer/Report";
 import { openClone } from "./transfer/dialogs";
 import { download } from "./transfer/download";
 
-/** History entries searched for the latest change that is not of a gray release. */
+/** History entries that usually include the latest change that is not of a gray release. */
 const RECENT = 30;
 
 async function load(key: ResourceKey, signal: AbortSignal) {
@@ -73,7 +74,10 @@ async function load(key: ResourceKey, signal: AbortSignal) {
     getHistory(key, 1, RECENT, signal),
     getConfigSources(key, signal),
   ]);
-  const change = history.pageItems.find((row) => row.publishType !== "gray");
+  const isFormal = (row: HistoryRow) => row.publishType !== "gray";
+  const change =
+    history.pageItems.find(isFormal) ??
+    (history.totalCount > RECENT ? await findInHistory(key, isFormal, signal) : undefined);
   return { config, delivery, change, sources, grays: await getGrays(key, config, signal) };
 }
 

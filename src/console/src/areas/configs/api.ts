@@ -77,6 +77,8 @@ export interface HistoryRow extends Author {
   id: string;
   groupName: string;
   dataId: string;
+  /** Of the content that the entry created, replaced or deleted. */
+  md5: string;
   /** "I", "U" or "D", padded with spaces. */
   opType: string;
   publishType: "formal" | "gray";
@@ -239,6 +241,40 @@ export const getHistory = (
     { signal },
   );
 
+/** The largest page that the server returns. */
+const HISTORY_PAGE_SIZE = 500;
+
+/** The newest history entry that matches, however old it is. */
+export async function findInHistory(
+  key: ResourceKey,
+  matches: (row: HistoryRow) => boolean,
+  signal?: AbortSignal,
+): Promise<HistoryRow | undefined> {
+  let searched = 0;
+  let lastTotal = 0;
+  for (;;) {
+    const start = searched - (searched % HISTORY_PAGE_SIZE);
+    const page = await getHistory(key, start / HISTORY_PAGE_SIZE + 1, HISTORY_PAGE_SIZE, signal);
+
+    // If entries were deleted meanwhile, older ones may have moved to an earlier page.
+    searched = Math.max(0, searched - Math.max(0, lastTotal - page.totalCount));
+    lastTotal = page.totalCount;
+    if (searched < start) continue;
+
+    searched = start + HISTORY_PAGE_SIZE;
+    const found = page.pageItems.find(matches);
+    if (found || searched >= page.totalCount) return found;
+  }
+}
+
+/** The version that a history entry created, replaced or deleted. */
+export async function getStoredVersion(key: ResourceKey, id: string) {
+  type Response = Encryption & Record<"content" | "appName" | "extInfo", string | null>;
+  const entry = await api.get<Response>("console/cs/history", { ...paramsOf(key), nid: id });
+  const dataKey = entry.isCiphertext ? entry.encryptedDataKey : null;
+  return versionOf(entry.content, entry.appName, entry.extInfo, dataKey);
+}
+
 export type Change = Awaited<ReturnType<typeof getChange>>;
 
 /** One history entry, with the versions before and after it. */
@@ -247,6 +283,8 @@ export async function getChange(key: ResourceKey, id: string, signal?: AbortSign
     Partial<Record<`${"original" | "updated"}IsCiphertext`, boolean | null>> &
     Record<
       | `${"original" | "updated"}${"Content" | "AppName" | "EncryptedDataKey"}`
+      | "originalMd5"
+      | "updatedMd5"
       | "originalExtInfo"
       | "updateExtInfo"
       | "grayName",
