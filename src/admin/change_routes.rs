@@ -3,6 +3,7 @@
 mod attention;
 mod json;
 mod policies;
+mod rollback;
 
 use crate::config::batch::{namespace, parse_apply, parse_item};
 use crate::controllers::control;
@@ -16,6 +17,7 @@ use nacre_api::http_api::{Api, permissions};
 use nacre_control::rollout::{conditions, messages, survey};
 use nacre_messages::changes::{self as message, ChangeClients, DraftRequest, ItemContents};
 use nacre_messages::policies::PolicyRequest;
+use nacre_messages::rollback::RollbackRequest;
 use nacre_messages::to_json;
 use nacre_node::reactor::proposal;
 use nacre_node::{jobs, memory};
@@ -91,6 +93,19 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["namespaceId id!:i action! digest stage:i comment"])
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
+    reader!(rollback::preview)
+        .authenticated()
+        .takes(&["namespaceId since!:i groupName user from"])
+        .route(Get, "/v3/admin/cs/change/rollback", READ_ADMIN)
+        .route(Get, "/v3/console/cs/change/rollback", READ_CONSOLE),
+    reader!(rollback::submit)
+        .accepts::<RollbackRequest>()
+        .authenticated()
+        .body_limit(128 * 1024)
+        .point(Point::ConfigPublish)
+        .takes(&["{} namespaceId since!:i user"])
+        .route(Post, "/v3/admin/cs/change/rollback", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/change/rollback", WRITE_CONSOLE),
     config!(policies::list_policies)
         .authenticated()
         .reads_configs()

@@ -7,7 +7,7 @@ mod capacity;
 mod compare;
 mod find;
 pub mod gray;
-mod history;
+pub mod history;
 mod history_json;
 pub mod keys;
 pub mod listeners;

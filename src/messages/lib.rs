@@ -27,6 +27,7 @@ pub mod policies;
 pub mod problems;
 pub mod reasons;
 pub mod review;
+pub mod rollback;
 mod schemas;
 pub mod services;
 pub mod session;

@@ -64,6 +64,9 @@ pub fn execute(
             }
             history_row_reply(parse_rows(rows, tenants, true).pop())
         }
+        StateQuery::WrittenSince { .. } | StateQuery::Past(_) => {
+            StateReply::Failed("this query requires the embedded store".to_owned())
+        }
         StateQuery::Namespaces
         | StateQuery::Baselines { .. }
         | StateQuery::Capacity { .. }
@@ -127,6 +130,7 @@ fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option
         }),
         id,
         md5: Md5::parse(&md5).unwrap_or_else(|| Md5::digest("")),
+        modified_ms: at_ms,
         details: PackedDetails::new(&details),
         source_user: source_user.into(),
         source_ip: source_ip.into(),

@@ -17,6 +17,8 @@ mod shares;
 pub use eviction::{HistoryTrim, NewRow};
 pub use kind::{LoadedRow, RowKind};
 
+pub mod since;
+
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
 use crate::config::class::ConfigClass;

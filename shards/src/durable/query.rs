@@ -12,6 +12,7 @@ use crate::config::md5::Md5;
 use crate::durable::baseline::{BaselinesUnsupported, SourceState};
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
+use crate::durable::history::since::{Lookback, PastConfig, PastQuery, WrittenConfigs};
 use crate::durable::history::{ContentLocation, Operation};
 use crate::durable::namespace::Namespace;
 use crate::durable::record;
@@ -49,6 +50,15 @@ pub enum StateQuery {
         key: ConfigKey,
         id: u64,
     },
+    /// The configs of a namespace whose history has a row after a time. `from` is 0, or the `next`
+    /// of the previous reply. Only the embedded store supports it.
+    WrittenSince {
+        namespace: Box<str>,
+        lookback: Lookback,
+        from: u32,
+    },
+    /// The state of a config at an earlier time. Only the embedded store supports it.
+    Past(Box<PastQuery>),
     Namespaces,
     Baselines {
         namespace: Box<str>,
@@ -90,6 +100,8 @@ pub enum StateReply {
         rest: OlderRows,
     },
     Row(Option<Box<HistoryRow>>),
+    Written(WrittenConfigs),
+    Past(Box<PastConfig>),
     /// All namespaces by ID, `public` first, each with its number of formal (non-gray) configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
@@ -125,6 +137,8 @@ pub struct HistoryRow {
     pub gray: Option<GrayRuleInfo>,
     pub id: u64,
     pub md5: Md5,
+    /// When the stored version was written. An external database only has the time of the row.
+    pub modified_ms: u64,
     pub details: PackedDetails,
     /// Where the row's content is stored: the new content for an insert, otherwise the old one.
     pub location: ContentLocation,
@@ -172,6 +186,7 @@ impl HistoryRow {
             gray: row.gray.map(gray),
             id: row.draft.id,
             md5: row.draft.md5,
+            modified_ms: row.draft.modified_ms,
             details: PackedDetails::new(&row.draft.details),
             location,
             content: (with_content && location == ContentLocation::Inline)
@@ -210,10 +225,14 @@ impl GrayRuleInfo {
 pub struct RowsToRead {
     pub total: usize,
     /// History rows to read, newest first; for [`StateQuery::Row`], down to the requested row.
+    /// For [`StateQuery::Past`], oldest first.
     pub numbers: Vec<u64>,
     pub entry: Option<Arc<Entry>>,
     /// Whether older history rows exist. Only used for [`StateQuery::Recent`].
     pub rest: OlderRows,
+    /// Whether a deletion just before the config's oldest row may have left the history. Only used
+    /// for [`StateQuery::Past`].
+    pub may_lack_deletion: bool,
 }
 
 #[derive(Debug, PartialEq)]
@@ -255,7 +274,12 @@ impl ReplicatedState {
                 let (numbers, next) =
                     self.history().recent_rows(namespace, (*before, *size), filter);
                 let rest = next.map_or(OlderRows::None, OlderRows::Before);
-                Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry: None, rest })
+                Lookup::Rows(RowsToRead {
+                    total: numbers.len(),
+                    numbers,
+                    rest,
+                    ..Default::default()
+                })
             }
             StateQuery::Row { key, number } => {
                 let mut numbers = newest_first(key);
@@ -264,6 +288,14 @@ impl ReplicatedState {
                 self.rows_to_read(key, numbers)
             }
             StateQuery::Previous { key, .. } => self.rows_to_read(key, newest_first(key)),
+            StateQuery::WrittenSince { namespace, lookback, from } => {
+                let written = self.history().written_since(namespace, *lookback, *from);
+                Lookup::StateReply(StateReply::Written(written))
+            }
+            StateQuery::Past(query) => {
+                let entry = self.kinds.configs.entries.get(query.key.name()).cloned();
+                Lookup::Rows(self.history().rows_since(query, entry))
+            }
             // The replica has already waited to catch up before it passes these queries on.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::UpToDate)

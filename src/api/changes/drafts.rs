@@ -109,11 +109,7 @@ impl ChangeSession<'_> {
             source,
             ..Change::default()
         };
-        let overrides = (0..).zip(&change.items).filter(|(_, item)| {
-            let served = self.tables.config_for_default_client(change.config_name(item));
-            item.base.is_none() && item.md5.is_some() && served.is_some()
-        });
-        change.extras.overrides = overrides.map(|(index, _)| index).collect();
+        change.extras.overrides = self.find_overrides(&change);
 
         if let Some(plan) = plan {
             change.plan = self.resolve_plan(&change, plan).await?;
@@ -122,6 +118,15 @@ impl ChangeSession<'_> {
 
         change.digest = digest(&encoded, change.plan.clone()).await?;
         Ok((change, encoded))
+    }
+
+    /// The positions of the items that create a config in place of a linked or mirrored one.
+    pub fn find_overrides(&self, change: &Change) -> Vec<u32> {
+        let overrides = (0..).zip(&change.items).filter(|(_, item)| {
+            let served = self.tables.config_for_default_client(change.config_name(item));
+            item.base.is_none() && item.md5.is_some() && served.is_some()
+        });
+        overrides.map(|(index, _)| index).collect()
     }
 
     async fn encode_batch(&self, mut batch: ConfigBatchRequest) -> Result<Bytes, CallError> {

@@ -5,6 +5,7 @@ use super::replica::Replica;
 use nacre_runtime::heap;
 use nacre_shards::durable::Table;
 use nacre_shards::durable::history::ContentLocation;
+use nacre_shards::durable::history::since::{PastConfig, PastQuery, Replay};
 use nacre_shards::durable::query::{HistoryRow, RowsToRead, StateQuery, StateReply};
 use nacre_storage::raft::{Group, StoreError};
 
@@ -29,6 +30,9 @@ pub async fn execute_history_query(
         .map(StateReply::Row),
         StateQuery::Previous { id, .. } => {
             read_previous(group, *id, selection).await.map(StateReply::Row)
+        }
+        StateQuery::Past(query) => {
+            read_past(group, query, &selection).await.map(|past| StateReply::Past(Box::new(past)))
         }
         StateQuery::Recent { .. } => read_rows(group, &selection.numbers)
             .await
@@ -58,6 +62,22 @@ async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<Histor
         );
     }
     Ok(all)
+}
+
+/// Replays a config's rows since a time, as far as the query needs them.
+async fn read_past(
+    group: &Group<Replica>,
+    query: &PastQuery,
+    selection: &RowsToRead,
+) -> Result<PastConfig, ReadError> {
+    let mut replay = Replay::new(query, selection);
+    for numbers in selection.numbers.chunks(HISTORY_ROWS_PER_JOB) {
+        read_rows(group, numbers).await?.into_iter().for_each(|row| replay.push(row));
+        if replay.is_complete() {
+            break;
+        }
+    }
+    Ok(replay.finish())
 }
 
 async fn read_full_row(

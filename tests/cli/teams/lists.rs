@@ -20,6 +20,7 @@ const FILTERED: &[[&str; 4]] = &[
     ["cs/history/recent?", "", "", ""],
     ["cs/history/recent?opType=D", "", "", ""],
     ["cs/change/list?", "", "/items/0", ""],
+    ["cs/change/rollback?since=0", "/items", "", ""],
     ["ns/service/list?", "/pageItems", "", "/totalCount"],
     ["ns/service/linked?", "/pageItems", "", "/totalCount"],
     ["ns/drain?", "/instances", "", ""],

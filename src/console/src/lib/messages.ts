@@ -2782,6 +2782,93 @@ export interface Review {
   now: PublishedVersion | null;
   problems: FormatProblem[];
 }
+export interface RollbackItem {
+  action: "create" | "update" | "delete" | "skip";
+  /**
+   * The config's current MD5; empty if it does not exist.
+   */
+  baseMd5: string;
+  dataId: string;
+  groupName: string;
+  /**
+   * The config has gray releases, which a rollback does not change.
+   */
+  hasGrayReleases: boolean;
+  /**
+   * An approval policy covers the config.
+   */
+  hasPolicy: boolean;
+  /**
+   * The history entry that stores the earlier version.
+   */
+  historyId: string | null;
+  /**
+   * For the reason `other-editor`: those users. An empty name is a write without a login.
+   */
+  otherEditors: string[];
+  /**
+   * Why the action is `skip`; otherwise empty.
+   */
+  reason: "" | "history" | "other-editor" | "forbidden" | "rollout" | "modified" | "too-large";
+  /**
+   * The change that is rolling out the config.
+   */
+  rollout: number | null;
+}
+/**
+ * One page of what a rollback would do.
+ */
+export interface RollbackPlan {
+  /**
+   * Configs that were deleted before this time may be missing from the plan.
+   */
+  deletionsUnknownBefore: number | null;
+  /**
+   * With `user`: some of the users who have edited this page's configs since, and always that
+   * user if it is one of them.
+   */
+  editors: string[];
+  /**
+   * The caller may read only some of the configs, and the plan omits the others.
+   */
+  isPartial: boolean;
+  items: RollbackItem[];
+  /**
+   * The `from` of the next page; null on the last one.
+   */
+  next: string | null;
+  /**
+   * The number of this page's configs that were written since, but have nothing to undo.
+   */
+  unchanged: number;
+}
+export interface RollbackRequest {
+  comment?: string | null;
+  items: RollbackTarget[];
+}
+/**
+ * An item of a plan that the caller has confirmed.
+ */
+export interface RollbackTarget {
+  baseMd5: string;
+  dataId: string;
+  groupName: string;
+}
+export interface RollbackResult {
+  /**
+   * Published unless it needs approvals. Null if no handled item had anything to undo.
+   */
+  change: Change | null;
+  /**
+   * How many of the first items were handled, at least one. The others did not fit into the
+   * change, and must be sent again.
+   */
+  handled: number;
+  /**
+   * The handled items that were left alone.
+   */
+  skipped: RollbackItem[];
+}
 /**
  * A policy that was just saved, with its effect. Earlier releases do not report the effect.
  */
