@@ -15,6 +15,7 @@ mod messages;
 mod namespaces;
 mod reruns;
 mod risks;
+mod rollbacks;
 mod rollouts;
 mod services;
 mod sharing;

@@ -4,6 +4,7 @@ pub mod access;
 pub mod auth;
 pub mod drain;
 pub mod keys;
+pub mod rollback;
 pub mod sharing;
 pub mod site;
 
@@ -216,9 +217,8 @@ impl RemoteCommand {
 
         match self {
             Self::Config { command: ConfigCommand::Key(command), .. } => command.is_write(),
-            Self::Config { command, .. } => {
-                matches!(command, Put(_) | Delete { .. } | Rollback { .. } | Apply(_))
-            }
+            Self::Config { command: Rollback(it), .. } => it.since.is_none() || it.yes,
+            Self::Config { command, .. } => matches!(command, Put(_) | Delete { .. } | Apply(_)),
             Self::Change { command, .. } => {
                 !matches!(command, ChangeCommand::List { .. } | ChangeCommand::Show { .. })
             }
@@ -253,6 +253,7 @@ impl RemoteCommand {
             Self::Config { command: ConfigCommand::Apply(it), .. } => {
                 it.changes.prune && !it.mode.dry_run
             }
+            Self::Config { command: ConfigCommand::Rollback(it), .. } => it.yes,
             Self::Namespace { command, .. } => {
                 matches!(command, NamespaceCommand::Delete { dry_run: false, .. })
             }
@@ -361,19 +362,10 @@ pub enum ConfigCommand {
         #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..))]
         limit: u32,
     },
-    /// Publish an earlier content again, or restore a deleted config
-    Rollback {
-        #[command(flatten)]
-        name: ConfigName,
-        /// The history entry with the content [default: the previous content]
-        #[arg(long, value_name = "ID")]
-        to: Option<u64>,
-        /// Comment for the history
-        #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-        comment: Option<String>,
-        #[command(flatten)]
-        write: ConditionalWriteArgs,
-    },
+    /// Publish an earlier content again, restore a deleted config, or return all configs to an
+    /// earlier time
+    #[command(after_help = rollback::EXAMPLE)]
+    Rollback(rollback::RollbackArgs),
     /// Print a config as a client on this host receives it, now and after each change
     Watch {
         #[command(flatten)]

@@ -24,7 +24,7 @@ use std::time::Duration;
 pub const JOBS: usize = 8;
 
 /// The largest page that the server returns.
-const PAGE_SIZE: usize = 500;
+pub const PAGE_SIZE: usize = 500;
 
 const DEFAULT_PORT: u16 = 8848;
 const DEFAULT_TIMEOUT_SECONDS: u64 = 30;

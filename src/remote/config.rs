@@ -3,7 +3,9 @@
 pub mod api;
 pub mod content;
 pub mod delivery;
+pub mod since;
 
+use crate::args::rollback::RollbackArgs;
 use crate::args::{ConditionalWriteArgs, ConfigName, ListFilter, PutArgs, WriteModeArgs};
 use crate::client::Session;
 use crate::error::Error;
@@ -12,13 +14,11 @@ use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{ContentValidator, FormatCheck};
 use delivery::{ExpectedVersion, LongPollSnapshot};
+use nacre_shards::key::DEFAULT_GROUP;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io;
 use std::path::Path;
-
-/// Maximum history entries that a rollback searches for the previous content.
-const ROLLBACK_ENTRIES_MAX: usize = 500;
 
 pub fn print_config(session: &Session, name: &ConfigName, linked: bool) -> Result<(), Error> {
     let key = Key::from(name);
@@ -173,27 +173,28 @@ pub fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> R
         .print_content(&history_entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
-pub fn rollback_config(
-    session: &Session,
-    name: &ConfigName,
-    to: Option<u64>,
-    comment: Option<&str>,
-    write: &ConditionalWriteArgs,
-) -> Result<(), Error> {
-    let key = Key::from(name);
+pub fn rollback_config(session: &Session, args: &RollbackArgs) -> Result<(), Error> {
+    let RollbackArgs { data_id, group, to, comment, write, .. } = args;
+    let key = Key {
+        group: group.as_deref().unwrap_or(DEFAULT_GROUP).to_owned(),
+        data_id: data_id.clone().unwrap_or_default(),
+    };
+    let comment = comment.as_deref();
+
     let current = read_config_and_check_md5(session, &key, write)?;
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
+    let is_previous = |entry: &HistoryEntry| {
+        is_formal(entry) && current.as_ref().is_none_or(|config| config.md5 != entry.md5)
+    };
     let id = match to {
         Some(id) => id.to_string(),
-        None => api::get_history(session, &key, ROLLBACK_ENTRIES_MAX)?
-            .into_iter()
-            .find(|it| is_formal(it) && current.as_ref().is_none_or(|config| config.md5 != it.md5))
-            .map(|entry| entry.id)
-            .ok_or_else(|| {
-                Error::NotFound(format!(
-                    "{key} has no earlier content in its last {ROLLBACK_ENTRIES_MAX} changes"
-                ))
-            })?,
+        None => {
+            api::find_in_history(session, &key, &is_previous)?
+                .ok_or_else(|| {
+                    Error::NotFound(format!("{key} has no earlier content in its history"))
+                })?
+                .id
+        }
     };
     let entry = api::history_entry(session, &key, &id)?;
     if !is_formal(&entry) {

@@ -177,9 +177,10 @@ fn run_config(
             config::print_history_content(session, name, *id)?
         }
         ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
-        ConfigCommand::Rollback { name, to, comment, write } => {
-            config::rollback_config(session, name, *to, comment.as_deref(), write)?;
-        }
+        ConfigCommand::Rollback(args) => match args.since {
+            Some(since) => config::since::run(session, args, since)?,
+            None => config::rollback_config(session, args)?,
+        },
         ConfigCommand::Watch { name, count } => watch::watch_config(session, name, *count)?,
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
         ConfigCommand::Diff(diff) => return sync::diff(session, diff, check),

@@ -1,6 +1,6 @@
 //! `nacre events --since`: prints the stored timeline.
 
-mod period;
+pub(crate) mod period;
 mod text;
 
 use crate::client::Client;
@@ -77,7 +77,7 @@ impl TimelineArgs {
     }
 }
 
-fn local_time(unix_ms: u64) -> DateTime<Local> {
+pub(crate) fn local_time(unix_ms: u64) -> DateTime<Local> {
     Local.timestamp_millis_opt(unix_ms as i64).single().unwrap_or_default()
 }
 

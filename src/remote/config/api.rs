@@ -1,7 +1,7 @@
 //! Client calls to the config routes of the HTTP API.
 
 use crate::args::ConfigName;
-use crate::client::Session;
+use crate::client::{PAGE_SIZE, Session};
 use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
 use crate::output::note;
@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::fmt;
 
 const CONFIG_PATH: &str = "/v3/console/cs/config";
+const HISTORY_LIST_PATH: &str = "/v3/console/cs/history/list";
 pub const BATCH_PATH: &str = "/v3/console/cs/config/batch";
 
 /// A config's name within a namespace.
@@ -314,7 +315,44 @@ pub fn concurrent_change_error(key: &Key) -> Error {
 
 /// Returns up to `limit` history entries, newest first.
 pub fn get_history(session: &Session, key: &Key, limit: usize) -> Result<Vec<HistoryEntry>, Error> {
-    session.client.get_paged("/v3/console/cs/history/list", &key.query_params(session), limit)
+    session.client.get_paged(HISTORY_LIST_PATH, &key.query_params(session), limit)
+}
+
+/// Returns the newest history entry that matches, however old it is.
+pub fn find_in_history(
+    session: &Session,
+    key: &Key,
+    matches: &dyn Fn(&HistoryEntry) -> bool,
+) -> Result<Option<HistoryEntry>, Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Page {
+        total_count: usize,
+        page_items: Vec<HistoryEntry>,
+    }
+
+    let mut searched = 0;
+    let mut last_total = 0_usize;
+    loop {
+        let start = searched - searched % PAGE_SIZE;
+        let number = (start / PAGE_SIZE + 1).to_string();
+        let paging = [("pageNo", &*number), ("pageSize", &*PAGE_SIZE.to_string())];
+        let pairs = [&key.query_params(session)[..], &paging].concat();
+        let page: Page = session.client.get(HISTORY_LIST_PATH, &pairs)?;
+
+        // If entries were deleted meanwhile, older ones may have moved to an earlier page.
+        searched = searched.saturating_sub(last_total.saturating_sub(page.total_count));
+        last_total = page.total_count;
+        if searched < start {
+            continue;
+        }
+
+        searched = start + PAGE_SIZE;
+        let found = page.page_items.into_iter().find(matches);
+        if found.is_some() || searched >= page.total_count {
+            return Ok(found);
+        }
+    }
 }
 
 pub fn history_entry(session: &Session, key: &Key, id: &str) -> Result<HistoryEntry, Error> {

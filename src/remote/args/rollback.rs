@@ -1,0 +1,46 @@
+//! The command line of `nacre config rollback`.
+
+use super::{ConditionalWriteArgs, parse_comment};
+use crate::timeline::period::TimeSpec;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+
+pub const EXAMPLE: &str = "\
+Examples:
+  nacre config rollback app.yaml -g shop
+  nacre config rollback --since 14:00 -n prod
+  nacre config rollback --since 14:00 -n prod --by alice --yes";
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct RollbackArgs {
+    /// Data ID of the config
+    #[arg(required_unless_present = "since", value_parser = NonEmptyStringValueParser::new())]
+    pub data_id: Option<String>,
+    /// Group of the config [default: DEFAULT_GROUP; with --since, all groups]
+    #[arg(long, short, value_parser = parse_name)]
+    pub group: Option<String>,
+    /// The history entry with the content [default: the previous content]
+    #[arg(long, value_name = "ID")]
+    pub to: Option<u64>,
+    /// Preview the return of all configs to this time: 2h (ago), 14:00 or '2026-05-17 14:00' in
+    /// local time, or with a zone such as Z or +08:00; exit code 5 if some cannot return
+    #[arg(long, value_name = "TIME", value_parser = TimeSpec::parse)]
+    #[arg(conflicts_with_all = ["data_id", "to", "if_md5", "wait", "wait_timeout"])]
+    pub since: Option<TimeSpec>,
+    /// With --since, only the configs that this user has edited
+    #[arg(long, value_name = "USER", conflicts_with = "data_id", value_parser = parse_name)]
+    pub by: Option<String>,
+    /// With --since, submit the changes
+    #[arg(long, conflicts_with_all = ["data_id", "dry_run"])]
+    pub yes: bool,
+    /// Comment for the history
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
+    pub comment: Option<String>,
+    #[command(flatten)]
+    pub write: ConditionalWriteArgs,
+}
+
+/// The server ignores a blank filter, which would widen the rollback to everything.
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("expected a name") } else { Ok(text.to_owned()) }
+}

@@ -1,0 +1,274 @@
+//! `nacre config rollback --since`: prints the server's plan, and submits it change by change.
+
+use super::api::{self, Key};
+use crate::args::rollback::RollbackArgs;
+use crate::change::status_text;
+use crate::client::{Session, parse_response};
+use crate::error::{Error, format_list};
+use crate::http::{Method, Pair};
+use crate::namespace::warn_if_unknown;
+use crate::output::{note, pluralize};
+use crate::timeline::local_time;
+use crate::timeline::period::{self, TimeSpec};
+use nacre_messages::changes::Change;
+use nacre_messages::rollback::{
+    RollbackItem, RollbackPlan, RollbackRequest, RollbackResult, RollbackTarget,
+};
+use nacre_messages::to_json;
+use nacre_runtime::clock::wall_ms;
+use nacre_shards::config::change::limits::ITEMS_MAX;
+use serde_json::json;
+
+const PATH: &str = "/v3/console/cs/change/rollback";
+
+struct Rollback<'a> {
+    session: &'a Session,
+    args: &'a RollbackArgs,
+    since_ms: u64,
+    /// All pages. After a submission, an item that the server has left alone says so.
+    plan: RollbackPlan,
+    changes: Vec<Change>,
+}
+
+pub fn run(session: &Session, args: &RollbackArgs, since: TimeSpec) -> Result<(), Error> {
+    let now_ms = wall_ms();
+    let (since_ms, _) =
+        period::resolve(Some(since), None, &local_time(now_ms)).map_err(Error::Input)?;
+    if since_ms > now_ms {
+        return Err(Error::Input(format!("--since: {} is in the future", format_local(since_ms))));
+    }
+
+    let mut rollback =
+        Rollback { session, args, since_ms, plan: RollbackPlan::default(), changes: Vec::new() };
+    rollback.fetch_plan()?;
+    rollback.check_scope()?;
+
+    let submitted = if args.yes { rollback.submit() } else { Ok(()) };
+    rollback.print(submitted.is_ok())?;
+    submitted?;
+    rollback.outcome()
+}
+
+fn format_local(unix_ms: u64) -> String {
+    local_time(unix_ms).format("%F %T %:z").to_string()
+}
+
+fn key_of(item: &RollbackItem) -> Key {
+    Key { group: item.group_name.clone(), data_id: item.data_id.clone() }
+}
+
+fn list_users(users: &[String]) -> String {
+    let names = users.iter().map(|user| if user.is_empty() { "an anonymous client" } else { user });
+    names.collect::<Vec<_>>().join(", ")
+}
+
+fn skip_reason(item: &RollbackItem) -> String {
+    match (&*item.reason, item.rollout) {
+        ("history", _) => "its history does not reach that far".to_owned(),
+        ("other-editor", _) => format!("also edited by {}", list_users(&item.other_editors)),
+        ("forbidden", _) => "no permission to write it".to_owned(),
+        ("rollout", Some(id)) => {
+            format!("change {id} is rolling it out; run: nacre change rollback {id}")
+        }
+        ("modified", _) => "it has changed while the command ran".to_owned(),
+        ("too-large", _) => "it exceeds the size of a change; roll it back by its name".to_owned(),
+        (other, _) => other.to_owned(),
+    }
+}
+
+impl Rollback<'_> {
+    /// The parameters of both requests.
+    fn query<'a>(&'a self, since: &'a str) -> Vec<Pair<'a>> {
+        let mut pairs = vec![("namespaceId", &*self.session.namespace), ("since", since)];
+        pairs.extend(self.args.by.as_deref().map(|user| ("user", user)));
+        pairs
+    }
+
+    fn fetch_plan(&mut self) -> Result<(), Error> {
+        let since = self.since_ms.to_string();
+        loop {
+            let mut pairs = self.query(&since);
+            pairs.extend(self.args.group.as_deref().map(|group| ("groupName", group)));
+            pairs.extend(self.plan.next.as_deref().map(|from| ("from", from)));
+            let page: Option<RollbackPlan> = self.session.client.get_if_supported(PATH, &pairs)?;
+            let page = page.ok_or_else(|| {
+                Error::Request("--since needs a newer release on the server".to_owned())
+            })?;
+
+            let plan = &mut self.plan;
+            plan.items.extend(page.items);
+            plan.unchanged += page.unchanged;
+            plan.editors.extend(page.editors);
+            plan.deletions_unknown_before =
+                plan.deletions_unknown_before.max(page.deletions_unknown_before);
+            plan.is_partial = page.is_partial;
+            plan.next = page.next;
+            if plan.next.is_none() {
+                plan.editors.sort();
+                plan.editors.dedup();
+                return Ok(());
+            }
+        }
+    }
+
+    /// Points out a namespace, group or user that may be mistyped.
+    fn check_scope(&self) -> Result<(), Error> {
+        let RollbackPlan { items, unchanged, editors, is_partial, .. } = &self.plan;
+        let is_unwritten = items.is_empty() && *unchanged == 0;
+        if is_unwritten && !self.session.namespace_exists()? {
+            // Listing fails if the namespace is unknown and has no configs.
+            api::list_visible_configs(self.session, None)?;
+        }
+        warn_if_unknown(self.session);
+
+        if *is_partial {
+            note("warning: this covers only the configs that you may read");
+        }
+        if let Some(group) = self.args.group.as_ref().filter(|_| is_unwritten) {
+            note(&format!("warning: no config of group {group} was written since then"));
+        }
+        if let Some(user) = self.args.by.as_ref().filter(|user| !editors.contains(user)) {
+            let others = match editors.is_empty() {
+                true => String::new(),
+                false => format!("; there are edits by {}", list_users(editors)),
+            };
+            note(&format!("warning: found no edit by {user} since then{others}"));
+        }
+        Ok(())
+    }
+
+    fn submit(&mut self) -> Result<(), Error> {
+        let items = &self.plan.items;
+        let mut order: Vec<_> = (0..items.len()).filter(|at| !items[*at].is_skipped()).collect();
+        // Delete first, so that a full quota has room for the configs that return.
+        order.sort_by_key(|at| items[*at].action != "delete");
+
+        let mut remaining = &order[..];
+        while !remaining.is_empty() {
+            let chunk = &remaining[..remaining.len().min(ITEMS_MAX)];
+            let result = self.submit_chunk(chunk).map_err(|error| {
+                let count = pluralize(remaining.len(), "config");
+                note(&format!("{count} not submitted; the same command continues with them"));
+                error.context("failed to submit a change")
+            })?;
+
+            for skipped in result.skipped {
+                let is_same = |at: &&usize| key_of(&self.plan.items[**at]) == key_of(&skipped);
+                if let Some(at) = chunk.iter().find(is_same) {
+                    self.plan.items[*at] = skipped;
+                }
+            }
+            self.changes.extend(result.change);
+            remaining = &remaining[result.handled.clamp(1, chunk.len())..];
+        }
+        Ok(())
+    }
+
+    /// Submits the plan's items at these positions.
+    fn submit_chunk(&self, positions: &[usize]) -> Result<RollbackResult, Error> {
+        let targets = positions.iter().map(|at| {
+            let RollbackItem { group_name, data_id, base_md5, .. } = self.plan.items[*at].clone();
+            RollbackTarget { group_name, data_id, base_md5 }
+        });
+        let request =
+            RollbackRequest { items: targets.collect(), comment: self.args.comment.clone() };
+
+        let body = to_json(&request).to_string();
+        let since = self.since_ms.to_string();
+        let pairs = self.query(&since);
+        let client = &self.session.client;
+        parse_response(PATH, client.call(|http| http.send_json(Method::Post, PATH, &pairs, &body))?)
+    }
+
+    fn writes(&self) -> impl Iterator<Item = &RollbackItem> {
+        self.plan.items.iter().filter(|item| !item.is_skipped())
+    }
+
+    fn print(&self, is_finished: bool) -> Result<(), Error> {
+        let changes = self.changes.iter().map(|change| {
+            let Change { id, state, approvals_missing, .. } = change;
+            json!({ "id": id, "state": state, "approvalsMissing": approvals_missing })
+        });
+        let json = json!({
+            "namespaceId": self.session.namespace,
+            "since": self.since_ms,
+            "dryRun": !self.args.yes,
+            "items": self.plan.items,
+            "deletionsUnknownBefore": self.plan.deletions_unknown_before,
+            "isPartial": self.plan.is_partial,
+            "changes": changes.collect::<Vec<_>>(),
+        });
+        self.session.output.print(&json, || self.text())?;
+
+        for item in self.writes().filter(|item| item.has_gray_releases) {
+            note(&format!("warning: {} has gray releases, which are still served", key_of(item)));
+        }
+        if !self.args.yes && self.writes().any(|item| item.has_policy) {
+            note("an approval policy covers some of these configs");
+        }
+        if !self.args.yes && self.writes().next().is_some() {
+            note("this is a preview; add --yes to submit it");
+        }
+        if is_finished && self.changes.iter().any(|change| change.state == "completed") {
+            note("to revert a change: nacre change rollback ID");
+        }
+        Ok(())
+    }
+
+    fn text(&self) -> String {
+        let (namespace, time) = (&self.session.namespace, format_local(self.since_ms));
+        let mut text = format!("rollback of namespace {namespace} to {time}\n");
+        for item in &self.plan.items {
+            text += &format!("{} {}\n", item.action, key_of(item));
+        }
+
+        let count = |action| self.plan.items.iter().filter(|item| item.action == action).count();
+        let [created, updated, deleted, skipped] =
+            ["create", "update", "delete", "skip"].map(count);
+        text += &match self.plan.items.is_empty() {
+            true => "nothing to roll back\n".to_owned(),
+            false => format!(
+                "{created} to create, {updated} to update, {deleted} to delete, {skipped} skipped\n"
+            ),
+        };
+
+        for change in &self.changes {
+            text += &format!("change {}: {}\n", change.id, status_text(change));
+        }
+        text
+    }
+
+    /// Fails unless every config is back, or would be.
+    fn outcome(&self) -> Result<(), Error> {
+        let mut problems = Vec::new();
+        let skipped = self.plan.items.iter().filter(|item| item.is_skipped());
+        let skipped: Vec<_> =
+            skipped.map(|item| format!("{}: {}", key_of(item), skip_reason(item))).collect();
+        if !skipped.is_empty() {
+            problems.push(format_list("these configs are left alone", &skipped));
+        }
+        if let Some(time) = self.plan.deletions_unknown_before.map(format_local) {
+            problems.push(format!(
+                "the history does not reach that far: configs that were deleted before {time} \
+                 may be missing"
+            ));
+        }
+        let is_incomplete = !problems.is_empty();
+
+        let drafts = self.changes.iter().filter(|change| change.is_draft());
+        let drafts: Vec<_> = drafts.map(|change| change.id.to_string()).collect();
+        if !drafts.is_empty() {
+            problems.push(format!(
+                "these changes need approval: {}; after `nacre change approve`, publish them with \
+                 `nacre change publish`, or run this command again",
+                drafts.join(", ")
+            ));
+        }
+
+        match problems.join("\n") {
+            text if text.is_empty() => Ok(()),
+            text if is_incomplete => Err(Error::Conflict(text)),
+            text => Err(Error::Denied(text)),
+        }
+    }
+}
