@@ -1,6 +1,7 @@
 // Undoing changes and deletions, with and without an approval policy.
 
 const assert = require("node:assert/strict");
+const { until } = require("../harness/wait.js");
 
 const namespaceId = "public";
 const groupName = "DEFAULT_GROUP";
@@ -80,7 +81,81 @@ async function restore({ server, open, see, click, shot }) {
   }
 }
 
+async function undoRepeats({ server, open, see, click }) {
+  await server.publish({ dataId: "a", content: "previous" });
+  for (let count = 0; count < 600; count++) await server.publish({ dataId: "a", content: "same" });
+  for (let count = 0; count < 40; count++)
+    await server.publish({ dataId: "a", content: "gray", tag: "canary" });
+
+  await open(`#/ns/public/configs/${groupName}/a`);
+  await click("Undo");
+  await see("previous");
+  await click("Roll back");
+  await until(async () => (await read(server, "a")).content === "previous");
+}
+
+/** Edits, deletes and creates configurations, and returns a whole second before that. */
+async function makeMistakes(server) {
+  for (const dataId of ["edited", "deleted", "busy"])
+    await server.publish({ dataId, content: "good" });
+  const since = Math.ceil(Date.now() / 1000 + 0.1) * 1000;
+  await until(() => Date.now() > since + 100);
+
+  for (const dataId of ["edited", "created", "busy"])
+    await server.publish({ dataId, content: "bad" });
+  await server.api("DELETE", "v3/console/cs/config", { groupName, dataId: "deleted" });
+  return since;
+}
+
+async function rollBackToTime({ server, open, see, click, shot, checkAccessibility }) {
+  await open(`#/timeline?since=${await makeMistakes(server)}`);
+  await click("Roll back configurations");
+  await click("Preview");
+  await see("1 to restore, 2 to revert, 1 to delete.");
+  await shot("rollback-preview");
+  await checkAccessibility();
+  assert.equal((await read(server, "edited")).content, "bad");
+
+  await server.publish({ dataId: "busy", content: "newer" });
+  await click("Roll back 4 configurations");
+  await see("3 configurations rolled back.");
+  await see("It has changed since the preview.");
+  await shot("rollback-outcome", { all: false });
+
+  const expected = { edited: "good", deleted: "good", busy: "newer" };
+  for (const [dataId, content] of Object.entries(expected))
+    assert.equal((await read(server, dataId)).content, content);
+  assert.equal(await read(server, "created"), null);
+}
+
+async function rollBackUnderPolicy({ server, open, see, click, shot }) {
+  const since = await makeMistakes(server);
+  await server.sendJson("PUT", "v3/console/cs/policy", { namespaceId }, { name: "all" });
+
+  await open("#/timeline?since=40d");
+  await click("回滚配置");
+  await click("预览");
+  await see(/之前删除的配置可能未被列出/);
+  await see("4 个配置无法回滚。");
+  await shot("rollback-zh", { all: false });
+  await click("取消");
+
+  await open(`#/timeline?since=${since}`);
+  await click("回滚配置");
+  await click("预览");
+  await see("部分配置受审批策略保护，其变更单需要审批。");
+  await click("回滚 4 个配置");
+  await see("4 个配置将在变更单完成后回滚。");
+  assert.equal((await read(server, "edited")).content, "bad");
+}
+
 module.exports = {
+  "the previous content is found behind repetitions": { run: undoRepeats },
+  "the timeline rolls back to a time": { run: rollBackToTime },
+  "a rollback to a time waits for approval, in Chinese": {
+    locale: "zh-CN",
+    run: rollBackUnderPolicy,
+  },
   "a change is reverted without approval": { run: revert },
   "many deletions are restored, and nothing is overwritten": { run: restore },
 };

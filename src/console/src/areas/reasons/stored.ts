@@ -7,6 +7,8 @@ const PHRASES = defineTexts<[RegExp, string][]>(
   [],
   [
     [/^change (\d+): Revert change (\d+)$/, "变更单 $1：还原变更单 $2"],
+    [/^change (\d+): Roll back to (.+ UTC)$/, "变更单 $1：回滚到 $2"],
+    [/^Roll back to (.+ UTC)$/, "回滚到 $1"],
     [/^change (\d+)(?=$|: )/, "变更单 $1"],
     [/^Revert change (\d+)$/, "还原变更单 $1"],
     [/^mirror of (\S+)$/, "$1 的镜像"],

@@ -11,6 +11,7 @@ import { timelineEnabled } from "./outages/store";
 import { TimelineDisabled } from "./parts";
 import { useRange } from "./range";
 import { RangePicker } from "./RangePicker";
+import { RollbackButton } from "./rollback/RollbackDialog";
 import { t } from "./texts";
 import { FILTER_NAMES, type Filter } from "./urls";
 
@@ -85,8 +86,14 @@ export function TimelinePage({ query }: PageProps) {
   const clear = Object.keys(filter).length > 0 && (
     <Button onClick={clearFilters}>{common.clearFilters}</Button>
   );
+  const actions = (
+    <>
+      {clear}
+      <RollbackButton filter={filter} range={range} />
+    </>
+  );
   return (
-    <Page title={t.title} actions={clear}>
+    <Page title={t.title} actions={actions}>
       <Card flush>
         <RangePicker range={range} />
         <EventChart filter={filter} range={range} />
