@@ -13,11 +13,10 @@ mod eviction;
 mod kind;
 pub mod losses;
 mod shares;
+pub mod since;
 
 pub use eviction::{HistoryTrim, NewRow};
 pub use kind::{LoadedRow, RowKind};
-
-pub mod since;
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
@@ -152,6 +151,8 @@ pub struct History {
     ledger: Ledger,
     hasher: RandomState,
     losses: Losses,
+    /// The time of the newest row when the index was loaded. `losses` knows nothing before it.
+    loaded_until_ms: Option<u64>,
 }
 
 /// The memory of one row, plus that of the config's row list if this is its only row.
@@ -313,6 +314,11 @@ impl History {
     /// The position in `items` of an existing row.
     fn position(&self, number: u64) -> usize {
         self.items.partition_point(|item| item.number < number)
+    }
+
+    /// The time of an existing row.
+    fn time_ms(&self, row: ChainRow) -> u64 {
+        self.items[self.position(row.number())].at_ms
     }
 
     /// Removes the config's row at position `at`, and appends the deletions of its records.

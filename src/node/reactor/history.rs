@@ -88,20 +88,7 @@ async fn read_full_row(
     let Some(mut row) = read_rows(group, &[number]).await?.pop() else { return Ok(None) };
     row.content = match row.location {
         ContentLocation::Inline | ContentLocation::Separate => read_content(group, &row).await?,
-        ContentLocation::After => match read_successor(group, &row, selection).await? {
-            SuccessorRow::Row(next) if next.md5 != row.md5 => {
-                return Err(missing_content_error(number));
-            }
-            SuccessorRow::Row(next) => read_content(group, &next).await?,
-            SuccessorRow::None => {
-                let current =
-                    selection.entry.as_ref().and_then(|entry| row.matching_variant(entry));
-                current
-                    .map(|it| copy_within_budget(it.escaped.len(), || it.content().into_owned()))
-                    .transpose()?
-            }
-            SuccessorRow::Dropped => None,
-        },
+        ContentLocation::After => read_inserted_content(group, &row, selection).await?,
     };
     // Content is deleted together with its row, so an existing row without content is an error.
     if row.content.is_none() && !read_rows(group, &[number]).await?.is_empty() {
@@ -110,32 +97,28 @@ async fn read_full_row(
     Ok(row.content.is_some().then(|| Box::new(row)))
 }
 
-enum SuccessorRow {
-    Row(Box<HistoryRow>),
-    /// The history has no newer row, so the row's successor is the config's current state.
-    None,
-    /// A newer row has been deleted. Rows are deleted oldest first, so this row is gone too.
-    Dropped,
-}
-
-/// Reads the next newer history row of the same config and the same gray release, if any.
-async fn read_successor(
+/// Reads the content of an insert's row from the next row of the same variant, or else from the
+/// config. A limit may delete the next row meanwhile, if the one after it has the same content.
+async fn read_inserted_content(
     group: &Group<Replica>,
     row: &HistoryRow,
     selection: &RowsToRead,
-) -> Result<SuccessorRow, ReadError> {
+) -> Result<Option<String>, ReadError> {
     let newer: Vec<u64> =
         selection.numbers.iter().rev().copied().filter(|n| *n > row.number).collect();
     for numbers in newer.chunks(HISTORY_ROWS_PER_JOB) {
-        let found = read_rows(group, numbers).await?;
-        if found.len() < numbers.len() {
-            return Ok(SuccessorRow::Dropped);
-        }
-        if let Some(next) = found.into_iter().find(|newer| row.is_same_variant(newer)) {
-            return Ok(SuccessorRow::Row(Box::new(next)));
+        for next in read_rows(group, numbers).await?.iter().filter(|it| row.is_same_variant(it)) {
+            if next.md5 != row.md5 {
+                return Ok(None);
+            }
+            if let Some(content) = read_content(group, next).await? {
+                return Ok(Some(content));
+            }
         }
     }
-    Ok(SuccessorRow::None)
+
+    let current = selection.entry.as_ref().and_then(|entry| row.matching_variant(entry));
+    current.map(|it| copy_within_budget(it.escaped.len(), || it.content().into_owned())).transpose()
 }
 
 /// Reads a history row's content, whether it is stored inline or in a separate record.

@@ -129,7 +129,10 @@ impl Machine for Replica {
     }
 
     fn frees_space(command: &[u8]) -> bool {
-        matches!(Command::decode(command), Ok(Command::SweepHistory { .. }))
+        matches!(
+            Command::decode(command),
+            Ok(Command::SweepHistory { .. } | Command::TrimHistory(_))
+        )
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {

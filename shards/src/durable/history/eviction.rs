@@ -156,8 +156,9 @@ impl History {
         let chain = &self.chains[config];
         let row = chain.rows[at];
         self.losses.record(limit, &chain.key, row.kind());
-        if row.kind() == RowKind::Deletion && chain.rows.len() == 1 {
-            let at_ms = self.items[self.position(row.number())].at_ms;
+        // At the entry limit the config keeps other rows, whose number shows that some are gone.
+        if row.kind() == RowKind::Deletion && limit != HistoryLimit::Entries {
+            let at_ms = self.time_ms(row);
             self.losses.record_deletion(chain.key.name().namespace, at_ms);
         }
 

@@ -100,6 +100,7 @@ impl History {
         current: &dyn Fn(&ConfigKey) -> Option<&'a Entry>,
     ) {
         rows.sort_unstable_by_key(|row| row.number);
+        self.loaded_until_ms = rows.last().map(|row| row.at_ms);
 
         let mut successors = HashMap::<_, _, RandomState>::default();
         let mut kinds = Vec::with_capacity(rows.len());

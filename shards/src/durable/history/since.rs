@@ -24,6 +24,8 @@ pub struct Lookback {
     pub expired_before_ms: u64,
     /// Maximum rows per config.
     pub entries_max: u32,
+    /// Maximum size of all rows.
+    pub bytes_max: u64,
 }
 
 /// One part of a search for the configs of a namespace that were written after a time.
@@ -70,10 +72,19 @@ pub struct PastConfig {
 impl History {
     /// If deletions after the time of `lookback` may have left the history, returns the time from
     /// which all of the namespace's deletions are known.
-    pub fn deletions_unknown_before_ms(&self, _namespace: &str, lookback: Lookback) -> Option<u64> {
+    pub fn deletions_unknown_before_ms(&self, namespace: &str, lookback: Lookback) -> Option<u64> {
         // Expired rows are deleted in order, so none after the oldest remaining row is gone.
         let expired_ms = lookback.expired_before_ms.min(self.oldest_ms().unwrap_or(u64::MAX));
-        (expired_ms > lookback.since_ms).then_some(expired_ms)
+        let evicted_ms = self.losses.deletions_until_ms(namespace);
+
+        // Evictions before the index was loaded are not recorded. They leave the history nearly
+        // full, and the namespaces that have lost rows about equally large.
+        let is_full = self.bytes > lookback.bytes_max / 4 * 3;
+        let may_have_lost = is_full && self.shares.is_among_largest(namespace);
+        let unrecorded_ms = if may_have_lost { self.loaded_until_ms } else { None };
+
+        let unknown_ms = expired_ms.max(evicted_ms.max(unrecorded_ms).unwrap_or(0));
+        (unknown_ms > lookback.since_ms).then_some(unknown_ms)
     }
 
     /// Finds the user configs of a namespace whose newest row is after the time of `lookback`.
@@ -83,8 +94,8 @@ impl History {
         let end = from.saturating_add(SEARCH_ROWS_MAX as u32).min(bound);
 
         let written = (from..end).filter_map(|index| self.chains.get(index)).filter(|chain| {
-            self.items[(chain.last - self.base) as usize].at_ms > lookback.since_ms
-                && is_listed_in_recent_changes(&chain.key, namespace)
+            is_listed_in_recent_changes(&chain.key, namespace)
+                && chain.rows.back().is_some_and(|row| self.time_ms(*row) > lookback.since_ms)
         });
         WrittenConfigs {
             keys: written.map(|chain| chain.key.clone()).collect(),
@@ -98,20 +109,18 @@ impl History {
     pub fn rows_since(&self, query: &PastQuery, entry: Option<Arc<Entry>>) -> RowsToRead {
         let PastQuery { key, lookback, .. } = query;
         let chain = self.find_chain(key).map(|config| &self.chains[config]);
-        let (mut position, rows) = chain.map_or((0, 0), |chain| (chain.first, chain.rows));
+        let rows = chain.into_iter().flat_map(|chain| &chain.rows);
 
         let mut numbers = Vec::new();
         let mut is_later = false;
-        for _ in 0..rows {
-            let item = &self.items[(position - self.base) as usize];
-            is_later |= item.at_ms > lookback.since_ms;
+        for row in rows {
+            is_later = is_later || self.time_ms(*row) > lookback.since_ms;
             if is_later || numbers.is_empty() {
-                numbers.push(item.number);
+                numbers.push(row.number());
             }
-            position = item.next;
         }
 
-        let may_lack_deletion = rows >= lookback.entries_max
+        let may_lack_deletion = self.row_count(key) >= lookback.entries_max
             || self.deletions_unknown_before_ms(key.name().namespace, *lookback).is_some();
         RowsToRead { numbers, entry, may_lack_deletion, ..RowsToRead::default() }
     }

@@ -277,9 +277,11 @@ fn parse_lookback(api: &Api, input: &Input<'_>) -> Result<Lookback, CallError> {
     }
 
     let settings = &api.info.config;
+    let limits = settings.limits().with_peers(api.tables.retention());
     Ok(Lookback {
         since_ms,
         expired_before_ms: now_ms.saturating_sub(DAY_MS * u64::from(settings.retention_days)),
-        entries_max: settings.history_entries_max,
+        entries_max: limits.history_entries_max,
+        bytes_max: limits.history_bytes_max,
     })
 }
