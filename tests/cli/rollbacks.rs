@@ -1,7 +1,7 @@
 //! `nacre config rollback`, to the previous content and to an earlier time.
 
 use crate::cli::support::{Cli, assert_contains, start};
-use nacre_client::{Client, Profile};
+use nacre_client::{Client, Profile, Push};
 use nacre_testkit::auth_checks::AuthNode;
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
@@ -357,20 +357,28 @@ fn thousands_of_deleted_configs_return_and_reach_their_listeners() {
         (client, names)
     });
 
-    let output = cli.ok(&format!("{since} --yes"));
-    assert_contains(&output, "5000 to create, 0 to update, 0 to delete, 0 skipped");
-    assert_contains(&output, "change 50: completed");
-
-    for (client, names) in listeners {
-        let mut notified = BTreeSet::new();
-        while notified.len() < names.len() {
-            let push = client.next_push(WAIT).unwrap();
-            if push.kind == "ConfigChangeNotifyRequest" {
-                let body: Value = serde_json::from_slice(&push.body).unwrap();
-                notified.insert(body["dataId"].as_str().unwrap().to_owned());
-            }
+    // The server repeats notifications, which would overflow a client that is not read meanwhile.
+    std::thread::scope(|scope| {
+        for (client, names) in listeners {
+            scope.spawn(move || {
+                wait_for_notifications(&client, names.clone());
+                listen(&client, &names, MD5_OF_1);
+            });
         }
-        assert_eq!(notified, names);
-        listen(&client, &names, MD5_OF_1);
-    }
+
+        let output = cli.ok(&format!("{since} --yes"));
+        assert_contains(&output, "5000 to create, 0 to update, 0 to delete, 0 skipped");
+        assert_contains(&output, "change 50: completed");
+    });
+}
+
+fn wait_for_notifications(client: &Client, mut names: BTreeSet<String>) {
+    let is_last = |push: &Push| {
+        let body: Value = serde_json::from_slice(&push.body).unwrap();
+        if push.kind == "ConfigChangeNotifyRequest" {
+            names.remove(body["dataId"].as_str().unwrap());
+        }
+        names.is_empty()
+    };
+    client.wait_push(2 * WAIT, "a notification of each config", is_last).unwrap();
 }
