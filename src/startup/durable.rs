@@ -33,6 +33,8 @@ const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no o
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
 
+const MARKER_INTERVAL: Duration = Duration::from_secs(1);
+
 const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct StoreThreads {
@@ -96,7 +98,6 @@ pub async fn open_raft_group(
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
     let group = replica.open_group(disk, store).await.map_err(|it| add_remedy(it, settings))?;
-    mark_store_created(settings.data.clone()).await;
     replica.set_group(group.clone());
     if cluster.is_none() && group.has_other_voters().await? {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
@@ -132,6 +133,8 @@ pub async fn open_raft_group(
         return Ok(());
     }
     replica.tables.set_ready();
+    executor::spawn(mark_store_once_it_has_configs(replica.clone(), settings.data.clone()))
+        .detach();
     executor::spawn(saved.clone().run(stop.clone())).detach();
     executor::spawn(await_returning_clients(has_restored.then_some(saved), cluster)).detach();
     Ok(())
@@ -141,6 +144,19 @@ fn add_remedy(error: StoreError, settings: &Settings) -> StoreError {
     let StoreError::Corrupt(reason) = error else { return error };
     let remedy = node_kind(settings).start_remedy(&settings.data);
     StoreError::Corrupt(format!("{reason}. {remedy}"))
+}
+
+/// Clients delete their copy of a config that the server lacks. So a node that has stored a config
+/// must not start without its store.
+async fn mark_store_once_it_has_configs(replica: Rc<ReplicaHandle>, data: PathBuf) {
+    while !has_stored_configs(&replica) {
+        executor::tick(MARKER_INTERVAL).await;
+    }
+    mark_store_created(data).await;
+}
+
+fn has_stored_configs(replica: &ReplicaHandle) -> bool {
+    replica.database().is_none() && replica.tables.config_count() > 0
 }
 
 /// A failure is only logged, because a node must start on a full disk.
@@ -228,7 +244,10 @@ async fn try_store_signing_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> 
 }
 
 /// Stops the group. Acknowledged writes are already durable; a last checkpoint speeds up restart.
-pub async fn stop_raft_group(replica: &ReplicaHandle) {
+pub async fn stop_raft_group(replica: &ReplicaHandle, settings: &Settings) {
+    if has_stored_configs(replica) {
+        mark_store_created(settings.data.clone()).await;
+    }
     if let Some(group) = replica.raft_group() {
         group.stop().await;
     }

@@ -127,7 +127,7 @@ pub(super) async fn run_core(
     }
     reactor.await;
     if let Some(replica) = &replica {
-        durable::stop_raft_group(replica).await;
+        durable::stop_raft_group(replica, &shared.settings).await;
     }
     future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
     Ok(())

@@ -83,7 +83,6 @@ fn generated_key_is_stored_with_owner_only_access() {
     let status = auth.server.terminate();
     assert!(status.success(), "{status}");
     remove_raft_log(&data.join("raft"));
-    fs::remove_file(data.join("store.created")).expect("allow a start without data");
     auth.server.start_again();
     until("the key is loaded", || !is_bad_token(&list(&auth.server, &auth.admin_token)));
     let response = list(&auth.server, &auth.admin_token);

@@ -12,7 +12,7 @@ pub enum Marker {
     /// The node is the first member of a bootstrapped, restored or recovered cluster. With a member
     /// list, it serves only after enough of the listed nodes have joined it.
     Forming,
-    /// The node has had a store. This marker is in the data directory, so that it outlasts `raft/`.
+    /// The store has held a config. This marker is in the data directory, to outlast `raft/`.
     StoreCreated,
 }
 
