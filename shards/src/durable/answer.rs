@@ -42,6 +42,8 @@ pub enum CommitError {
     ReadOnly,
     /// A disk write failed. The error persists until the node restarts.
     Latched,
+    /// A file of the store was removed or replaced.
+    FilesLost,
     NoLeader,
     /// Another listed node is a copy of this one, or runs a cluster of its own.
     SplitCluster,
@@ -63,6 +65,10 @@ impl CommitError {
             CommitError::Stopping => "The server is stopping, please try another server.",
             CommitError::ReadOnly => "The server's disk is full, nothing can be written.",
             CommitError::Latched => "The server's disk failed, nothing can be written.",
+            CommitError::FilesLost => {
+                "The server's data files were removed or replaced, nothing can be written. Save \
+                 its data with nacre backup before a restart; see nacre status."
+            }
             CommitError::NoLeader => "The cluster has no leader, please try again later.",
             CommitError::SplitCluster => {
                 "The listed servers do not form one cluster, nothing can be written; see \

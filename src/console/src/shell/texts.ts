@@ -47,7 +47,8 @@ export const t = defineTexts(
     rejectionCauses: {
       quorum: "This node has no quorum. Reads and ephemeral instances continue.",
       "disk-full": "This node is low on disk space. Writes fail unless another member has space.",
-      "disk-failed": "This node's disk has failed. Check it, then restart the node.",
+      "disk-failed":
+        "This node's disk has failed, or its files were removed. Run “nacre status” before you restart it.",
       database: "The external database is unavailable or read-only.",
       memory: "This node's memory budget is exhausted, so it accepts no additional data.",
     } as Record<string, string>,
@@ -149,7 +150,7 @@ export const t = defineTexts(
     rejectionCauses: {
       quorum: "此节点已失去多数派。读取和临时实例不受影响。",
       "disk-full": "此节点的磁盘空间不足。除非其他成员仍有空间，否则写入会失败。",
-      "disk-failed": "此节点的磁盘发生故障。请检查磁盘，然后重启节点。",
+      "disk-failed": "此节点的磁盘发生故障，或其文件已被删除。重启前请先运行“nacre status”。",
       database: "外部数据库不可用或处于只读状态。",
       memory: "此节点的内存预算已耗尽，无法接受新增数据。",
     },

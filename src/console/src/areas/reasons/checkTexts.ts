@@ -12,7 +12,7 @@ export const CHECKS = defineTexts<Record<string, string>>(
     certificate: "服务器证书已过期。",
     cores: "有核心无响应。",
     database: "外部数据库异常。",
-    "disk-failed": "磁盘写入失败，节点拒绝写入。请检查磁盘后重启节点。",
+    "disk-failed": "磁盘写入失败或文件已被删除，节点拒绝写入。重启前请先运行“nacre status”。",
     "disk-full": "磁盘空间不足，存储处于只读状态。请释放空间。",
     diverged: "节点的数据与多数派不一致，已停止服务。请先备份，再用空的数据目录启动。",
     "duplicate-node": "有多个节点使用同一身份，主机或数据目录可能是克隆的。",
