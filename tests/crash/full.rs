@@ -106,6 +106,29 @@ fn node_that_history_has_filled_accepts_writes_once_it_is_gone() {
     assert_still_serves(&server, &published);
 }
 
+#[test]
+fn node_below_its_reserve_applies_a_lower_history_limit_and_recovers() {
+    let Some(mount) = Mount::tmpfs(DISK_BYTES) else { return };
+    let mut server = start_with_reserve(&mount, 24 << 20);
+    let client = connect(server.grpc_address()).expect("connect");
+    let mut published = PublishedConfigs::with_size(3_000);
+    published.publish_ok(&client, 3);
+    let mut results = (0..200).map(|version| publish_sized(&client, "rules", version, 500_000));
+    let rejection = results.find(|result| *result != WriteResult::Done);
+    assert_eq!(rejection, Some(WriteResult::Rejected(FULL.to_owned())));
+    server.terminate();
+
+    // Keep the disk below the reserve, whatever the stop has freed.
+    server.remove_setting("nacre.store.reserve-bytes");
+    server.add_arguments(&["-D", &format!("nacre.store.reserve-bytes={}", 36 << 20)]);
+    server.add_arguments(&["-D", "nacre.config.history.max-bytes=1048576"]);
+    server.start_again();
+
+    let client = connect(server.grpc_address()).expect("connect");
+    until("writes come back", || published.publish_next(&client) == WriteResult::Done);
+    assert_still_serves(&server, &published);
+}
+
 /// An append that fails on a full disk leaves a partial chunk, which must not hide later chunks.
 #[test]
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
