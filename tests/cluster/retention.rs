@@ -129,6 +129,8 @@ fn standalone_node_returns_to_the_earlier_release_after_fair_eviction() {
         node.set_binary(binary());
         node.start_again();
         until("a trim", || ["a", "b", "c"].map(|it| history(&node, it).len()) != [5; 3]);
+        publish(&node, "deleted", &"x".repeat(900_000));
+        send_ok(&node, "DELETE", "/nacos/v1/cs/configs?group=g&dataId=deleted");
         write_busy_configs(&node);
         publish(&node, "last", &is_killed.to_string());
 
@@ -174,4 +176,24 @@ fn members_of_an_earlier_release_keep_the_same_history_through_an_upgrade() {
     nodes.nodes.iter().for_each(write_busy_configs);
     until_equal(&nodes);
     assert_eq!(history(&nodes.nodes[0], "quiet").len(), 3);
+}
+
+#[test]
+#[ignore = "needs the previous release: tests/run --part upgrade"]
+fn rollback_knows_that_an_earlier_release_has_evicted_history() {
+    let Some(old) = old_binary() else { return };
+    let mut node = Server::spawn_with_binary(old, free_port(), &["-D", ONE_MIB]);
+    node.wait_ready();
+    let since_ms = nacre_runtime::clock::wall_ms();
+    publish(&node, "deleted", "precious");
+    send_ok(&node, "DELETE", "/nacos/v1/cs/configs?group=g&dataId=deleted");
+    write_busy_configs(&node);
+
+    node.kill();
+    node.set_binary(binary());
+    node.start_again();
+
+    let target = format!("/nacos/v3/admin/cs/change/rollback?since={since_ms}");
+    let plan = send_ok(&node, "GET", &target).data();
+    assert!(plan["deletionsUnknownBefore"].is_u64(), "{plan}");
 }

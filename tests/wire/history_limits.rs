@@ -1,6 +1,7 @@
 //! The limits of the config history on a standalone node: what they delete, and who is told.
 
 use super::support::{metric, until_metric};
+use nacre_runtime::clock::wall_ms;
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -119,4 +120,34 @@ fn change_does_not_apply_the_size_limit_with_which_it_was_saved() {
 
     assert_eq!(history(&server, "prod", "a"), ["1"]);
     assert_eq!(history(&server, "dev", "rules").len(), 30);
+}
+
+/// Plans a rollback of `prod`. Returns whether deleted configs may be missing from it.
+fn may_lack_deletions(server: &Server, since_ms: u64) -> bool {
+    let target = format!("/nacos/v3/admin/cs/change/rollback?namespaceId=prod&since={since_ms}");
+    let plan = send_ok(server, "GET", &target).data();
+    assert_eq!(plan["items"][0]["reason"], "history", "`recreated` is not deleted: {plan}");
+    !plan["deletionsUnknownBefore"].is_null()
+}
+
+#[test]
+fn rollback_knows_of_an_evicted_deletion_after_the_limit_is_raised() {
+    let mut server = Server::start_with(&["-D", ONE_MIB]);
+    publish(&server, "dev", "oldest", "1");
+    publish(&server, "prod", "recreated", &"x".repeat(900_000));
+    let since_ms = wall_ms();
+    until("the next millisecond", || wall_ms() > since_ms);
+    send_ok(&server, "DELETE", "/nacos/v1/cs/configs?tenant=prod&group=g&dataId=recreated");
+    publish(&server, "prod", "recreated", "new");
+    publish_large(&server, "dev", "rules", 5);
+    assert!(may_lack_deletions(&server, since_ms));
+
+    assert!(server.terminate().success());
+    server.run_command(&["verify"]).expect_ok();
+    server.remove_setting("nacre.config.history.max-bytes");
+    server.start_again();
+
+    assert!(may_lack_deletions(&server, since_ms));
+    let recent = get_json(&server, "/nacos/v3/console/cs/history/recent?namespaceId=prod");
+    assert_eq!(recent["data"].as_array().map(Vec::len), Some(1), "the marker is hidden");
 }

@@ -243,7 +243,7 @@ impl ResourceKind for Configs {
     fn finish_loading(&mut self, cx: &ApplyContext) {
         let rows = std::mem::take(&mut self.unsorted);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        self.history.load(rows, &|key| self.entries.get(key.name()).map(Arc::as_ref));
+        self.history.load(rows, &self.entries);
 
         let preloaded = std::mem::take(&mut self.preload.dirty);
         if cx.tables.is_ready() && cx.scope == StateScope::All {

@@ -10,6 +10,7 @@
 
 mod chain;
 mod eviction;
+mod horizon;
 mod kind;
 pub mod losses;
 mod shares;
@@ -29,6 +30,7 @@ use crate::durable::{Record, Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use ahash::RandomState;
 use chain::{ChainRow, RowChain};
+use horizon::Horizon;
 use losses::Losses;
 use shares::{Holding, Shares};
 use std::collections::VecDeque;
@@ -151,8 +153,7 @@ pub struct History {
     ledger: Ledger,
     hasher: RandomState,
     losses: Losses,
-    /// The time of the newest row when the index was loaded. `losses` knows nothing before it.
-    loaded_until_ms: Option<u64>,
+    horizon: Horizon,
 }
 
 /// The memory of one row, plus that of the config's row list if this is its only row.
@@ -262,14 +263,13 @@ impl History {
     /// Removes at most [`SWEEP_ROWS_MAX`] rows that are older than `before_ms`.
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
         self.ledger.flush();
+        self.horizon.sweep(before_ms, records);
+
         for _ in 0..SWEEP_ROWS_MAX {
+            let Some(oldest) = self.items.front().filter(|it| it.at_ms < before_ms) else { return };
+            self.horizon.truncated_ms = self.horizon.truncated_ms.max(Some(oldest.at_ms));
             // The oldest row overall is also its config's oldest.
-            match self.items.front() {
-                Some(oldest) if oldest.at_ms < before_ms => {
-                    self.remove_row(oldest.config, 0, records)
-                }
-                _ => return,
-            }
+            self.remove_row(oldest.config, 0, records);
         }
     }
 

@@ -234,16 +234,17 @@ impl Configs {
         let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done_reply() };
         let key = &current.key;
         let (mut formal, mut grays) = (current.formal.clone(), current.grays.to_vec());
+        let is_formal = remove.gray.trim().is_empty();
         let info = HistoryWriteInfo {
             at_ms: remove.at_ms,
             user: remove.source_user,
             ip: remove.source_ip,
             comment: "",
             limits: &remove.limits,
-            kind: RowKind::Deletion,
+            kind: if is_formal { RowKind::Deletion } else { RowKind::Version },
         };
         let mut removed = "";
-        if remove.gray.trim().is_empty() {
+        if is_formal {
             let Some(old) = formal.take() else { return cx.done_reply() };
             cx.revision += 1;
             self.write_history(Operation::Delete, key, None, &old, info, cx);

@@ -4,6 +4,7 @@
 //! content since its oldest row stays in the history. That row is deleted only as the oldest,
 //! because it shows how far back the history reaches.
 
+use super::horizon::Marker;
 use super::losses::HistoryLimit;
 use super::shares::Holding;
 use super::{History, RowKind, RowSize, SWEEP_ROWS_MAX};
@@ -40,10 +41,11 @@ impl History {
             Eviction::OldestFirst => {
                 let config = self.add_row(row);
                 while self.chains[config].rows.len() > entries_max {
-                    self.evict(config, 0, HistoryLimit::Entries, records);
+                    self.evict_oldest(config, HistoryLimit::Entries, records);
                 }
                 while self.bytes > bytes_max && self.len() > 1 {
-                    self.evict(self.items[0].config, 0, HistoryLimit::Bytes, records);
+                    self.horizon.truncated_ms = Some(self.items[0].at_ms);
+                    self.evict_oldest(self.items[0].config, HistoryLimit::Bytes, records);
                 }
             }
         }
@@ -156,12 +158,20 @@ impl History {
         let chain = &self.chains[config];
         let row = chain.rows[at];
         self.losses.record(limit, &chain.key, row.kind());
-        // At the entry limit the config keeps other rows, whose number shows that some are gone.
-        if row.kind() == RowKind::Deletion && limit != HistoryLimit::Entries {
-            let at_ms = self.time_ms(row);
-            self.losses.record_deletion(chain.key.name().namespace, at_ms);
+        if row.kind() != RowKind::Deletion {
+            return self.remove_row(config, at, records);
         }
 
+        let key = chain.key.clone();
+        let marker = Marker { number: row.number(), at_ms: self.time_ms(row) };
         self.remove_row(config, at, records);
+        self.horizon.mark(key.name().namespace, marker, records);
+    }
+
+    /// Deletes the config's oldest row as earlier releases do, without a marker.
+    fn evict_oldest(&mut self, config: u32, limit: HistoryLimit, records: &mut Vec<Record>) {
+        let chain = &self.chains[config];
+        self.losses.record(limit, &chain.key, chain.rows[0].kind());
+        self.remove_row(config, 0, records);
     }
 }

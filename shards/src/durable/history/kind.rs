@@ -5,19 +5,24 @@
 //! from the config itself. Both agree for every row but a config's oldest, because repeats are
 //! evicted before attribute edits, and each of them oldest first.
 
+use super::horizon::{Horizon, Marker};
 use super::{History, Operation, Row, RowSize};
 use crate::config::details::Details;
 use crate::config::entry::Entry;
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
+use crate::config::table::TablesWriter;
 use crate::key::ConfigKey;
 use ahash::RandomState;
 use std::collections::HashMap;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowKind {
-    /// The write created the variant, or changed its content or its gray rule.
+    /// The write created the variant, or changed its content or its gray rule, or deleted a gray
+    /// release.
     Version,
+    /// The write deleted the config itself.
     Deletion,
     /// The write changed attributes, but not the content.
     AttributeEdit,
@@ -52,10 +57,13 @@ pub struct LoadedRow {
     size: RowSize,
     key: ConfigKey,
     operation: Operation,
+    is_gray: bool,
     /// The hash of the gray release's name, or of `None`.
     variant: u64,
     /// The version that the row stores.
     stored: Fingerprint,
+    /// When that version was written.
+    modified_ms: u64,
 }
 
 impl History {
@@ -88,19 +96,20 @@ impl History {
             size,
             key,
             operation: row.operation,
+            is_gray: gray.is_some(),
             variant: self.hasher.hash_one(gray),
             stored: self.fingerprint(row.draft.md5, rule, row.draft.details),
+            modified_ms: row.draft.modified_ms,
         }
     }
 
-    /// Fills an empty index with rows in any order. `current` looks up a config.
-    pub fn load<'a>(
-        &mut self,
-        mut rows: Vec<LoadedRow>,
-        current: &dyn Fn(&ConfigKey) -> Option<&'a Entry>,
-    ) {
+    /// Fills an empty index with rows in any order. `configs` are those of the same state.
+    pub fn load(&mut self, mut rows: Vec<LoadedRow>, configs: &TablesWriter) {
         rows.sort_unstable_by_key(|row| row.number);
-        self.loaded_until_ms = rows.last().map(|row| row.at_ms);
+        for row in rows.extract_if(.., |row| Horizon::is_marker(row.key.name())) {
+            let marker = Marker { number: row.number, at_ms: row.at_ms };
+            self.horizon.load(row.key.name().namespace, marker);
+        }
 
         let mut successors = HashMap::<_, _, RandomState>::default();
         let mut kinds = Vec::with_capacity(rows.len());
@@ -108,20 +117,33 @@ impl History {
             let successor = successors.insert((&row.key, row.variant), row.stored);
             kinds.push(match row.operation {
                 Operation::Insert => RowKind::Version,
+                Operation::Delete if row.is_gray => RowKind::Version,
                 Operation::Delete => RowKind::Deletion,
                 Operation::Update => successor
-                    .or_else(|| self.current_fingerprint(current(&row.key)?, row.variant))
+                    .or_else(|| self.current_fingerprint(configs.get(row.key.name())?, row.variant))
                     .map_or(RowKind::Version, |new| RowKind::from_update(row.stored, new)),
             });
         }
 
+        let mut writes_without_row = Vec::new();
         for (row, kind) in rows.iter().zip(kinds.into_iter().rev()) {
             let config = self.find_or_create_chain(&row.key);
+            if self.chains[config].rows.is_empty() && row.operation != Operation::Insert {
+                writes_without_row.push(row.modified_ms);
+            }
             self.push_row(config, row.number, row.at_ms, row.size, kind);
         }
         for (config, chain) in self.chains.iter() {
             self.shares.replace(chain.key.name().namespace, None, chain.holding(config));
         }
+
+        let is_without_rows =
+            |it: &&Arc<Entry>| it.class().is_user() && self.row_count(&it.key) == 0;
+        let formal = configs.iter().filter(is_without_rows).filter_map(|it| it.formal.as_ref());
+        writes_without_row.extend(formal.map(|formal| formal.modified_ms));
+        let oldest_ms = self.oldest_ms().unwrap_or(u64::MAX);
+        self.horizon.truncated_ms =
+            writes_without_row.into_iter().filter(|ms| *ms <= oldest_ms).max();
     }
 
     fn current_fingerprint(&self, entry: &Entry, variant: u64) -> Option<Fingerprint> {

@@ -91,12 +91,6 @@ impl Shares {
         self.namespaces.values().map(|share| (share.rows, share.name.clone()))
     }
 
-    /// Whether the namespace holds at least half as much as the largest one.
-    pub fn is_among_largest(&self, namespace: &str) -> bool {
-        let bytes = self.namespaces.get(namespace).map_or(0, |share| share.bytes);
-        self.namespaces.values().all(|other| bytes >= other.bytes / 2)
-    }
-
     pub fn configs(&self, namespace: &str) -> impl Iterator<Item = Holding> {
         self.namespaces[namespace].configs.iter().copied()
     }

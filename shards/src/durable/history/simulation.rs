@@ -2,6 +2,7 @@
 //! sets the number of seeds.
 
 use super::losses::HistoryLimit;
+use super::since::Lookback;
 use super::tests::OldestFirstModel;
 use super::{HistoryTrim, Operation};
 use crate::config::details::Details;
@@ -49,6 +50,8 @@ struct Simulation {
     earlier_release: Option<OldestFirstModel<ConfigKey>>,
     /// Each content that a formal config has had since the upgrade, without repeats.
     contents: BTreeMap<ConfigKey, Vec<Md5>>,
+    /// The config, row number and time of each deletion of a formal config since the upgrade.
+    deletions: Vec<(ConfigKey, u64, u64)>,
     now_ms: u64,
 }
 
@@ -60,6 +63,7 @@ impl Simulation {
             disk: Disk::new(),
             earlier_release: Some(OldestFirstModel::default()),
             contents: BTreeMap::new(),
+            deletions: Vec::new(),
             now_ms: 0,
         };
         simulation.apply(Command::RaiseVersion { version: version::FAIR_HISTORY - 1 });
@@ -90,6 +94,7 @@ impl Simulation {
     }
 
     fn write(&mut self, name: ConfigName<'_>, command: Command<'_>) {
+        let existed = self.current_content(name).is_some();
         let records = self.apply(command);
         let key = ConfigKey::from_valid(name);
         if let Some(model) = &mut self.earlier_release {
@@ -100,6 +105,8 @@ impl Simulation {
             let contents = self.contents.entry(key.clone()).or_default();
             contents.push(md5);
             contents.dedup();
+        } else if existed {
+            self.deletions.push((key.clone(), self.members[0].revision(), self.now_ms));
         }
 
         let history = self.members[0].history();
@@ -182,6 +189,18 @@ impl Simulation {
         contents
     }
 
+    /// Each deletion is in the history, or every member knows that one may be missing.
+    fn check_deletions(&self) {
+        for (key, number, at_ms) in &self.deletions {
+            let lookback = Lookback { since_ms: at_ms - 1, expired_before_ms: 0, entries_max: 0 };
+            for history in self.members.iter().map(ReplicatedState::history) {
+                let unknown = history.deletions_unknown_before_ms(key.name().namespace, lookback);
+                assert!(unknown.is_some() || history.row_numbers(key).contains(number), "{key:?}");
+                assert_eq!(history.horizon.lost_deletion_ms("prod"), None);
+            }
+        }
+    }
+
     /// No content is missing between the oldest row of a config and the present.
     fn check_contents(&self) {
         for (key, written) in &self.contents {
@@ -220,6 +239,7 @@ fn run_seed(seed: u64) -> Simulation {
         for _ in 0..150 {
             simulation.run_step();
             simulation.check_contents();
+            simulation.check_deletions();
         }
     }
 

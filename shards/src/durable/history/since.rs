@@ -24,8 +24,6 @@ pub struct Lookback {
     pub expired_before_ms: u64,
     /// Maximum rows per config.
     pub entries_max: u32,
-    /// Maximum size of all rows.
-    pub bytes_max: u64,
 }
 
 /// One part of a search for the configs of a namespace that were written after a time.
@@ -73,17 +71,16 @@ impl History {
     /// If deletions after the time of `lookback` may have left the history, returns the time from
     /// which all of the namespace's deletions are known.
     pub fn deletions_unknown_before_ms(&self, namespace: &str, lookback: Lookback) -> Option<u64> {
-        // Expired rows are deleted in order, so none after the oldest remaining row is gone.
-        let expired_ms = lookback.expired_before_ms.min(self.oldest_ms().unwrap_or(u64::MAX));
-        let evicted_ms = self.losses.deletions_until_ms(namespace);
+        // Rows that were deleted in order are all older than the oldest remaining one.
+        let is_truncated = self.horizon.truncated_ms >= Some(lookback.expired_before_ms);
+        let in_order_ms = match (is_truncated, self.oldest_ms()) {
+            (true, oldest_ms) => oldest_ms.or(self.horizon.truncated_ms),
+            (false, oldest_ms) => {
+                Some(lookback.expired_before_ms.min(oldest_ms.unwrap_or(u64::MAX)))
+            }
+        };
 
-        // Evictions before the index was loaded are not recorded. They leave the history nearly
-        // full, and the namespaces that have lost rows about equally large.
-        let is_full = self.bytes > lookback.bytes_max / 4 * 3;
-        let may_have_lost = is_full && self.shares.is_among_largest(namespace);
-        let unrecorded_ms = if may_have_lost { self.loaded_until_ms } else { None };
-
-        let unknown_ms = expired_ms.max(evicted_ms.max(unrecorded_ms).unwrap_or(0));
+        let unknown_ms = in_order_ms.max(self.horizon.lost_deletion_ms(namespace))?;
         (unknown_ms > lookback.since_ms).then_some(unknown_ms)
     }
 

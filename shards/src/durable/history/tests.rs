@@ -1,5 +1,4 @@
 use super::losses::{HistoryLimit, LossCounts};
-use super::since::Lookback;
 use super::*;
 use crate::config::rules::{ConfigSettings, Eviction, Limits};
 use RowKind::{AttributeEdit, Deletion, Repeat, Version};
@@ -240,9 +239,6 @@ fn row_beyond_the_size_limit_costs_no_other_config_its_history() {
     }
     assert_eq!((writer.rows("prod/quiet").len(), writer.history.bytes()), (3, 2_309));
     assert_eq!(writer.history.needed_trim(1_000, u64::MAX), None);
-
-    let deletions = |namespace| writer.history.losses().deletions_until_ms(namespace);
-    assert_eq!((deletions("dev"), deletions("prod")), (Some(12), None));
 }
 
 #[test]
@@ -261,24 +257,4 @@ fn memory_limit_takes_from_whoever_has_the_most_rows() {
 
     assert!((memory_max * 9 / 10..=memory_max).contains(&writer.history.memory_bytes()));
     assert_eq!((writer.rows("prod/large").len(), writer.rows("dev/quiet").len()), (20, 5));
-}
-
-#[test]
-fn deletions_are_unknown_where_the_size_limit_may_have_taken_them() {
-    let lookback = Lookback { since_ms: 0, expired_before_ms: 0, entries_max: 9, bytes_max: 1_000 };
-    let unknown = |history: &History| {
-        ["dev", "prod"].map(|it| history.deletions_unknown_before_ms(it, lookback))
-    };
-    let mut writer = Writer::new(9, 1_000);
-    writer.write("prod/deleted", 10, &[Version, Deletion]);
-    writer.write("dev/deleted", 600, &[Deletion]);
-    assert_eq!(unknown(&writer.history), [None, None]);
-
-    writer.write("dev/busy", 100, &[Version; 9]);
-    assert_eq!(unknown(&writer.history), [Some(3), None]);
-
-    // As after a restart.
-    writer.history.losses = Losses::default();
-    writer.history.loaded_until_ms = Some(12);
-    assert_eq!(unknown(&writer.history), [Some(12), None]);
 }

@@ -282,6 +282,5 @@ fn parse_lookback(api: &Api, input: &Input<'_>) -> Result<Lookback, CallError> {
         since_ms,
         expired_before_ms: now_ms.saturating_sub(DAY_MS * u64::from(settings.retention_days)),
         entries_max: limits.history_entries_max,
-        bytes_max: limits.history_bytes_max,
     })
 }
