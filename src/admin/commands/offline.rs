@@ -13,7 +13,7 @@ use nacre_runtime::process::cores;
 use nacre_storage::at_rest;
 use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
-use nacre_storage::raft::store::LogFile;
+use nacre_storage::raft::is_new_store;
 use nacre_storage::raft::{
     DIR, Directory, Group, Settings, StorageThreads, StoreError, StoreFiles,
 };
@@ -102,7 +102,7 @@ fn with_store(
     is_read_only: bool,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
 ) -> CommandResult {
-    if !LogFile::exists(&*store).map_err(open_error)? {
+    if is_new_store(&data.join(DIR)) {
         let text = format!(
             "{}: the data directory has not been initialized; start a node on it first, or select \
              another with --data",

@@ -20,7 +20,8 @@ impl NodeKind {
             }
             Self::Member => {
                 format!(
-                    "run `nacre cluster reset --data {data}`; the node then rejoins its cluster"
+                    "run `nacre cluster reset --data {data}` while the other members have a \
+                     quorum; the node then rejoins its cluster"
                 )
             }
         };
@@ -37,8 +38,9 @@ impl NodeKind {
                  and run `nacre restore --replace BACKUP --data {data}`"
             ),
             Self::Member => format!(
-                "save its data with {backup}. Then stop the node, and run `nacre cluster reset \
-                 --data {data}`; the node rejoins its cluster at its next start"
+                "save its data with {backup}. If the other members still accept writes, stop the \
+                 node and run `nacre cluster reset --data {data}`; it rejoins at its next start. \
+                 If not, see docs/disaster-recovery.md"
             ),
         };
         format!("If it was only moved, move it back and restart the node. Otherwise {otherwise}")
