@@ -37,6 +37,7 @@ pub fn run(session: &Session, args: &RollbackArgs, since: TimeSpec) -> Result<()
     if since_ms > now_ms {
         return Err(Error::Input(format!("--since: {} is in the future", format_local(since_ms))));
     }
+    check_is_not_later_today(since, since_ms, now_ms)?;
 
     let mut rollback =
         Rollback { session, args, since_ms, plan: RollbackPlan::default(), changes: Vec::new() };
@@ -47,6 +48,21 @@ pub fn run(session: &Session, args: &RollbackArgs, since: TimeSpec) -> Result<()
     rollback.print(submitted.is_ok())?;
     submitted?;
     rollback.outcome()
+}
+
+/// A time of day that is still to come means yesterday. Far back, that is more likely a wrong zone.
+fn check_is_not_later_today(since: TimeSpec, since_ms: u64, now_ms: u64) -> Result<(), Error> {
+    const HALF_DAY_MS: u64 = 12 * 3_600_000;
+
+    let is_yesterday = local_time(since_ms).date_naive() != local_time(now_ms).date_naive();
+    let is_time_of_day = matches!(since, TimeSpec::At { date: None, .. });
+    if is_time_of_day && is_yesterday && now_ms - since_ms > HALF_DAY_MS {
+        let yesterday = format_local(since_ms);
+        return Err(Error::Input(format!(
+            "--since: that time is still to come today; for yesterday, write '{yesterday}'"
+        )));
+    }
+    Ok(())
 }
 
 fn format_local(unix_ms: u64) -> String {
@@ -270,5 +286,23 @@ impl Rollback<'_> {
             text if is_incomplete => Err(Error::Conflict(text)),
             text => Err(Error::Denied(text)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_of_day_that_is_about_to_come_is_not_taken_for_yesterday() {
+        const HOUR_MS: u64 = 3_600_000;
+        let now_ms = wall_ms();
+        let check = |text, ago_ms: u64| {
+            check_is_not_later_today(TimeSpec::parse(text).unwrap(), now_ms - ago_ms, now_ms)
+        };
+
+        assert!(check("14:00", 25 * HOUR_MS).is_err());
+        assert!(check("14:00", 11 * HOUR_MS).is_ok());
+        assert!(check("2026-05-17 14:00", 25 * HOUR_MS).is_ok());
     }
 }
