@@ -61,6 +61,9 @@ fn most_generous_history_limits_apply_until_all_members_agree() {
         bed.publish(node, "payments", &format!("through {node}"));
     }
     assert_throughout(Duration::from_secs(2), || assert_eq!(lengths(&bed, other), [13, 20]));
+    wait_until("the note", || {
+        bed[other].status().json.to_string().contains("max-bytes was higher")
+    });
 
     bed[leader].settings.extend(lower.map(str::to_owned));
     bed[leader].start();

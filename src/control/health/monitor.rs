@@ -41,9 +41,12 @@ async fn assess_continuously(cx: Context) {
         let members = cx.members.snapshot();
         let peers = members.iter().filter(|member| member.status != MemberStatus::Local);
         let peers = peers.map(async |it| (it.address.clone(), peer_health(&cx, it, key).await));
-        let (mut reports, local) = future::zip(join_all(peers), local_health(&cx, &key)).await;
+        let (mut reports, mut local) = future::zip(join_all(peers), local_health(&cx, &key)).await;
 
-        peer_retention.update(&members, &reports, cx.tables.retention());
+        let retention = cx.tables.retention();
+        peer_retention.update(&members, &reports, retention);
+        local.findings.extend(peer_retention.remembered_differences(&reports, retention.local()));
+
         reports.insert(0, (local_address(&cx), local));
         cx.state::<HealthState>().publish(started_at, &reports);
 

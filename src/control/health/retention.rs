@@ -8,6 +8,15 @@ use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::retention::{Retention, RetentionSetting, RetentionValues};
 use std::collections::BTreeMap;
 
+const NAMED_SETTINGS: [(RetentionSetting, &str); 6] = [
+    (RetentionSetting::HistoryDays, "nacos.config.retention.days"),
+    (RetentionSetting::HistoryEntries, "nacre.config.history.max-entries"),
+    (RetentionSetting::HistoryBytes, "nacre.config.history.max-bytes"),
+    (RetentionSetting::EmptyServiceMs, "nacos.naming.clean.empty-service.expired-time"),
+    (RetentionSetting::UnusedMetadataMs, "nacos.naming.clean.expired-metadata.expired-time"),
+    (RetentionSetting::DeadSidecarMs, "nacre.consul.remove-after-seconds"),
+];
+
 /// The last values of each peer, by its address. They still count while that peer is down.
 #[derive(Debug, Default)]
 pub(super) struct PeerRetention(BTreeMap<String, RetentionValues>);
@@ -33,6 +42,26 @@ impl PeerRetention {
         if voters.clone().filter(is_known).count() > voters.count() / 2 {
             retention.set_peers(&Vec::from_iter(self.0.values()));
         }
+    }
+
+    /// Names the higher values of peers that have not reported, which no comparison shows.
+    pub fn remembered_differences(
+        &self,
+        reports: &[(String, NodeHealth)],
+        local: &RetentionValues,
+    ) -> Vec<HealthFinding> {
+        let mut findings = Vec::new();
+        for (address, _) in reports.iter().filter(|(_, report)| report.retention.is_none()) {
+            let Some(values) = self.0.get(address) else { continue };
+            for (setting, key) in NAMED_SETTINGS {
+                let own = local.get(setting.name());
+                if own.is_some() && values.get(setting.name()) > own {
+                    let message = format!("{key} was higher on {address}, and still applies");
+                    findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, message));
+                }
+            }
+        }
+        findings
     }
 }
 
