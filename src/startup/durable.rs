@@ -133,8 +133,7 @@ pub async fn open_raft_group(
         return Ok(());
     }
     replica.tables.set_ready();
-    executor::spawn(mark_store_once_it_has_configs(replica.clone(), settings.data.clone()))
-        .detach();
+    executor::spawn(mark_store_with_configs(replica.clone(), settings.data.clone())).detach();
     executor::spawn(saved.clone().run(stop.clone())).detach();
     executor::spawn(await_returning_clients(has_restored.then_some(saved), cluster)).detach();
     Ok(())
@@ -148,7 +147,7 @@ fn add_remedy(error: StoreError, settings: &Settings) -> StoreError {
 
 /// Clients delete their copy of a config that the server lacks. So a node that has stored a config
 /// must not start without its store.
-async fn mark_store_once_it_has_configs(replica: Rc<ReplicaHandle>, data: PathBuf) {
+async fn mark_store_with_configs(replica: Rc<ReplicaHandle>, data: PathBuf) {
     while !has_stored_configs(&replica) {
         executor::tick(MARKER_INTERVAL).await;
     }
