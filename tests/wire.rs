@@ -82,6 +82,7 @@ mod restart;
 mod rollouts;
 mod scheduled_backups;
 mod sdk_models;
+mod shard_shares;
 pub mod sharing;
 mod shortages;
 mod spare_shards;

@@ -33,6 +33,7 @@ mod unnumbered_acks;
 
 use crate::auth::resource::for_service;
 use crate::budget::usage::Ledger;
+use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::counts::Counters;
 use crate::durable::state::ConfigChange;
@@ -87,7 +88,13 @@ pub struct HomeState {
 }
 
 impl HomeState {
-    pub fn new(core: Core, map: CoreMap, settings: Settings, hasher: RandomState) -> Self {
+    pub fn new(
+        core: Core,
+        map: CoreMap,
+        settings: Settings,
+        hasher: RandomState,
+        tables: Arc<Tables>,
+    ) -> Self {
         let limits = QueueLimits::for_cores(usize::from(map.cores));
         let limits = settings.queues.unwrap_or(limits);
         let storm = StormDetector::new(settings.storm_arrivals);
@@ -97,7 +104,7 @@ impl HomeState {
             map,
             settings,
             phase: Phase::Starting,
-            tables: Arc::default(),
+            tables,
             wheel: Wheel::default(),
             queues: CoreQueues::new(core, map, limits).with_reordering_bug(has_reordering_bug),
             counters: Counters::default(),

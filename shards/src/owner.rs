@@ -126,10 +126,21 @@ pub struct OwnerState {
 }
 
 impl OwnerState {
-    /// Creates the state. `seed` keys the hash tables, so that runs are reproducible.
+    /// Like [`Self::with_tables`], with empty tables of its own.
     pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
+        Self::with_tables(core, map, seed, rules, Arc::default())
+    }
+
+    /// Creates the state. `seed` keys the hash tables, so that runs are reproducible.
+    pub fn with_tables(
+        core: Core,
+        map: CoreMap,
+        seed: u64,
+        rules: NamingSettings,
+        tables: Arc<Tables>,
+    ) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
-        let env = OwnerEnv::new(core, map, hasher.clone(), rules);
+        let env = OwnerEnv::new(core, map, hasher.clone(), rules, tables);
         Self {
             wheel: Wheel::default(),
             services: ServiceTable::new(&env),
@@ -147,7 +158,7 @@ impl OwnerState {
         }
     }
 
-    /// Attaches the tables that hold the replicated state. Call this before the first message.
+    /// Replaces the tables that hold the replicated state. Call this before the first message.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
         self.services.attach_shared_counters(&tables);
         self.env.tables = tables;

@@ -68,17 +68,39 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// An empty shard. `seed` keys its hash tables: random in the server, fixed in the simulation.
+    /// Like [`Shard::with_tables`], with empty tables of its own. These are costly to build and to
+    /// drop, so the shards of a node share theirs.
     pub fn new(core: Core, map: CoreMap, settings: Settings, seed: u64) -> Self {
-        let mut owner = OwnerState::new(core, map, seed, settings.naming.clone());
+        Self::with_tables(core, map, settings, seed, Arc::default())
+    }
+
+    /// An empty shard that reads the node's `tables`. `seed` keys its hash tables: random in the
+    /// server, fixed in the simulation.
+    pub fn with_tables(
+        core: Core,
+        map: CoreMap,
+        settings: Settings,
+        seed: u64,
+        tables: Arc<Tables>,
+    ) -> Self {
+        let naming = settings.naming.clone();
+        let mut owner = OwnerState::with_tables(core, map, seed, naming, Arc::clone(&tables));
         owner.history().is_enabled = settings.records_history;
         if settings.has_peers {
             owner.enable_replication();
         }
+        owner.track_check_changes();
+
         let hasher = RandomState::with_seeds(seed, 1, 2, 3);
+        let usage = tables.budget().usage().clone();
+        let mut home = HomeState::new(core, map, settings, hasher, tables);
+        for ledger in home.usage_ledgers() {
+            *ledger = Ledger::new(usage.clone());
+        }
+
         Self {
             core,
-            home: HomeState::new(core, map, settings, hasher),
+            home,
             owner,
             notifier: CoreNotifier::new(usize::from(map.cores)),
             link_notifier: LinkNotifier::default(),
@@ -90,17 +112,6 @@ impl Shard {
             credit: owner::SendCredit::default(),
             owner_effects: Vec::new(),
         }
-    }
-
-    /// Sets the shared tables of configs and replicated service data, which are otherwise empty.
-    pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
-        self.owner.set_tables(tables.clone());
-        self.owner.track_check_changes();
-        for ledger in self.home.usage_ledgers() {
-            *ledger = Ledger::new(tables.budget().usage().clone());
-        }
-        self.home.cx.env.tables = tables;
-        self
     }
 
     /// Starts new service revisions above `revision`, which clients may have seen before a restart.

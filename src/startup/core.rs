@@ -99,9 +99,9 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Box<Reac
         .map_err(|source| EngineError::Kernel { what: "wait on the wake-up descriptor", source })?;
     let core = Core(core as u16);
     let map = CoreMap { cores: node.cores };
-    let shard = Shard::new(core, map, shard_settings(settings), RandomState::new().hash_one(core))
-        .with_revisions_above(epoch.revision_floor())
-        .with_tables(tables.clone());
+    let seed = RandomState::new().hash_one(core);
+    let shard = Shard::with_tables(core, map, shard_settings(settings), seed, tables.clone())
+        .with_revisions_above(epoch.revision_floor());
     let clock = Clock::new(epoch);
     let codec = grpc::Codec::new(grpc_limits(settings));
     let capacity = vec![0; usize::from(node.cores)];

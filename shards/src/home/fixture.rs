@@ -38,7 +38,7 @@ impl Fixture {
 
     pub fn new_unstarted(settings: Settings) -> Self {
         let hasher = RandomState::with_seed(7);
-        let home = HomeState::new(Core(0), CoreMap { cores: 2 }, settings, hasher);
+        let home = HomeState::new(Core(0), CoreMap { cores: 2 }, settings, hasher, Arc::default());
         Self { home, now_ms: 1_000, stalled_ms: 0 }
     }
 

@@ -28,14 +28,20 @@ pub struct OwnerEnv {
 }
 
 impl OwnerEnv {
-    pub fn new(core: Core, map: CoreMap, hasher: RandomState, rules: NamingSettings) -> Self {
+    pub fn new(
+        core: Core,
+        map: CoreMap,
+        hasher: RandomState,
+        rules: NamingSettings,
+        tables: Arc<Tables>,
+    ) -> Self {
         Self {
             core,
             map,
             configured_cache_ms: rules.cache_ms,
             rules,
             hasher,
-            tables: Arc::default(),
+            tables,
             members: None,
             reachability: Reachability::default(),
             stalled_ms: 0,

@@ -81,8 +81,9 @@ impl World {
         let log = SimulatedLog::default();
         let server = |core| {
             let core = Core(core);
-            let shard = Shard::new(core, map, faults.settings.clone(), seed);
-            SimulatedCore::new(core, shard.with_tables(log.tables.clone()))
+            let shard =
+                Shard::with_tables(core, map, faults.settings.clone(), seed, log.tables.clone());
+            SimulatedCore::new(core, shard)
         };
         Self {
             servers: (0..faults.cores).map(server).collect(),

@@ -1,7 +1,6 @@
 //! A test node with two cores: the home side of core 0, and the replicated state of core 1, the
 //! Raft core. Tests apply commands to that state themselves.
 
-use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
 use crate::durable::state::ReplicatedState;
 use crate::home::fixture::{Fixture, OWNER, requests, setup};
@@ -13,7 +12,6 @@ use crate::settings::Settings;
 use crate::validate;
 use nacre_proto::request::{Kind, Request};
 use serde_json::Value;
-use std::sync::Arc;
 
 pub struct ConfigFixture {
     pub core: Fixture,
@@ -28,9 +26,8 @@ impl ConfigFixture {
     }
 
     pub fn before_replay(settings: Settings) -> Self {
-        let tables = Arc::new(Tables::default());
-        let mut core = Fixture::new(settings);
-        core.home.cx.env.tables = tables.clone();
+        let core = Fixture::new(settings);
+        let tables = core.home.cx.env.tables.clone();
         Self { core, state: ReplicatedState::new(tables) }
     }
 

@@ -32,8 +32,7 @@ impl TwoCores {
     fn new() -> Self {
         let tables = Arc::<Tables>::default();
         let shards = [HOME, OWNER].map(|core| {
-            Shard::new(core, CoreMap { cores: 2 }, Settings::default(), 7)
-                .with_tables(tables.clone())
+            Shard::with_tables(core, CoreMap { cores: 2 }, Settings::default(), 7, tables.clone())
         });
         let (inboxes, lists_instance) = Default::default();
         let mut node = Self { shards, tables, inboxes, lists_instance, next_stream: 1 };

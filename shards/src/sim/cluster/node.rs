@@ -19,6 +19,7 @@ use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::world::EPOCH_MS;
 use crate::time::Now;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 const TURN_INPUTS: usize = 16;
 
@@ -109,8 +110,10 @@ impl Node {
         let settings = Settings { has_peers: true, planted, ..Settings::default() };
         let mut peers = Peers::new(map, 0, UNREACHABLE_RETENTION_MS);
         peers.planted_bug = planted;
+        let tables = Arc::default();
         let server = |core| {
-            let shard = Shard::new(Core(core), map, settings.clone(), run.incarnation);
+            let (settings, tables) = (settings.clone(), Arc::clone(&tables));
+            let shard = Shard::with_tables(Core(core), map, settings, run.incarnation, tables);
             SimulatedCore::new(Core(core), shard.with_revisions_above(revision))
         };
         Self {

@@ -48,7 +48,7 @@ impl SimNode {
         let (tables, settings) =
             (Arc::new(Tables::default()), Settings { queues, ..Settings::default() });
         let shard =
-            |core| Shard::new(Core(core), map, settings.clone(), seed).with_tables(tables.clone());
+            |core| Shard::with_tables(Core(core), map, settings.clone(), seed, tables.clone());
         let mut node = Self {
             random,
             now_ms: 1,
