@@ -222,6 +222,9 @@ impl HomeState {
             CoreReply::LockNotice { waiter, reply } => {
                 self.cx.conns.on_lock_reply(waiter, reply, turn)
             }
+            CoreReply::Read { waiter, result, write } => {
+                self.cx.conns.respond(waiter, write.0(*result), turn)
+            }
             CoreReply::Confirmed => {}
             CoreReply::Subscribed { waiter, service, view, awaits_mirror: true, .. } => {
                 self.subscriptions.on_list_withheld(&mut self.cx, waiter, &service, &view, turn);

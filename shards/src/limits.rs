@@ -267,6 +267,16 @@ pub const FUZZY_PATTERN_BYTES_MAX: usize = 4_096;
 /// rejected with the advice to reduce the page size.
 pub const LIST_BYTES_MAX: usize = 10 * 1_024 * 1_024;
 
+/// Maximum pages of service names that a directory core caches. A further one evicts the least
+/// recently read. Their JSON counts against the node's list cache.
+pub const NAME_PAGES_MAX: usize = 16;
+
+/// Smaller pages are encoded for each reader, in a few microseconds.
+pub const NAME_PAGE_ITEMS_MIN: usize = 256;
+
+/// Time after its last read at which a cached page is dropped.
+pub const NAME_PAGE_IDLE_MS: u64 = 10_000;
+
 /// Maximum service changes sent to one home core per event-loop turn, so that a burst does not
 /// delay requests. Each change may build an instance list (about 1 µs for ten instances).
 pub const CHANGES_PER_TURN_MAX: usize = 1_024;

@@ -244,7 +244,7 @@ pub enum CoreRequest {
     NoSubscribers {
         service: ServiceKey,
     },
-    /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.
+    /// Executes a read-only call on behalf of a gRPC request. The reply is `Read`.
     Read {
         waiter: Waiter,
         call: Box<CheckedCall>,
@@ -325,7 +325,7 @@ pub enum RetainReason {
     Disconnected,
 }
 
-/// Encodes the response to a gRPC request, on the core that has the result.
+/// Encodes the response to a gRPC request, on the connection's home core.
 #[derive(Debug, Clone, Copy)]
 pub struct ResponseEncoder(pub fn(result::CallResult) -> Body);
 
@@ -364,6 +364,12 @@ pub enum CoreReply {
     ApiReply {
         waiter: Waiter,
         result: result::CallResult,
+    },
+    /// The response to a `Read`, which the home core encodes.
+    Read {
+        waiter: Waiter,
+        result: Box<result::CallResult>,
+        write: ResponseEncoder,
     },
     /// Acknowledges a [`CoreRequest`] that has no client to respond to.
     Confirmed,

@@ -10,6 +10,7 @@ pub mod host;
 pub mod labels;
 pub mod linked;
 pub mod maintenance;
+pub mod name_page;
 pub(crate) mod names;
 pub mod namespace_revisions;
 pub(crate) mod publishers;

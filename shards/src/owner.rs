@@ -63,7 +63,7 @@ use crate::message::effect::{Effect, Effects};
 use crate::message::inspection::history::{CoreChanges, Origin};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
-use crate::message::{CoreReply, CoreRequest, ResponseEncoder};
+use crate::message::{CoreReply, CoreRequest};
 use crate::naming::host::Host;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::{Service, Services};
@@ -229,8 +229,7 @@ impl OwnerState {
                 CoreReply::Confirmed
             }
             CoreRequest::Read { waiter, call, write } => {
-                let ResponseEncoder(write) = write;
-                CoreReply::Response { waiter, body: write(self.execute(now, *call)) }
+                CoreReply::Read { waiter, result: Box::new(self.execute(now, *call)), write }
             }
             CoreRequest::Watch { waiter, watch } => self.directory.watch(now, from, waiter, watch),
             CoreRequest::Unwatch { waiter, pattern } => {

@@ -1,6 +1,9 @@
 //! Work that must neither grow with the number of shards nor fall on one of them.
 
+use crate::wire::support::*;
+use nacre_client::{Client, instance};
 use nacre_testkit::server::Server;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs;
 
@@ -25,4 +28,37 @@ fn start_of_a_shard_costs_the_same_among_many() {
     let [few, many] = [4, 48].map(cost);
 
     assert!(many > 0 && many <= 2 * few, "{many} ns among 48, {few} ns among 4");
+}
+
+fn list_all_names(client: &Client) -> Value {
+    let request = json!({"groupName": "DEFAULT_GROUP", "pageNo": 1, "pageSize": i32::MAX});
+    call(client, "ServiceListRequest", &request).json().unwrap()
+}
+
+#[test]
+fn list_of_all_names_is_encoded_once_until_a_name_changes() {
+    const NAMES: usize = 400;
+    const COMPRESSIONS: &str = "nacre_gzip_compressions_total";
+    let server = start_node(4);
+    let provider = client(&server);
+    let register = |number: usize| {
+        let name = service(&format!("providers:com.example.Service{number:03}"));
+        provider.register(&name, &instance("127.0.1.1", 80, &[])).unwrap();
+    };
+    (0..NAMES).for_each(register);
+    until("all names are listed", || list_all_names(&provider)["count"] == NAMES);
+
+    let expected = list_all_names(&provider);
+    let before = stable_metric(&server, COMPRESSIONS);
+    for _ in 0..20 {
+        assert_eq!(list_all_names(&client(&server)), expected);
+    }
+    assert_eq!(stable_metric(&server, COMPRESSIONS), before);
+    let json_bytes = expected["serviceNames"].to_string().len();
+    until_metric(&server, "nacre_list_cache_bytes", json_bytes as f64);
+
+    register(NAMES);
+    until("the new name is listed", || list_all_names(&provider)["count"] == NAMES + 1);
+    let page = get_data(&server, "/nacos/v2/ns/service/list?pageSize=500");
+    assert_eq!(page["services"], list_all_names(&provider)["serviceNames"]);
 }

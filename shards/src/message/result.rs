@@ -9,6 +9,7 @@ use crate::message::inspection::InspectionReply;
 use crate::naming::detail::ServiceDetail;
 use crate::naming::host::Host;
 use crate::naming::linked::ServiceSources;
+use crate::naming::name_page::NamePage;
 use crate::naming::view::{Filter, View};
 use crate::{distro, message};
 use bytes::Bytes;
@@ -32,6 +33,8 @@ pub enum CallResult {
     Sources(Box<ServiceSources>),
     /// The result of `Call::Watch`.
     View(Arc<View>),
+    /// The result of `Call::Names`.
+    Names(Arc<NamePage>),
     Services {
         count: usize,
         services: Vec<ServiceKey>,

@@ -9,7 +9,9 @@
 //! and is dropped when the block changes.
 
 use crate::key::ServiceKey;
+use crate::naming::name_page::NamePage;
 use memchr::memmem::Finder;
+use std::sync::Arc;
 
 /// Maximum number of names in a block; a larger one is split.
 const BLOCK_ITEMS_MAX: usize = 256;
@@ -27,19 +29,20 @@ pub struct ServiceNames {
 
 #[derive(Debug, Default)]
 struct Block {
-    keys: Vec<ServiceKey>,
+    /// Shared with the pages that are being read, and so copied on write.
+    keys: Arc<Vec<ServiceKey>>,
     search_text: Option<BlockSearchText>,
 }
 
 impl Block {
     fn new(keys: Vec<ServiceKey>) -> Self {
-        Self { keys, search_text: None }
+        Self { keys: Arc::new(keys), search_text: None }
     }
 
     /// Returns the keys for modification, and drops the cached search text.
     fn keys_mut(&mut self) -> &mut Vec<ServiceKey> {
         self.search_text = None;
-        &mut self.keys
+        Arc::make_mut(&mut self.keys)
     }
 }
 
@@ -173,14 +176,36 @@ impl ServiceNames {
         self.blocks[left].keys_mut().append(right.keys_mut());
     }
 
-    pub fn iter_from(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
+    /// The blocks from the one that has position `start`, and that position within them.
+    fn blocks_from(&self, start: usize) -> (&[Block], usize) {
         let mut left = start;
         let mut at = 0;
         while self.blocks.get(at).is_some_and(|block| block.keys.len() <= left) {
             left -= self.blocks[at].keys.len();
             at += 1;
         }
-        self.blocks[at..].iter().flat_map(|block| &block.keys).skip(left)
+        (&self.blocks[at..], left)
+    }
+
+    pub fn iter_from(&self, start: usize) -> impl Iterator<Item = &ServiceKey> {
+        let (blocks, skipped) = self.blocks_from(start);
+        blocks.iter().flat_map(|block| block.keys.iter()).skip(skipped)
+    }
+
+    /// Takes a snapshot of up to `items` names from position `start`, without visiting them.
+    pub fn page(&self, start: usize, items: usize) -> NamePage {
+        let (blocks, skipped) = self.blocks_from(start);
+        let len = items.min(self.count.saturating_sub(start));
+
+        let (mut shared, mut covered) = (Vec::new(), 0);
+        for block in blocks {
+            if covered >= skipped + len {
+                break;
+            }
+            covered += block.keys.len();
+            shared.push(Arc::clone(&block.keys));
+        }
+        NamePage::new(self.count, shared, skipped, len)
     }
 
     pub fn iter_from_name<'a>(
@@ -190,11 +215,11 @@ impl ServiceNames {
         let (at, position) = self.locate_name(service);
         let (Ok(skip) | Err(skip)) = position;
         let blocks = &self.blocks[at.min(self.blocks.len())..];
-        blocks.iter().flat_map(|block| &block.keys).skip(skip)
+        blocks.iter().flat_map(|block| block.keys.iter()).skip(skip)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.blocks.iter().flat_map(|block| &block.keys)
+        self.blocks.iter().flat_map(|block| block.keys.iter())
     }
 
     /// Calls `found`, in order, with each name that contains the lower-case `text`, ignoring ASCII

@@ -6,7 +6,6 @@ use crate::config::sharing::pattern;
 use crate::config::sharing::record::Kind;
 use crate::distro::Route;
 use crate::key::ServiceKey;
-use crate::limits::LIST_BYTES_MAX;
 use crate::message::call::{CaseSensitivity, ExistenceCheck, Page, RawName};
 use crate::message::checked_call::{CheckedCall, InstanceAddr};
 use crate::message::result::{CallError, CallResult, ErrorKind};
@@ -14,6 +13,7 @@ use crate::naming::labels::{MATCHES_MAX, has_same_label};
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
+use crate::owner::directory::pages::PageQuery;
 use crate::owner::requests::empty_view;
 use crate::owner::table::ServiceTable;
 use crate::owner::{OwnerState, edit, settings};
@@ -89,7 +89,7 @@ impl OwnerState {
             }
             CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
                 let page = Page { page_no, page_size };
-                list_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden)
+                Ok(list_names(&mut self.directory, cx, &namespace, &group, page, hidden.as_ref()))
             }
             CheckedCall::Sources { service } => {
                 Ok(CallResult::Sources(Box::new(cx.services.preview_sources(now, &service))))
@@ -114,6 +114,19 @@ impl OwnerState {
         };
         outcome.unwrap_or_else(CallResult::Rejected)
     }
+}
+
+fn list_names(
+    directory: &mut Directory,
+    cx: &Context<'_>,
+    namespace: &str,
+    group: &str,
+    page: Page,
+    hidden: Option<&HiddenItems>,
+) -> CallResult {
+    let query = PageQuery { namespace, group, page, hidden, sharing: cx.services.sharing() };
+    let list_cache = cx.env.tables.budget().list_cache();
+    CallResult::Names(directory.name_page(cx.now.tick_ms, query, list_cache))
 }
 
 fn search_services(
@@ -258,44 +271,6 @@ fn label_awaits_mirror(sharing: &Sharing, namespace: &str, label: &str) -> bool 
                 && link.sources.iter().any(|it| sharing.is_unloaded_mirror(&it.namespace))
                 && pattern::matches(&normalize(&link.header.pattern), &normalize(label))
         })
-}
-
-fn list_names(
-    directory: &Directory,
-    sharing: &Sharing,
-    namespace: &str,
-    group: &str,
-    page: Page,
-    hidden: Option<HiddenItems>,
-) -> ApiResult {
-    let mut linked = sharing.linked_services(namespace, &|_| true);
-    linked.retain(|key| key.group() == group);
-    let hidden = hidden.filter(|it| it.may_hide_in_group(group));
-    if hidden.is_none() && linked.is_empty() {
-        let (count, names) = directory.list_page(namespace, group, page);
-        return collect_names_page(count, names);
-    }
-    let (_, all) = directory.list_page(namespace, group, Page { page_no: 1, page_size: i64::MAX });
-    let mut visible: Vec<_> = all.chain(&linked).collect();
-    visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
-    visible.sort();
-    visible.dedup();
-    let (start, items) = page.offset_and_count();
-    collect_names_page(visible.len(), visible.into_iter().skip(start).take(items))
-}
-
-fn collect_names_page<'a>(count: usize, names: impl Iterator<Item = &'a ServiceKey>) -> ApiResult {
-    let (mut services, mut bytes) = (Vec::new(), 0);
-    for name in names {
-        // Each name takes two quotes and a comma in JSON.
-        bytes += name.service().len() + 3;
-        if bytes > LIST_BYTES_MAX {
-            let text = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
-            return Err(CallError::invalid(text));
-        }
-        services.push(name.clone());
-    }
-    Ok(CallResult::Services { count, services })
 }
 
 #[cfg(test)]

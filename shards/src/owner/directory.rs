@@ -5,6 +5,7 @@
 //! changes again before that, only the latest change is sent, as in Nacos.
 
 mod linked;
+pub mod pages;
 
 use crate::auth::private::may_be_private;
 use crate::config::sharing::Sharing;
@@ -36,6 +37,7 @@ const BLOCKS_JOINED_MAX: usize = 128;
 pub struct Directory {
     namespaces: HashMap<Box<str>, BTreeMap<Box<str>, ServiceNames>, RandomState>,
     names: usize,
+    pages: pages::PageCache,
     /// The index of services by DNS label; `None` if such lookups are disabled.
     labels: Option<LabelIndex>,
     patterns: Vec<WatchedPattern>,
@@ -75,6 +77,7 @@ impl Directory {
         Self {
             namespaces: HashMap::with_hasher(hasher.clone()),
             names: 0,
+            pages: pages::PageCache::default(),
             labels: rules.index_dns_labels.then(|| LabelIndex::new(hasher.clone())),
             patterns: Vec::new(),
             changes: HashMap::with_hasher(hasher),
@@ -91,19 +94,6 @@ impl Directory {
 
     pub fn pattern_count(&self) -> usize {
         self.patterns.len()
-    }
-
-    /// Returns the number of service names in a group, and one page of those names.
-    pub fn list_page(
-        &self,
-        namespace: &str,
-        group: &str,
-        page: Page,
-    ) -> (usize, impl Iterator<Item = &ServiceKey>) {
-        let names = self.namespaces.get(namespace).and_then(|groups| groups.get(group));
-        let (start, items) = page.offset_and_count();
-        let page = names.map(|names| names.iter_from(start).take(items));
-        (names.map_or(0, ServiceNames::len), page.into_iter().flatten())
     }
 
     /// Returns the total and one page of the services whose group and name contain these strings.
@@ -196,6 +186,7 @@ impl Directory {
             );
         }
         if is_added {
+            self.pages.invalidate(service);
             self.update_label_index(|| service.clone(), true);
         }
     }
@@ -214,6 +205,7 @@ impl Directory {
             self.namespaces.remove(service.namespace());
         }
         if is_removed {
+            self.pages.invalidate(service);
             self.update_label_index(|| service.clone(), false);
         }
         if is_group_empty {
@@ -367,6 +359,7 @@ impl Directory {
     }
 
     pub fn tick(&mut self, now: Now) {
+        self.pages.expire(now.tick_ms);
         self.patterns.retain(|watched| {
             !watched.watchers.is_empty() || now.tick_ms < watched.idle_since_ms + PATTERN_IDLE_MS
         });

@@ -9,11 +9,13 @@ use crate::key::ServiceKey;
 use crate::limits::LIST_BYTES_MAX;
 use crate::message;
 use crate::message::body::{Body, InlineBytes, Json};
-use crate::message::result::ErrorKind;
+use crate::message::result::{CallError, ErrorKind};
 use crate::message::waiter::Purpose;
 use crate::naming::digits::Decimal;
 use crate::naming::fuzzy::NameChange;
+use crate::naming::name_page::NamePage;
 use crate::naming::view::{ListJson, tail_with_legacy_all_ips};
+use bytes::Bytes;
 use nacre_proto::code::{Code, RESULT_FAIL};
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
@@ -81,26 +83,30 @@ pub fn subscribe_response(info: impl Into<ListJson>) -> Body {
 }
 
 /// Builds a `ServiceListResponse` with the total count and one page of service names.
-pub fn service_list_response<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> Body {
-    let mut out = br#"{"resultCode":200,"errorCode":0,"count":"#.to_vec();
-    json::write_i64(&mut out, count as i64);
-    out.extend_from_slice(br#","serviceNames":["#);
-    for (at, name) in names.enumerate() {
-        if at > 0 {
-            out.push(b',');
-        }
-        json::write_string(&mut out, name);
-        if out.len() > LIST_BYTES_MAX {
-            return list_too_long_error();
-        }
-    }
-    out.extend_from_slice(br#"],"success":true}"#);
-    Body::new("ServiceListResponse", Json::Owned(out))
+pub fn service_list_response(page: &NamePage) -> Body {
+    let shared = match service_names_json(page) {
+        Ok(json) => json,
+        Err(error) => return typed_error(Kind::ServiceList, INVALID, &error.text),
+    };
+
+    let count = page.count();
+    let head = format!(r#"{{"resultCode":200,"errorCode":0,"count":{count},"serviceNames":"#);
+    let after = br#","success":true}"#.as_slice();
+    // The count of a million names does not fit the inline prefix.
+    let json = match head.len() <= InlineBytes::BYTES_MAX {
+        true => Json::Shared { before: InlineBytes::concat(&[&head]), shared, after: after.into() },
+        false => Json::Owned([head.as_bytes(), &shared, after].concat()),
+    };
+    Body::new("ServiceListResponse", json)
 }
 
-fn list_too_long_error() -> Body {
-    let message = format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
-    typed_error(Kind::ServiceList, Code::InvalidParam.number(), &message)
+/// The names of a page as a JSON array, which its readers share.
+///
+/// # Errors
+/// 400 if it exceeds [`LIST_BYTES_MAX`].
+pub fn service_names_json(page: &NamePage) -> Result<Bytes, CallError> {
+    let text = || format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.");
+    page.json().ok_or_else(|| CallError::invalid(text()))
 }
 
 pub fn fuzzy_watch_ok_response() -> Body {

@@ -19,6 +19,7 @@ use nacre_shards::message::call::{Call, RawCluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
 use nacre_shards::naming::replicated::{Checker, pairs_to_json};
+use nacre_shards::response::naming::service_names_json;
 use std::pin::pin;
 
 type Outcome = Result<Reply, CallError>;
@@ -138,10 +139,10 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let hidden = items_hidden_from_caller(api, input);
     match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
-        CallResult::Services { count, services } => {
+        CallResult::Names(page) => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
-            let names = Document::default().array(services, |it| Some(it.service().into()));
-            pages::respond(input, pages::counted_list(count, key, names))
+            let names = Document::default().raw(service_names_json(&page)?);
+            pages::respond(input, pages::counted_list(page.count(), key, names))
         }
         other => Err(unexpected_result(&other)),
     }

@@ -407,9 +407,9 @@ pub async fn list_services(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec
     let page_size = if page_size == 0 { PAGE_SIZE_DEFAULT } else { page_size };
     let (page_no, page_size) = (i64::from(page.max(1)), i64::from(page_size));
     match caller.api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
-        CallResult::Services { count, services } => {
-            let names = services.iter().map(|service| service.service().to_owned()).collect();
-            let total = u32::try_from(count).unwrap_or(u32::MAX);
+        CallResult::Names(page) => {
+            let names = page.iter().map(|service| service.service().to_owned()).collect();
+            let total = u32::try_from(page.count()).unwrap_or(u32::MAX);
             Ok(ListServicesResponse { names, total }.encode_to_vec())
         }
         other => Err(unexpected_reply(&other)),

@@ -6,7 +6,6 @@ use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
-use crate::key::ServiceKey;
 use crate::message::body::Body;
 use crate::message::checked_call::CheckedCall;
 use crate::message::result::CallResult;
@@ -56,9 +55,7 @@ pub fn check_request(
 
 pub fn build_response(result: CallResult) -> Body {
     match result {
-        CallResult::Services { count, services } => {
-            response::naming::service_list_response(count, services.iter().map(ServiceKey::service))
-        }
+        CallResult::Names(page) => response::naming::service_list_response(&page),
         other => response::naming::failed_read_response(Kind::ServiceList, &other),
     }
 }

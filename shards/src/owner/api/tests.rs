@@ -400,7 +400,7 @@ fn explicit_service_is_created_listed_and_deleted() {
         (ErrorKind::Invalid, Code::ServiceAlreadyExist)
     );
     bench.drain();
-    let CallResult::Services { count, .. } = bench.call(CheckedCall::Names {
+    let CallResult::Names(page) = bench.call(CheckedCall::Names {
         namespace: "public".into(),
         group: "G".into(),
         page_no: 1,
@@ -409,7 +409,7 @@ fn explicit_service_is_created_listed_and_deleted() {
     }) else {
         panic!("names")
     };
-    assert_eq!(count, 1);
+    assert_eq!(page.count(), 1);
     let CallResult::Rejected(rejection) = bench.register(IP_A, &[]) else {
         panic!("of the other kind")
     };

@@ -37,7 +37,9 @@ fn list_page(
     no: i64,
     size: i64,
 ) -> (u64, Vec<String>) {
-    let (count, page) = directory.list_page(ns, group, Page { page_no: no, page_size: size });
+    let (start, items) = Page { page_no: no, page_size: size }.offset_and_count();
+    let page = directory.group_names(ns, group).map(|it| it.page(start, items)).unwrap_or_default();
+    let (count, page) = (page.count(), page.iter());
     (count as u64, page.map(|key| key.service().to_owned()).collect())
 }
 

@@ -66,7 +66,7 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
         "ServiceListResponse" => {
             let names = sent["serviceNames"].as_array().unwrap();
             let count = sent["count"].as_u64().unwrap() as usize;
-            service_list_response(count, names.iter().map(|name| name.as_str().unwrap()))
+            list_response(count, names.iter().map(|name| name.as_str().unwrap()))
         }
         "SetupAckRequest" => {
             let abilities = sent["abilityTable"].as_object().unwrap();
@@ -143,10 +143,14 @@ fn longest_push_request_id_needs_no_allocation() {
     assert!(matches!(body.json, Json::Shared { .. }));
 }
 
+fn list_response<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> Body {
+    service_list_response(&NamePage::from_names(count, names.map(service_key).collect()))
+}
+
 #[test]
 fn oversized_service_list_page_is_rejected() {
     let long = "n".repeat(512);
-    let body = service_list_response(30_000, std::iter::repeat_n(long.as_str(), 30_000));
+    let body = list_response(30_000, std::iter::repeat_n(long.as_str(), 30_000));
     let json = json_of(&body);
     assert_eq!((&json["errorCode"], &json["success"]), (&json!(400), &json!(false)));
     assert_eq!(
@@ -154,7 +158,7 @@ fn oversized_service_list_page_is_rejected() {
         format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.")
     );
     assert_eq!(
-        json_of(&service_list_response(1, [service_key("a\"").service()].into_iter()))["serviceNames"],
+        json_of(&list_response(1_000_000, [service_key("a\"").service()].into_iter()))["serviceNames"],
         json!(["a\""])
     );
 }
