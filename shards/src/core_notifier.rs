@@ -2,21 +2,60 @@
 //! to proposals.
 //!
 //! Queue capacity for each reply was reserved when the proposal was sent. Changes have no
-//! reservation, so they wait here for capacity, as one batch shared by all cores. When too many
+//! reservation, so they wait here for capacity, as one batch shared by the cores. When too many
 //! batches wait for a core they are merged into one with a single entry per config, so a slow core
 //! costs at most one entry per config. Capacity permitting, changes are sent before the replies of
 //! their batch. Correctness does not depend on that, since the tables were swapped before either.
 
+use crate::config::interest::CoreInterest;
+use crate::config::sharing::record::Kind;
+use crate::config::table::Tables;
 use crate::durable::state::ConfigChange;
 use crate::key::{Core, CoreMap, Home};
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
-use crate::naming::fuzzy::NameChange;
+use crate::naming::fuzzy::{MatchableName, NameChange};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// Number of batches that may wait for one core before they are merged.
 const BATCHES_MAX: usize = 64;
+
+/// A batch with more changes goes to every core with listeners, which is cheaper than the lookups.
+const LOOKUPS_MAX: usize = 256;
+
+/// Selects the cores whose clients a batch of changes may concern.
+struct Recipients {
+    /// The hashes of the changed names; `None` if any listener may be concerned.
+    hashes: Option<Vec<u64>>,
+    adds_or_removes_names: bool,
+}
+
+impl Recipients {
+    fn new(tables: &Tables, changes: &[ConfigChange]) -> Self {
+        // The listeners of a linked config are registered under another name.
+        let rules = tables.sharing().rules();
+        let is_exported = |change: &ConfigChange| {
+            let name = change.key.parts();
+            rules.is_exported(Kind::Config, name) || rules.may_export_dubbo_config(name)
+        };
+        let is_broad = changes.len() > LOOKUPS_MAX || changes.iter().any(is_exported);
+        let hashes = changes.iter().map(|change| change.key.name().hash());
+
+        Self {
+            hashes: (!is_broad).then(|| hashes.collect()),
+            adds_or_removes_names: changes.iter().any(|change| change.presence.is_some()),
+        }
+    }
+
+    fn include(&self, core: &CoreInterest) -> bool {
+        let listens = match &self.hashes {
+            Some(hashes) => hashes.iter().any(|hash| core.may_include(*hash)),
+            None => core.has_listened(),
+        };
+        listens || self.adds_or_removes_names && core.watches_names()
+    }
+}
 
 /// The Raft core's pending messages to the other cores. Empty on every other core.
 #[derive(Debug, Default)]
@@ -45,14 +84,31 @@ impl CoreNotifier {
         }
     }
 
-    /// Queues notifications of changed configs, and of changed permissions or sharing rules if
-    /// `epoch` is new. The tables already contain the new state.
-    pub fn queue_config_changes(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
-        if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
+    /// Queues notifications of changed configs for the cores that need them, and for all cores if
+    /// permissions or sharing rules have changed. The tables already contain the new state.
+    pub fn queue_config_changes(&mut self, tables: &Tables, changes: &Arc<[ConfigChange]>) {
+        let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
+        let recipients = Recipients::new(tables, changes);
+
+        tables.interests().synchronize();
+        self.queue_batch(changes, epoch, |core| recipients.include(tables.interests().of(core)));
+    }
+
+    fn queue_batch(
+        &mut self,
+        changes: &Arc<[ConfigChange]>,
+        epoch: u64,
+        is_recipient: impl Fn(Core) -> bool,
+    ) {
+        let is_new_epoch = std::mem::replace(&mut self.epoch, epoch) != epoch;
+        if !is_new_epoch && changes.is_empty() {
             return;
         }
-        self.has_changes = true;
-        for queue in &mut self.changes {
+        for (queue, core) in self.changes.iter_mut().zip(0..) {
+            if !is_new_epoch && !is_recipient(Core(core)) {
+                continue;
+            }
+            self.has_changes = true;
             queue.push_back(changes.clone());
             if queue.len() > BATCHES_MAX {
                 let merged = merge_batches(queue.drain(..));
@@ -173,21 +229,42 @@ mod tests {
     fn config_changes_are_sent_before_replies_if_the_queue_has_capacity() {
         let mut notifier = CoreNotifier::new(2);
         assert!(!notifier.has_pending());
-        notifier.queue_config_changes(&Arc::from([]), 0);
+        notifier.queue_batch(&Arc::from([]), 0, |_| true);
         assert!(!notifier.has_pending(), "no change, no notification");
-        notifier.queue_config_changes(&Arc::from([]), 1);
+        notifier.queue_batch(&Arc::from([]), 1, |_| true);
         assert_eq!(
             drain_counts(&mut notifier, &mut [1, 1]),
             (vec![(0, 0), (1, 0)], false),
             "a new epoch notifies all cores"
         );
-        notifier.queue_config_changes(&Arc::from([config_change("a", true, None)]), 1);
+        notifier.queue_batch(&Arc::from([config_change("a", true, None)]), 1, |_| true);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);
         assert_eq!(drain_counts(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
         assert!(notifier.has_pending());
         let mut room = [5, 5];
         assert_eq!(drain_counts(&mut notifier, &mut room), (vec![(1, 1)], false));
         assert_eq!((room, notifier.has_pending()), ([5, 4], false));
+    }
+
+    #[test]
+    fn config_change_is_sent_only_to_the_cores_that_need_it() {
+        let tables = Tables::default();
+        let mut notifier = CoreNotifier::new(4);
+        for (core, data_id) in [(1, "a"), (2, "b")] {
+            let change = config_change(data_id, true, None);
+            tables.interests().of(Core(core)).add(change.key.name().hash());
+        }
+        tables.interests().of(Core(3)).set_watches_names(true);
+
+        let mut notified = |changes: Vec<ConfigChange>| -> Vec<u16> {
+            notifier.queue_config_changes(&tables, &changes.into());
+            drain_counts(&mut notifier, &mut [9; 4]).0.into_iter().map(|(core, _)| core).collect()
+        };
+        notified(Vec::new());
+        assert_eq!(notified(vec![config_change("c", true, None)]), [0; 0]);
+        assert_eq!(notified(vec![config_change("a", true, None)]), [1]);
+        assert_eq!(notified(vec![config_change("b", true, Some(NameChange::Deleted))]), [2, 3]);
+        assert_eq!(notified(vec![config_change("c", true, None); LOOKUPS_MAX + 1]), [1, 2]);
     }
 
     #[test]
@@ -208,7 +285,7 @@ mod tests {
             Arc::from([config_change("a", !last, Some(presence)), config_change("b", false, None)])
         };
         for at in 0..=BATCHES_MAX {
-            notifier.queue_config_changes(&batch(at == BATCHES_MAX), 0);
+            notifier.queue_batch(&batch(at == BATCHES_MAX), 0, |_| true);
         }
         assert_eq!(notifier.changes[0].len(), 1);
         let merged = &notifier.changes[0][0];

@@ -99,6 +99,7 @@ impl HomeState {
         let limits = settings.queues.unwrap_or(limits);
         let storm = StormDetector::new(settings.storm_arrivals);
         let has_reordering_bug = settings.has_bug(PlantedBug::WaitingIsOvertaken);
+        let listeners = ConfigListeners::new(hasher.clone(), core, &tables);
         let env = Env {
             home: Home(core),
             map,
@@ -115,7 +116,7 @@ impl HomeState {
             subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
             watchers: Watchers::new(hasher.clone()),
             query_cache: QueryCache::default(),
-            listeners: ConfigListeners::new(hasher.clone()),
+            listeners,
             service_watches: FuzzyWatches::new(hasher.clone()),
             config_watches: FuzzyWatches::new(hasher.clone()),
             scans: WatchScans::default(),
@@ -262,7 +263,7 @@ impl HomeState {
             }
             CoreReply::ConfigChangeNotice { changes } => {
                 self.recheck_permissions();
-                self.listeners.start_poll_receipts(&changes, turn);
+                self.listeners.track_recent_changes(turn.run_time_ms);
                 self.history.notified_ms = turn.now.unix_ms;
                 self.on_configs_changed(&changes);
             }
@@ -286,6 +287,8 @@ impl HomeState {
             for conn in self.cx.conns.next_revoked_connections(&mut self.cx.env) {
                 self.close(MustClose(conn, CloseReason::Revoked), turn);
             }
+            let has_watches = !self.scans.is_empty() || !self.config_watches.patterns().is_empty();
+            self.listeners.interest().set_watches_names(has_watches);
             let result = self.scans.advance_scans(
                 &mut self.cx,
                 &mut self.config_watches,
@@ -441,7 +444,7 @@ impl HomeState {
         };
         self.subscriptions.unsubscribe_all(&mut self.cx, conn, &self.watchers, turn);
         let Some(resources) = resources else { return };
-        self.listeners.subscriptions_mut().unlisten_all(resources.listeners);
+        self.listeners.subscriptions_mut().unlisten_all(&self.cx, resources.listeners);
         if let Some(fuzzy) = resources.config_fuzzy {
             self.config_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }

@@ -139,9 +139,12 @@ impl Shard {
                 self.handle_request(now, from, core_request, effects);
             }
             Message::Applied { changes, removals, slots } => {
+                self.home.listeners.share_changes(&changes, now);
+                self.home
+                    .listeners
+                    .track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
                 let tables = &self.home.cx.env.tables;
-                let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
-                self.notifier.queue_config_changes(&changes, epoch);
+                self.notifier.queue_config_changes(tables, &changes);
                 self.notifier.queue_service_changes(self.home.cx.env.map, self.core, &slots);
                 self.owner.sync_replicated_state(now);
                 self.owner.events().record_config_changes(now, tables, &changes, &removals);
@@ -231,6 +234,10 @@ impl Shard {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
             self.home.history.expire_stranded(now.tick_ms);
+            self.home.listeners.track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
+            if self.home.cx.env.map.raft_core().0 == self.core {
+                self.home.cx.env.tables.recent_changes().trim();
+            }
             self.home.usage_ledgers().into_iter().for_each(Ledger::flush);
         }
         if self.owner.handle_timers(now) {
@@ -498,6 +505,7 @@ fn handle_inspection(
     inspection: Inspection,
 ) -> Option<CoreReply> {
     let (now, run_time_ms) = clock;
+    home.listeners.track_recent_changes(run_time_ms);
     let reply = match inspection {
         Inspection::Events(_) | Inspection::CancelEvents => {
             return owner.events().on_read(now, (from, waiter), inspection);

@@ -11,7 +11,7 @@
 //!
 //! **A config publish:** socket → … → `Shard::handle` → `CoreRequest::Propose` to the Raft core →
 //! [`reactor::replica::ReplicaHandle`] → the Raft log → [`reactor::replica::Replica`] applies it
-//! and swaps the shared tables → `Message::Applied` → `CoreReply::ConfigChangeNotice` to every core
+//! and swaps the shared tables → `Message::Applied` → `CoreReply::ConfigChangeNotice` to the homes
 //! → `Shard::drain` → `Effect::Push` to each listener, which then queries the content.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]

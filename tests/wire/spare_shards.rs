@@ -1,8 +1,9 @@
 //! What a shard costs while it has few clients or none.
 
 use crate::wire::support::*;
-use nacre_client::{Client, instance};
+use nacre_client::{Client, Push, instance};
 use nacre_testkit::server::Server;
+use serde_json::json;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
@@ -48,6 +49,27 @@ fn spare_shard_costs_few_wake_ups_and_little_memory() {
     let bytes = many.saturating_sub(one) / (SHARDS - 1);
     assert!(wake_ups > 0.0 && wake_ups <= 5.0, "{wake_ups} wake-ups per second");
     assert!(bytes <= 3 << 19, "{bytes} bytes");
+}
+
+#[test]
+fn publish_wakes_only_the_shards_with_listeners() {
+    const PUBLISHES: u64 = 50;
+    let server = Server::start_with(&["-D", &format!("nacre.shards={SHARDS}")]);
+    let (publisher, listener) = (config_client(&server), config_client(&server));
+    let context = json!({"dataId": "read", "group": "G", "tenant": "", "md5": ""});
+    let listen = json!({"listen": true, "configListenContexts": [context]});
+    call(&listener, "ConfigBatchListenRequest", &listen);
+
+    let (started, before) = (Instant::now(), sleep_count(&server));
+    for number in 0..PUBLISHES {
+        publish_config(&publisher, "read", &format!("v={number}"));
+        let is_notification = |push: &Push| push.kind == "ConfigChangeNotifyRequest";
+        listener.wait_push(WAIT, "a notification", is_notification).unwrap();
+    }
+    let wake_ups = (sleep_count(&server) - before) as f64;
+
+    let idle = started.elapsed().as_secs_f64() * (5 * SHARDS) as f64;
+    assert!(wake_ups <= idle + (PUBLISHES * SHARDS / 2) as f64, "{wake_ups} wake-ups");
 }
 
 /// Starts a node whose clients have each registered an instance and subscribed to 20 services.

@@ -15,7 +15,9 @@ use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{ClusterFunctionModes, FunctionMode};
+use crate::config::interest::ConfigInterests;
 use crate::config::names::NameIndex;
+use crate::config::recent::RecentChanges;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::history::ChangedCores;
@@ -93,6 +95,8 @@ pub struct Tables {
     problems: Box<Problems>,
     proxies: Proxies,
     changed_cores: ChangedCores,
+    interests: Box<ConfigInterests>,
+    recent_changes: RecentChanges,
     /// The Unix time by which the clients that had to leave this node have subscribed again.
     resubscribed_unix_ms: AtomicU64,
 }
@@ -128,6 +132,8 @@ impl Tables {
             problems: Box::default(),
             proxies: Proxies::default(),
             changed_cores: ChangedCores::default(),
+            interests: Box::default(),
+            recent_changes: RecentChanges::default(),
             resubscribed_unix_ms: AtomicU64::new(0),
         }
     }
@@ -149,6 +155,14 @@ impl Tables {
 
     pub fn changed_cores(&self) -> &ChangedCores {
         &self.changed_cores
+    }
+
+    pub(crate) fn interests(&self) -> &ConfigInterests {
+        &self.interests
+    }
+
+    pub(crate) fn recent_changes(&self) -> &RecentChanges {
+        &self.recent_changes
     }
 
     pub fn modules(&self) -> &ClusterFunctionModes {

@@ -3,6 +3,7 @@
 //! [`ConfigListeners`] holds the listeners, the long polls and their verification. Invariants:
 //!
 //! * A client's copy is compared with the tables and registered in one step, so no change is lost.
+//!   The core's [interest](crate::config::interest) in the config covers that whole step.
 //! * A client whose copy may be newer than the tables is not notified until a verification round
 //!   has confirmed that the tables are current.
 
@@ -17,6 +18,8 @@ pub mod verify;
 pub mod watch;
 
 use crate::budget::usage::Ledger;
+use crate::config::interest::CoreInterest;
+use crate::config::table::Tables;
 use crate::durable::state::ConfigChange;
 use crate::home::config::poll::PollTable;
 use crate::home::config::verify::{FreshnessVerifier, UnverifiedWatcher};
@@ -25,9 +28,12 @@ use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
 use crate::home::push::notify::Listener;
 use crate::home::turn::Turn;
-use crate::key::{ConfigKey, ConnKey};
+use crate::key::{ConfigKey, ConnKey, Core};
+use crate::limits::POLL_RECEIPT_CHANGES_MAX;
+use crate::time::Now;
 use crate::wheel::Tick;
 use ahash::RandomState;
+use std::sync::Arc;
 
 pub struct ConfigListeners {
     listeners: Subscriptions<Configs>,
@@ -36,10 +42,10 @@ pub struct ConfigListeners {
 }
 
 impl ConfigListeners {
-    pub(crate) fn new(hasher: RandomState) -> Self {
+    pub(crate) fn new(hasher: RandomState, core: Core, tables: &Tables) -> Self {
         Self {
             listeners: Subscriptions::new(hasher.clone(), ()),
-            polls: PollTable::new(hasher),
+            polls: PollTable::new(hasher, core, tables),
             verifier: FreshnessVerifier::default(),
         }
     }
@@ -50,6 +56,10 @@ impl ConfigListeners {
 
     pub(crate) fn subscriptions_mut(&mut self) -> &mut Subscriptions<Configs> {
         &mut self.listeners
+    }
+
+    pub(crate) fn interest(&self) -> &Arc<CoreInterest> {
+        &self.polls.interest
     }
 
     pub(crate) fn polls(&self) -> &PollTable {
@@ -76,8 +86,12 @@ impl ConfigListeners {
     ) -> bool {
         let is_verified = is_current || !self.client_copy_may_be_newer(cx, client.md5);
         let Some(connection) = cx.conns.get_mut(conn) else { return is_verified };
+        let configs = self.listeners.topics().len();
         let (index, is_verified) =
             self.listeners.register_listener(conn, connection, key, client, is_verified);
+        if self.listeners.topics().len() > configs {
+            self.interest().add(key.name().hash());
+        }
         if !is_verified {
             self.queue_for_verification(cx, UnverifiedWatcher::Listener(index), [key.clone()]);
         }
@@ -113,10 +127,21 @@ impl ConfigListeners {
         self.polls.cancel(ticket, &cx.env.tables);
     }
 
-    /// Starts counting, for each changed config, the long polls that receive the change.
-    pub(crate) fn start_poll_receipts(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
-        for change in changes.iter().filter(|change| change.notifies) {
-            self.polls.receipts.start_tracking(&change.key, turn);
+    /// On the Raft core: records changes for the receipts of all cores. A client's next poll may
+    /// reach a core that the change did not wake.
+    pub(crate) fn share_changes(&mut self, changes: &[ConfigChange], now: Now) {
+        let latest = changes.iter().rev().filter(|change| change.notifies);
+        let mut keys =
+            Vec::from_iter(latest.take(POLL_RECEIPT_CHANGES_MAX).map(|it| it.key.clone()));
+
+        keys.reverse();
+        if !keys.is_empty() {
+            self.polls.receipts.cursor.append(keys.into(), now.unix_ms);
         }
+    }
+
+    /// Starts counting, for each config that has changed, the long polls that receive the change.
+    pub(crate) fn track_recent_changes(&mut self, run_time_ms: u64) {
+        self.polls.receipts.track_recent_changes(run_time_ms);
     }
 }

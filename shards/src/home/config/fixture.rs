@@ -84,6 +84,7 @@ impl ConfigFixture {
             replies.push(CoreReply::ProposalDone { waiter: *waiter, purpose: *purpose, outcome });
         }
         let changes = self.state.swap_tables();
+        self.core.turn(|home, turn| home.listeners.share_changes(&changes, turn.now));
         let mut all = self.core.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigChangeNotice { changes },

@@ -12,11 +12,12 @@ pub mod respond;
 use crate::budget::usage::{Amount, Ledger};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
+use crate::config::interest::CoreInterest;
 use crate::config::md5::Md5;
 use crate::config::table::Tables;
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::{END, Slab};
-use crate::key::ConfigKey;
+use crate::key::{ConfigKey, Core};
 use crate::limits::{POLL_KEYS_PER_CORE_MAX, POLLS_PER_CORE_MAX};
 use crate::message::config::{ChangedConfig, Poll, PollItem};
 use crate::message::inspection::PollReceipt;
@@ -89,19 +90,21 @@ pub struct PollTable {
     check_queue: VecDeque<u32>,
     pub(crate) receipts: PollReceipts,
     pub(crate) ledger: Ledger,
+    pub(super) interest: Arc<CoreInterest>,
 }
 
 impl PollTable {
-    pub fn new(hasher: RandomState) -> Self {
+    pub fn new(hasher: RandomState, core: Core, tables: &Tables) -> Self {
         Self {
             held: Slab::default(),
             entries: Slab::default(),
             configs: Slab::default(),
             by_key: RecordIndex::new(hasher.clone()),
             by_ticket: RecordIndex::new(hasher.clone()),
-            receipts: PollReceipts::new(hasher),
+            receipts: PollReceipts::new(hasher, tables.recent_changes().cursor()),
             check_queue: VecDeque::new(),
             ledger: Ledger::default(),
+            interest: Arc::clone(tables.interests().of(core)),
         }
     }
 
@@ -168,6 +171,7 @@ impl PollTable {
         if let Some(config) = self.find_config(&key) {
             return config;
         }
+        self.interest.add(key.name().hash());
         let (links, is_queued, needs_recheck, cursor) = (Vec::new(), false, false, 0);
         let config = self.configs.insert(PolledConfig {
             key,
@@ -204,6 +208,7 @@ impl PollTable {
             if polled.entries.is_empty() {
                 let polled = self.configs.remove(link.config).expect("looked at above");
                 self.by_key.remove(&polled.key, link.config);
+                self.interest.remove(polled.key.name().hash());
             }
         }
         Some(held.ticket)

@@ -7,6 +7,7 @@ use crate::config::md5::Md5;
 use crate::containers::slab::END;
 use crate::home::conns::connection::{Connection, SubscriptionList};
 use crate::home::context::Context;
+use crate::home::env::Env;
 use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
 use crate::home::push::notify::Listener;
@@ -105,13 +106,19 @@ impl Subscriptions<Configs> {
             && let Some(connection) = cx.conns.get_mut(conn)
             && let Some(resources) = &mut connection.resources
         {
-            self.remove(index, &mut resources.listeners);
+            self.remove_listener(&cx.env, index, &mut resources.listeners);
         }
     }
 
-    pub(crate) fn unlisten_all(&mut self, mut list: SubscriptionList) {
+    pub(crate) fn unlisten_all(&mut self, cx: &Context, mut list: SubscriptionList) {
         while list.first != END {
-            self.remove(list.first, &mut list);
+            self.remove_listener(&cx.env, list.first, &mut list);
+        }
+    }
+
+    fn remove_listener(&mut self, env: &Env, index: u32, list: &mut SubscriptionList) {
+        if let (_, Some(unused)) = self.remove(index, list) {
+            env.tables.interests().of(env.home.0).remove(unused.name().hash());
         }
     }
 

@@ -45,7 +45,9 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         }
         home.listeners.subscriptions_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
+        let interest = home.listeners.interest().clone();
         for (context, name) in contexts.iter().zip(names) {
+            let _guard = interest.guard(name);
             let config = home.cx.env.tables.resolve(name, |entry| {
                 entry.match_gray(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
             });

@@ -9,8 +9,8 @@
 use crate::config::entry::Variant;
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
+use crate::config::recent::ChangeCursor;
 use crate::config::table::Tables;
-use crate::home::turn::Turn;
 use crate::key::ConfigKey;
 use crate::limits::{POLL_RECEIPT_CHANGES_MAX, POLL_RECEIPT_MS, POLL_RECEIPTS_MAX};
 use crate::message::inspection::PollReceipt;
@@ -65,6 +65,8 @@ impl RecentConfigChange {
 /// Long-poll delivery counts for the recent config changes on one core, oldest first.
 #[derive(Debug)]
 pub struct PollReceipts {
+    /// The node's changes after this position are not tracked yet.
+    pub(crate) cursor: ChangeCursor,
     changes: VecDeque<RecentConfigChange>,
     /// The sequence number of `changes[0]`.
     first_sequence: usize,
@@ -100,18 +102,26 @@ impl ServedConfigVersion {
 }
 
 impl PollReceipts {
-    pub(super) fn new(hasher: RandomState) -> Self {
+    pub(super) fn new(hasher: RandomState, cursor: ChangeCursor) -> Self {
         let latest = HashMap::with_hasher(hasher);
-        Self { changes: VecDeque::new(), first_sequence: 0, latest, entries: 0, evicted: 0 }
+        Self { cursor, changes: VecDeque::new(), first_sequence: 0, latest, entries: 0, evicted: 0 }
     }
 
-    pub(crate) fn start_tracking(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
-        self.expire(turn.run_time_ms);
+    pub(crate) fn track_recent_changes(&mut self, run_time_ms: u64) {
+        while let Some(batch) = self.cursor.advance() {
+            for key in &batch.keys {
+                self.start_tracking(key, batch.unix_ms, run_time_ms);
+            }
+        }
+    }
+
+    fn start_tracking(&mut self, key: &ConfigKey, unix_ms: u64, run_time_ms: u64) {
+        self.expire(run_time_ms);
         self.latest.insert(key.clone(), self.first_sequence + self.changes.len());
         self.changes.push_back(RecentConfigChange {
             key: key.clone(),
-            unix_ms: turn.now.unix_ms,
-            run_time_ms: turn.run_time_ms,
+            unix_ms,
+            run_time_ms,
             clients: ClientCounts::new(),
         });
         self.evict_over_limits();

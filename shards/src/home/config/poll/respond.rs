@@ -30,6 +30,8 @@ impl ConfigListeners {
         let tag = validate::config::validate_listen_tag(poll.tag.as_deref());
         let tag = tag.map_err(|rejection| CallError::invalid(rejection.message))?;
         cx.env.counters.configs.polls += 1;
+        let interest = self.interest().clone();
+        let _guards = Vec::from_iter(poll.items.iter().map(|item| interest.guard(item.key.name())));
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |item: &&PollItem| {
             let tables = &cx.env.tables;
@@ -88,6 +90,7 @@ impl ConfigListeners {
     ) {
         let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
         self.polls.receipts.expire(run_time_ms);
+        self.polls.receipts.track_recent_changes(run_time_ms);
         for item in &poll.items {
             let copy = (&item.key, Md5::parse(&item.md5));
             self.polls.receipts.record_poll_event(&cx.env.tables, copy, labels, event);

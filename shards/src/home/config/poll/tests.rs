@@ -195,7 +195,8 @@ fn long_polls_beyond_the_per_core_limit_are_rejected() {
     assert_eq!(send_call(&mut node, u32::MAX, call()), [], "a slot was freed");
     let full = &node.core.home.listeners.polls;
     assert!(!full.has_capacity(0));
-    assert!(!PollTable::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
+    let polls = PollTable::new(RandomState::with_seed(7), Core(0), &Tables::default());
+    assert!(!polls.has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
 }
 
 #[test]
