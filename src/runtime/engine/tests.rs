@@ -22,6 +22,7 @@ macro_rules! engine_tests {
 
 mod closing;
 mod flow;
+mod iowait;
 mod pacing;
 mod slots;
 

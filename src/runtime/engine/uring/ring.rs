@@ -171,14 +171,19 @@ impl Ring {
             return self.enter(counters);
         }
         counters.enters += 1;
+
+        // Otherwise the kernel counts a thread with pending receives as waiting for a disk. Linux
+        // before 6.15 rejects the flag.
+        let mut flags = EnterFlags::GETEVENTS | EnterFlags::EXT_ARG;
+        flags.set(EnterFlags::NO_IOWAIT, self.uring.params().is_feature_no_iowait());
+        let timeout = timeout.map(Timespec::from);
+        let args = timeout.as_ref().map_or(SubmitArgs::new(), |it| SubmitArgs::new().timespec(it));
+        let queued = self.uring.submission().len() as u32;
+
         // Errors (a signal, a full completion queue) only end the wait early.
-        let _ = match timeout {
-            None => self.uring.submit_and_wait(1),
-            Some(time) => {
-                let time = Timespec::from(time);
-                self.uring.submitter().submit_with_args(1, &SubmitArgs::new().timespec(&time))
-            }
-        };
+        // SAFETY: `args` is the structure that EXT_ARG requires, and it and `timeout` outlive the
+        // call. This thread owns the ring.
+        let _ = unsafe { self.uring.submitter().enter(queued, 1, flags.bits(), Some(&args)) };
     }
 
     /// Returns true if there are completions or the kernel flags deferred work. The flag may be
