@@ -18,9 +18,6 @@ pub const KEY_BYTES_HS512: usize = 64;
 
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
-/// Maximum password threads. Up to this number, a node has one for each CPU that it may use.
-pub const PASSWORD_THREADS_MAX: usize = 16;
-
 /// Maximum jobs in the inbox of a password thread, and in its backlog. Further requests get 503.
 /// Each core sends one job for each distinct login, and most need no bcrypt when their turn comes.
 pub const PASSWORD_JOBS_MAX: usize = 8_192;

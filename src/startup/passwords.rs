@@ -3,7 +3,6 @@
 use crate::startup::token_key::{CHECK_INTERVAL, TokenKeyFiles};
 use nacre_auth::known_passwords::KnownPasswordChecker;
 use nacre_auth::ldap::LdapDirectory;
-use nacre_auth::limits::PASSWORD_THREADS_MAX;
 use nacre_auth::oidc::client::OidcClient;
 use nacre_auth::worker::{self, JobSender, PasswordWorker};
 use nacre_auth::{AuthPolicy, Authenticator, baselines};
@@ -28,7 +27,7 @@ pub fn start_threads(
     epoch: Epoch,
     cpus: usize,
 ) -> io::Result<JobSender> {
-    let threads = if policy.is_enabled() { cpus.clamp(1, PASSWORD_THREADS_MAX) } else { 1 };
+    let threads = if policy.is_enabled() { cpus.max(1) } else { 1 };
     let (mut sender, inboxes) = worker::password_queues(threads);
     if let Some(oidc) = &policy.oidc {
         let client = OidcClient::new(oidc.clone(), policy.keys.clone(), epoch);
