@@ -131,6 +131,8 @@ pub struct Settings {
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
     pub batch_us: u32,
+    /// Whether a pinned core accepts the connections whose packets arrive on its CPU.
+    pub uses_incoming_cpu: bool,
     pub inventory: SettingsInventory,
     pub warnings: Vec<String>,
     /// Describes how this node differs from the Nacos server that it has replaced.
@@ -239,6 +241,12 @@ pub struct ConfigSettings {
     pub reserve_bytes: u64,
 }
 
+fn incoming_cpu_warning(settings: &Settings) -> Option<String> {
+    let text =
+        "nacre.connection.incoming-cpu is ignored, because the shards are not pinned to CPUs";
+    (settings.uses_incoming_cpu && !settings.cores.is_pinned).then(|| text.to_owned())
+}
+
 impl Settings {
     pub fn serves(&self, module: Module) -> bool {
         self.function_mode.serves(module)
@@ -323,6 +331,7 @@ impl Settings {
         settings
             .warnings
             .extend(function_mode::ignored_setting_warnings(&mut reader, settings.function_mode));
+        settings.warnings.extend(incoming_cpu_warning(&settings));
         settings.warnings.extend(auth::auth_disabled_warning(&settings));
         settings.warnings.extend(auth::generated_key_warning(&settings));
         settings.warnings.extend(oidc::collect_warnings(&settings));
@@ -467,6 +476,7 @@ impl<'a> Reader<'a> {
             stop_delay_ms: self.integer(&keys::STOP_DELAY) as u32,
             drain_ms: self.integer(&keys::DRAIN) as u32,
             batch_us: self.integer(&keys::BATCH) as u32,
+            uses_incoming_cpu: self.flag(&keys::INCOMING_CPU),
             inventory: SettingsInventory::default(),
             warnings: Vec::new(),
             conflict_alert: None,

@@ -152,6 +152,12 @@ impl Engine {
         Ok(bound)
     }
 
+    /// Applies [`listen::set_incoming_cpu`] to the bound ports.
+    pub fn set_incoming_cpu(&mut self, cpu: u16) -> std::io::Result<()> {
+        let listeners = either!(self, engine => &engine.listeners);
+        listeners.iter().try_for_each(|listener| listen::set_incoming_cpu(&listener.fd, cpu))
+    }
+
     /// Starts to accept connections on the bound ports.
     pub fn open_ports(&mut self) -> Result<(), EngineError> {
         either!(self, engine => engine.open_ports())

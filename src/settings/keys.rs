@@ -327,6 +327,9 @@ keys! {
     BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
         "Longest time that a core defers gRPC input while it receives mostly keepalives, \
          at least 1,500 per second. 0 disables batching.";
+    INCOMING_CPU = "nacre.connection.incoming-cpu", [], ValueType::Flag, "false",
+        "Serve each connection on the core that receives its packets (SO_INCOMING_CPU). Only for \
+         hosts with one receive queue per core.";
     STOP_DELAY = "nacre.stop.delay-ms", [], ms(0, 600_000), "7000",
         "How long a stopping cluster node keeps serving while it reports that it is not ready.";
     DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",

@@ -21,7 +21,7 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::CoreMetricsHandle as CoreMetrics;
 use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{Engine, EngineConfig, EngineError};
+use nacre_runtime::engine::{Engine, EngineConfig, EngineError, listen};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config;
 use nacre_shards::config::rules::{DefaultQuotas, Eviction};
@@ -36,6 +36,7 @@ use nacre_transport::grpc;
 use nacre_transport::http2;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -138,6 +139,21 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Box<Reac
         locks,
         started: None,
     }))
+}
+
+/// Applies `nacre.connection.incoming-cpu` to a core's gRPC listeners and to its `http` listeners.
+pub fn set_incoming_cpu(
+    reactor: &mut Reactor,
+    http: &[TcpListener],
+    settings: &Settings,
+) -> io::Result<()> {
+    if !(settings.uses_incoming_cpu && settings.cores.is_pinned) {
+        return Ok(());
+    }
+
+    let cpu = settings.cores.cpus[usize::from(reactor.port.core().0)];
+    http.iter().try_for_each(|listener| listen::set_incoming_cpu(listener, cpu))?;
+    reactor.engine.set_incoming_cpu(cpu)
 }
 
 fn engine_config(settings: &Settings) -> EngineConfig {

@@ -522,7 +522,9 @@ fn open_core_io(
                 .map_err(|error| format!("cannot listen on {address}: {error}"))
         };
         let addresses = shared.settings.http.iter().chain(shared.settings.ai_registry_addresses());
-        let listeners = addresses.map(listen).collect::<Result<_, _>>()?;
+        let listeners: Vec<_> = addresses.map(listen).collect::<Result<_, _>>()?;
+        core::set_incoming_cpu(&mut reactor, &listeners, &shared.settings)
+            .map_err(|error| format!("cannot apply nacre.connection.incoming-cpu: {error}"))?;
         Ok((reactor, listeners, DnsSockets::open(&shared.settings)?))
     });
     let all_open = shared.barrier.wait(opened.is_ok());

@@ -55,6 +55,21 @@ fn startup_summary_explains_the_number_of_shards() {
 }
 
 #[test]
+fn incoming_cpu_is_ignored_with_a_warning_unless_the_shards_are_pinned() {
+    const WARNING: &str = "nacre.connection.incoming-cpu is ignored";
+    let cpus = std::thread::available_parallelism().unwrap().get();
+    let shards = format!("nacre.shards={}", cpus + 1);
+    for settings in [&["-D", &shards][..], &[]] {
+        let flag = ["-D", "nacre.connection.incoming-cpu=true"];
+        let server = Server::start_with(&[&flag[..], settings].concat());
+        until("the node logs its start", || server.log().contains("nacre serves"));
+
+        assert_eq!(server.log().contains(WARNING), server.log().contains("pinned=false"));
+        Client::connect(server.grpc_address(), Profile::default()).expect("a connection");
+    }
+}
+
+#[test]
 fn a_blocked_standard_output_does_not_delay_the_shutdown() {
     let (_reader, mut stdout) = UnixStream::pair().unwrap();
     stdout.set_nonblocking(true).unwrap();

@@ -6,7 +6,7 @@ use super::sys;
 use std::io;
 use std::mem::size_of;
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 
 #[derive(Debug)]
 pub(super) struct Listener {
@@ -63,13 +63,19 @@ pub fn create_socket(address: SocketAddr) -> io::Result<OwnedFd> {
     Ok(fd)
 }
 
-pub fn set_option(fd: &OwnedFd, level: i32, option: i32, value: i32) -> io::Result<()> {
+pub fn set_option(fd: impl AsFd, level: i32, option: i32, value: i32) -> io::Result<()> {
     let length = size_of::<i32>() as libc::socklen_t;
     // SAFETY: the option's value is an i32 that lives through the call, its length is given.
     let result = unsafe {
-        libc::setsockopt(fd.as_raw_fd(), level, option, (&raw const value).cast(), length)
+        libc::setsockopt(fd.as_fd().as_raw_fd(), level, option, (&raw const value).cast(), length)
     };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+/// Among listeners that share a port, gives this one the connections whose packets arrive on `cpu`.
+/// The kernel distributes those of other CPUs by their hash. Needs Linux 6.2 to have that effect.
+pub fn set_incoming_cpu(listener: impl AsFd, cpu: u16) -> io::Result<()> {
+    set_option(listener, libc::SOL_SOCKET, libc::SO_INCOMING_CPU, cpu.into())
 }
 
 pub fn bind_socket(fd: &OwnedFd, address: SocketAddr) -> io::Result<()> {

@@ -170,7 +170,20 @@ fn stop_accepting_keeps_existing_connections(kind: IoApi) {
     assert_eq!(&reply, b"still here");
 }
 
+fn incoming_cpu_is_set_on_the_listeners(kind: IoApi) {
+    let mut bed = Harness::with_slots(kind, 10);
+    bed.engine.set_incoming_cpu(3).unwrap();
+
+    let listeners = match &bed.engine.0 {
+        Backend::IoUring(engine) => &engine.listeners,
+        Backend::Epoll(engine) => &engine.listeners,
+    };
+    assert_eq!(rustix::net::sockopt::socket_incoming_cpu(&listeners[0].fd), Ok(3));
+    bed.connect_pair();
+}
+
 on_both_engines!(
+    incoming_cpu_is_set_on_the_listeners,
     connection_burst_is_accepted_with_peer_addresses,
     full_table_rejects_until_a_slot_is_free,
     waker_and_task_events_always_end_a_sleep,
