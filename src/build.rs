@@ -1,5 +1,5 @@
 //! Build script: records the commit of a release build, for `--version` and the log. Other builds
-//! omit it, so that a new commit does not trigger a rebuild.
+//! omit it, so that a new commit does not trigger a rebuild. Also records the optimization.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +11,14 @@ fn main() {
     let is_release = std::env::var("PROFILE").as_deref() == Ok("release");
     let commit = if is_release { current_commit() } else { None };
     println!("cargo::rustc-env=COMMIT_BUILT={}", commit.as_deref().unwrap_or("unknown"));
+
+    // Only the profile `dist` optimizes this package.
+    let optimization = match std::env::var("OPT_LEVEL").as_deref() {
+        Ok("3") => "full",
+        _ if is_release => "partial",
+        _ => "none",
+    };
+    println!("cargo::rustc-env=OPTIMIZATION_BUILT={optimization}");
 }
 
 fn current_commit() -> Option<String> {

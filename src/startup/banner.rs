@@ -47,6 +47,7 @@ pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port
         ("Data directory:", vec![data.display().to_string()]),
         ("Shards:", vec![shard_summary(&settings.cores)]),
         ("Authentication:", authentication),
+        ("Optimization:", version::optimization_notice().map(String::from).into_iter().collect()),
     ] {
         for (index, line) in lines.iter().enumerate() {
             let label = if index == 0 { label } else { "" };
@@ -91,6 +92,7 @@ fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&S
         target: "nacre::start",
         version = env!("CARGO_PKG_VERSION"),
         build = version::BUILD,
+        optimization = version::OPTIMIZATION,
         store = version::StoreFormats.to_string(),
         http = %list(&settings.http),
         grpc = %list(&settings.grpc),

@@ -1,4 +1,4 @@
-//! Build information: the version, the commit, and the file formats that this binary writes.
+//! Build information: the version, the commit, the optimization, and the file formats.
 
 use nacre_storage::raft::store::{log_file, redb_file};
 use std::fmt;
@@ -6,6 +6,18 @@ use std::sync::LazyLock;
 
 /// The Git commit of a release build; `unknown` for other builds or without Git history.
 pub const BUILD: &str = env!("COMMIT_BUILT");
+
+/// How much of this binary is optimized: `full`, `partial` or `none`.
+pub const OPTIMIZATION: &str = env!("OPTIMIZATION_BUILT");
+
+/// What to tell the user of a binary that is not fully optimized.
+pub fn optimization_notice() -> Option<&'static str> {
+    match OPTIMIZATION {
+        "full" => None,
+        "partial" => Some("partial; for production, build with --profile dist"),
+        _ => Some("none; for production, build with --profile dist"),
+    }
+}
 
 /// The formats of the store's two files. An older binary rejects a newer format.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +33,9 @@ impl fmt::Display for StoreFormats {
 /// Returns the text that `--version` prints after the command's name. `-V` prints only the version.
 pub fn long_version() -> &'static str {
     static LONG_VERSION: LazyLock<String> = LazyLock::new(|| {
-        format!("{}\nbuild: {BUILD}\nstore: {StoreFormats}", env!("CARGO_PKG_VERSION"))
+        let version = env!("CARGO_PKG_VERSION");
+        let notice = optimization_notice().map(|it| format!("\noptimization: {it}"));
+        format!("{version}\nbuild: {BUILD}\nstore: {StoreFormats}{}", notice.unwrap_or_default())
     });
     &LONG_VERSION
 }

@@ -55,6 +55,22 @@ fn startup_summary_explains_the_number_of_shards() {
 }
 
 #[test]
+fn startup_summary_and_version_say_when_the_binary_is_not_fully_optimized() {
+    let (_cli, node) = start_node(&format!("--port {} {NO_CONSOLE_PORT}", free_port()));
+    node.wait_for_stdout("Authentication:");
+    let output = node.output();
+    let version = Command::new(binary()).arg("version").output().unwrap().stdout;
+    let version = String::from_utf8(version).unwrap();
+
+    let Some((_, notice)) = version.split_once("\noptimization: ") else {
+        assert!(!output.stdout.contains("Optimization:"));
+        return assert_contains(&output.stderr, r#"optimization="full""#);
+    };
+    assert_contains(notice, "--profile dist");
+    assert_contains(&output.stdout, &format!("Optimization:    {notice}"));
+}
+
+#[test]
 fn incoming_cpu_is_ignored_with_a_warning_unless_the_shards_are_pinned() {
     const WARNING: &str = "nacre.connection.incoming-cpu is ignored";
     let cpus = std::thread::available_parallelism().unwrap().get();
