@@ -54,7 +54,10 @@ fn most_generous_history_limits_apply_until_all_members_agree() {
 
     // The only member with the higher limits still counts while it is down.
     restart_with(&mut bed, other, &lower);
-    wait_until("the comparison", || bed[other].status().json.to_string().contains("days differs"));
+    for node in [wrong, other] {
+        let status = || bed[node].status().json.to_string();
+        wait_until("the comparison", || status().contains("days differs"));
+    }
     bed[leader].kill();
     bed.wait_leader(&[wrong, other]);
     for node in [wrong, other] {

@@ -22,6 +22,11 @@ use std::time::Duration;
 /// The shortest time between two assessments, however many requests ask for one.
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 
+/// A starting member assesses this often until it knows the retention settings of all its peers,
+/// for at most [`LEARNING_PERIOD`].
+const LEARNING_INTERVAL: Duration = Duration::from_millis(200);
+const LEARNING_PERIOD: Duration = Duration::from_secs(10);
+
 /// Allows for the running assessment and the next, each with two queries to a frozen member.
 const TIMEOUT: Duration = Duration::from_secs(9);
 
@@ -35,6 +40,7 @@ pub fn monitor_health(cx: Context, checks: NodeChecks) -> Context {
 
 async fn assess_continuously(cx: Context) {
     let mut peer_retention = PeerRetention::default();
+    let learning_ends_at = now() + LEARNING_PERIOD;
     loop {
         let started_at = now();
         let key = rand::random();
@@ -49,6 +55,12 @@ async fn assess_continuously(cx: Context) {
 
         reports.insert(0, (local_address(&cx), local));
         cx.state::<HealthState>().publish(started_at, &reports);
+
+        let is_member = !retention.local().is_empty();
+        if is_member && now() < learning_ends_at && !peer_retention.knows_all(&members) {
+            sleep(LEARNING_INTERVAL).await;
+            continue;
+        }
 
         sleep(INTERVAL_MIN).await;
         cx.state::<HealthState>().wait_until_due().await;

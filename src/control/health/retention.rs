@@ -37,11 +37,17 @@ impl PeerRetention {
         self.0.retain(|address, _| members.iter().any(|member| member.address == *address));
 
         let voters = members.iter().filter(|member| member.is_voter);
-        let is_known =
-            |it: &&Member| it.status == MemberStatus::Local || self.0.contains_key(&it.address);
-        if voters.clone().filter(is_known).count() > voters.count() / 2 {
+        if voters.clone().filter(|it| self.knows(it)).count() > voters.count() / 2 {
             retention.set_peers(&Vec::from_iter(self.0.values()));
         }
+    }
+
+    pub fn knows_all(&self, members: &[Member]) -> bool {
+        !members.is_empty() && members.iter().all(|member| self.knows(member))
+    }
+
+    fn knows(&self, member: &Member) -> bool {
+        member.status == MemberStatus::Local || self.0.contains_key(&member.address)
     }
 
     /// Names the higher values of peers that have not reported, which no comparison shows.
