@@ -7,7 +7,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor;
 use nacre_shards::budget::history_limit;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::config::rules::{Eviction, Limits};
+use nacre_shards::config::rules::{ConfigSettings, Eviction, Limits};
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::{History, SWEEP_ROWS_MAX};
 use nacre_shards::retention::RetentionSetting;
@@ -60,8 +60,8 @@ pub async fn delete_expired(cx: Context, replica: Rc<ReplicaHandle>, retention_d
 }
 
 /// Reports the history on every node. On the leader, also deletes what exceeds the size limit, as
-/// after that was lowered, or the index's share of the memory. `limits` are this node's own.
-pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, limits: Limits) {
+/// after that was lowered, or the index's share of the memory. `settings` are this node's own.
+pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, settings: ConfigSettings) {
     let monitor = cx.state::<HistoryMonitor>();
     while replica.database().is_none() {
         executor::tick(TRIM_INTERVAL).await;
@@ -70,12 +70,14 @@ pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, limits: Limits) {
 
         let mut memory_trims = 0;
         while is_leader(&group) {
-            let limits = limits.with_peers(cx.tables.retention());
+            let limits = settings.limits().with_peers(cx.tables.retention());
             let limits = limits.in_cluster_version(replica.cluster_version());
             let memory_max = history_limit(cx.tables.retention_memory_bytes());
+            let retention_ms = DAY_MS * u64::from(settings.retention_days);
+            let expired_before_ms = cx.now().unix_ms.saturating_sub(retention_ms);
             let next = group.try_with_machine(|replica| {
                 let history = replica.state().history();
-                let command = trim_command(history, &limits, memory_max)?;
+                let command = trim_command(history, &limits, memory_max, expired_before_ms)?;
                 Some((command.encode(), history.memory_bytes() > memory_max))
             });
 
@@ -98,10 +100,18 @@ pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, limits: Limits) {
     }
 }
 
-fn trim_command(history: &History, limits: &Limits, memory_max: u64) -> Option<Command<'static>> {
+fn trim_command(
+    history: &History,
+    limits: &Limits,
+    memory_max: u64,
+    expired_before_ms: u64,
+) -> Option<Command<'static>> {
     match limits.eviction {
         Eviction::Fair => {
-            history.needed_trim(limits.history_bytes_max, memory_max).map(Command::TrimHistory)
+            let marker = history.needed_marker(expired_before_ms);
+            marker
+                .or_else(|| history.needed_trim(limits.history_bytes_max, memory_max))
+                .map(Command::TrimHistory)
         }
         // A member of an earlier release would ignore a trim.
         Eviction::OldestFirst => {

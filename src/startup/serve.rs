@@ -189,7 +189,7 @@ fn spawn_history_tasks(cx: Context, shared: &NodeContext, replica: Rc<ReplicaHan
             history_limits::delete_expired(cx.clone(), replica.clone(), config.retention_days);
         executor::spawn(task).detach();
     }
-    executor::spawn(history_limits::trim(cx, replica, config.limits())).detach();
+    executor::spawn(history_limits::trim(cx, replica, config.clone())).detach();
 }
 
 /// On the Raft core, starts the task that reports locks left blocked by a restore from backup.

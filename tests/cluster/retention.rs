@@ -199,7 +199,15 @@ fn rollback_knows_that_an_earlier_release_has_evicted_history() {
     node.set_binary(binary());
     node.start_again();
 
-    let target = format!("/nacos/v3/admin/cs/change/rollback?since={since_ms}");
-    let plan = send_ok(&node, "GET", &target).data();
-    assert!(plan["deletionsUnknownBefore"].is_u64(), "{plan}");
+    let assert_unknown = |node: &Server| {
+        let target = format!("/nacos/v3/admin/cs/change/rollback?since={since_ms}");
+        let plan = send_ok(node, "GET", &target).data();
+        assert!(plan["deletionsUnknownBefore"].is_u64(), "{plan}");
+    };
+    assert_throughout(Duration::from_secs(3), || assert_unknown(&node));
+
+    // Later evictions erase the gaps that showed the loss.
+    write_busy_configs(&node);
+    node.kill_and_restart();
+    assert_unknown(&node);
 }

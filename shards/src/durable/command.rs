@@ -403,8 +403,8 @@ impl<'a> Publish<'a> {
 impl From<HistoryTrim> for Remove<'_> {
     fn from(trim: HistoryTrim) -> Self {
         let limits = Limits {
-            grays_max: 0,
-            history_entries_max: u32::MAX,
+            grays_max: trim.truncated_until_ms as u32,
+            history_entries_max: (trim.truncated_until_ms >> 32) as u32,
             history_bytes_max: trim.bytes_max,
             eviction: Eviction::Fair,
             quotas: None,
@@ -416,7 +416,12 @@ impl From<HistoryTrim> for Remove<'_> {
 
 impl<'a> Remove<'a> {
     fn into_command(self) -> Command<'a> {
-        let trim = HistoryTrim { bytes_max: self.limits.history_bytes_max, rows_max: self.at_ms };
+        let Limits { grays_max: low, history_entries_max: high, .. } = self.limits;
+        let trim = HistoryTrim {
+            bytes_max: self.limits.history_bytes_max,
+            rows_max: self.at_ms,
+            truncated_until_ms: u64::from(high) << 32 | u64::from(low),
+        };
         if self == Self::from(trim) { Command::TrimHistory(trim) } else { Command::Remove(self) }
     }
 

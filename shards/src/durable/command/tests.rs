@@ -246,7 +246,7 @@ fn fair_eviction_and_trims_keep_their_released_encoding() {
     let limits = Limits { eviction: Eviction::Fair, quotas: None, grays_max: 1, ..LIMITS };
     let name = ConfigName { data_id: "a", group: "g", namespace: "n" };
     let remove = Remove { at_ms: 7, limits, name, gray: "", source_user: "", source_ip: "" };
-    let trim = HistoryTrim { bytes_max: 5, rows_max: 3 };
+    let trim = HistoryTrim { bytes_max: 5, rows_max: 3, truncated_until_ms: 2 << 32 | 9 };
 
     for (command, bytes) in [
         (
@@ -256,7 +256,7 @@ fn fair_eviction_and_trims_keep_their_released_encoding() {
         ),
         (
             Command::TrimHistory(trim),
-            b"\x01\x02\x03\0\xff\xff\xff\xff\x0f\x85\x80\x80\x80\x80\x80\x80\x80\x40\0\0\0\0\0\0\0",
+            b"\x01\x02\x03\x09\x02\x85\x80\x80\x80\x80\x80\x80\x80\x40\0\0\0\0\0\0\0",
         ),
     ] {
         assert_eq!(command.encode(), bytes);

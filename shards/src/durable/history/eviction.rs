@@ -4,7 +4,7 @@
 //! content since its oldest row stays in the history. That row is deleted only as the oldest,
 //! because it shows how far back the history reaches.
 
-use super::horizon::Marker;
+use super::horizon::{ALL_NAMESPACES, Marker};
 use super::losses::HistoryLimit;
 use super::shares::Holding;
 use super::{History, RowKind, RowSize, SWEEP_ROWS_MAX};
@@ -28,6 +28,8 @@ pub struct HistoryTrim {
     pub bytes_max: u64,
     /// Stands for the memory limit, because the memory of a row may differ between releases.
     pub rows_max: u64,
+    /// Until when an earlier release may have evicted deletions without a marker; otherwise 0.
+    pub truncated_until_ms: u64,
 }
 
 impl History {
@@ -96,7 +98,22 @@ impl History {
         };
 
         let is_needed = self.exceeds_size(bytes_max) || self.len() as u64 > rows_max;
-        is_needed.then_some(HistoryTrim { bytes_max, rows_max })
+        is_needed.then_some(HistoryTrim { bytes_max, rows_max, truncated_until_ms: 0 })
+    }
+
+    /// Returns a trim that only stores [`Self::truncated_until_ms`], unless that is stored already.
+    pub fn needed_marker(&self, expired_before_ms: u64) -> Option<HistoryTrim> {
+        let truncated_until_ms = self.truncated_until_ms(expired_before_ms)?;
+        let is_stored = self.horizon.lost_deletion_ms(ALL_NAMESPACES) >= Some(truncated_until_ms);
+        let trim = HistoryTrim { bytes_max: u64::MAX, rows_max: u64::MAX, truncated_until_ms };
+        (!is_stored && truncated_until_ms > 0).then_some(trim)
+    }
+
+    /// If the oldest rows were deleted before their age limit, returns the time from which the
+    /// history is whole.
+    pub(super) fn truncated_until_ms(&self, expired_before_ms: u64) -> Option<u64> {
+        let truncated_ms = self.horizon.truncated_ms.filter(|ms| *ms >= expired_before_ms)?;
+        Some(self.oldest_ms().unwrap_or(truncated_ms))
     }
 
     /// Like a write, this tolerates the excess of the newest row.
@@ -107,6 +124,10 @@ impl History {
 
     /// Deletes at most [`SWEEP_ROWS_MAX`] rows that exceed the limits.
     pub fn trim(&mut self, trim: HistoryTrim, records: &mut Vec<Record>) {
+        if trim.truncated_until_ms > 0 {
+            self.horizon.mark_all(trim.truncated_until_ms, records);
+        }
+
         let floor = self.len().saturating_sub(SWEEP_ROWS_MAX);
         while self.len() > floor
             && self.exceeds_size(trim.bytes_max)

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 /// Beyond this many markers, further namespaces share that of [`ALL_NAMESPACES`].
 const MARKERS_MAX: usize = 1_024;
 
-const ALL_NAMESPACES: &str = "";
+pub(super) const ALL_NAMESPACES: &str = "";
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Marker {
@@ -64,6 +64,14 @@ impl Horizon {
             delete_records(replaced, records);
         }
         put_records(namespace, marker, records);
+    }
+
+    /// Stores that any namespace may have lost deletions until `at_ms`. That replaces
+    /// `truncated_ms`, whose signs later evictions erase.
+    pub fn mark_all(&mut self, at_ms: u64, records: &mut Vec<Record>) {
+        // No write has the number 0.
+        self.mark(ALL_NAMESPACES, Marker { number: 0, at_ms }, records);
+        self.truncated_ms = None;
     }
 
     /// Removes the markers that are older than `before_ms`.

@@ -23,7 +23,8 @@ const ENTRIES_MAX: u32 = 8;
 const BYTES_MAX: u64 = 60_000;
 
 /// The lowest limits of a trim. The busy configs then still hold more than the quiet ones.
-const TRIM_MIN: HistoryTrim = HistoryTrim { bytes_max: 40_000, rows_max: 42 };
+const TRIM_MIN: HistoryTrim =
+    HistoryTrim { bytes_max: 40_000, rows_max: 42, truncated_until_ms: 0 };
 
 /// The first is alone in its namespace. The second shares one with busy configs.
 const QUIET: [ConfigName<'static>; 2] = [name("prod", "quiet"), name("dev", "quiet")];
@@ -52,6 +53,7 @@ struct Simulation {
     contents: BTreeMap<ConfigKey, Vec<Md5>>,
     /// The config, row number and time of each deletion of a formal config since the upgrade.
     deletions: Vec<(ConfigKey, u64, u64)>,
+    upgraded_ms: u64,
     now_ms: u64,
 }
 
@@ -64,6 +66,7 @@ impl Simulation {
             earlier_release: Some(OldestFirstModel::default()),
             contents: BTreeMap::new(),
             deletions: Vec::new(),
+            upgraded_ms: 0,
             now_ms: 0,
         };
         simulation.apply(Command::RaiseVersion { version: version::FAIR_HISTORY - 1 });
@@ -154,7 +157,7 @@ impl Simulation {
             2 | 3 if self.earlier_release.is_none() => {
                 let bytes_max = self.random.in_range(TRIM_MIN.bytes_max, BYTES_MAX);
                 let rows_max = self.random.in_range(TRIM_MIN.rows_max, TRIM_MIN.rows_max + 2);
-                self.apply(Command::TrimHistory(HistoryTrim { bytes_max, rows_max }));
+                self.apply(Command::TrimHistory(HistoryTrim { bytes_max, rows_max, ..TRIM_MIN }));
             }
             _ => self.write_busy_config(),
         }
@@ -163,6 +166,10 @@ impl Simulation {
     fn upgrade(&mut self) {
         self.earlier_release = None;
         self.apply(Command::RaiseVersion { version: version::FAIR_HISTORY });
+        if let Some(trim) = self.members[0].history().needed_marker(0) {
+            self.apply(Command::TrimHistory(trim));
+        }
+        self.upgraded_ms = self.now_ms;
     }
 
     /// The contents of the formal config's rows and the current one, without repeats.
@@ -196,7 +203,7 @@ impl Simulation {
             for history in self.members.iter().map(ReplicatedState::history) {
                 let unknown = history.deletions_unknown_before_ms(key.name().namespace, lookback);
                 assert!(unknown.is_some() || history.row_numbers(key).contains(number), "{key:?}");
-                assert_eq!(history.horizon.lost_deletion_ms("prod"), None);
+                assert!(history.horizon.lost_deletion_ms("prod") <= Some(self.upgraded_ms));
             }
         }
     }

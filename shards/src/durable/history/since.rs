@@ -72,15 +72,10 @@ impl History {
     /// which all of the namespace's deletions are known.
     pub fn deletions_unknown_before_ms(&self, namespace: &str, lookback: Lookback) -> Option<u64> {
         // Rows that were deleted in order are all older than the oldest remaining one.
-        let is_truncated = self.horizon.truncated_ms >= Some(lookback.expired_before_ms);
-        let in_order_ms = match (is_truncated, self.oldest_ms()) {
-            (true, oldest_ms) => oldest_ms.or(self.horizon.truncated_ms),
-            (false, oldest_ms) => {
-                Some(lookback.expired_before_ms.min(oldest_ms.unwrap_or(u64::MAX)))
-            }
-        };
+        let expired_ms = lookback.expired_before_ms.min(self.oldest_ms().unwrap_or(u64::MAX));
+        let in_order_ms = self.truncated_until_ms(lookback.expired_before_ms).unwrap_or(expired_ms);
 
-        let unknown_ms = in_order_ms.max(self.horizon.lost_deletion_ms(namespace))?;
+        let unknown_ms = in_order_ms.max(self.horizon.lost_deletion_ms(namespace).unwrap_or(0));
         (unknown_ms > lookback.since_ms).then_some(unknown_ms)
     }
 
