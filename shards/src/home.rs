@@ -261,14 +261,16 @@ impl HomeState {
             CoreReply::ProposalDone { waiter, purpose, outcome } => {
                 self.cx.conns.on_outcome(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
-            CoreReply::ConfigChangeNotice { changes } => {
-                self.recheck_permissions();
-                self.listeners.track_recent_changes(turn.run_time_ms);
-                self.history.notified_ms = turn.now.unix_ms;
-                self.on_configs_changed(&changes);
-            }
+            CoreReply::ConfigChangeNotice { changes } => self.on_change_notice(&changes, turn),
             CoreReply::TablesChanged => unreachable!("handled by `Shard`"),
         }
+    }
+
+    fn on_change_notice(&mut self, changes: &[ConfigChange], turn: &Turn<'_>) {
+        self.recheck_permissions();
+        self.listeners.track_recent_changes(turn.run_time_ms);
+        self.history.notified_ms = turn.now.unix_ms;
+        self.on_configs_changed(changes);
     }
 
     /// Sends the queued requests to owner cores, and at most `pushes` pushes to clients.
