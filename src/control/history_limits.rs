@@ -64,39 +64,48 @@ pub async fn delete_expired(cx: Context, replica: Rc<ReplicaHandle>, retention_d
 pub async fn trim(cx: Context, replica: Rc<ReplicaHandle>, settings: ConfigSettings) {
     let monitor = cx.state::<HistoryMonitor>();
     while replica.database().is_none() {
-        executor::tick(TRIM_INTERVAL).await;
         monitor.observe(&replica);
-        let Some(group) = replica.raft_group() else { continue };
-
-        let mut memory_trims = 0;
-        while is_leader(&group) {
-            let limits = settings.limits().with_peers(cx.tables.retention());
-            let limits = limits.in_cluster_version(replica.cluster_version());
-            let memory_max = history_limit(cx.tables.retention_memory_bytes());
-            let retention_ms = DAY_MS * u64::from(settings.retention_days);
-            let expired_before_ms = cx.now().unix_ms.saturating_sub(retention_ms);
-            let next = group.try_with_machine(|replica| {
-                let history = replica.state().history();
-                let command = trim_command(history, &limits, memory_max, expired_before_ms)?;
-                Some((command.encode(), history.memory_bytes() > memory_max))
-            });
-
-            let Some((command, exceeds_memory)) = next.flatten() else { break };
-            if group.propose_and_wait(command).await.is_err() {
-                break;
-            }
-            memory_trims += u64::from(exceeds_memory);
+        if let Some(group) = replica.raft_group() {
+            trim_if_leading(&cx, &replica, &group, &settings).await;
         }
+        executor::tick(TRIM_INTERVAL).await;
+    }
+}
 
-        if memory_trims > 0 {
-            cx.metrics.add(Counter::LimitHistoryIndex, memory_trims);
-            tracing::warn!(
-                target: "nacre::boot::durable",
-                limit = history_limit(cx.tables.retention_memory_bytes()),
-                "deleted config history, because its index exceeded its share of \
-                 nacre.memory.limit"
-            );
+async fn trim_if_leading(
+    cx: &Context,
+    replica: &ReplicaHandle,
+    group: &Group<Replica>,
+    settings: &ConfigSettings,
+) {
+    let mut memory_trims = 0;
+    while is_leader(group) {
+        let limits = settings.limits().with_peers(cx.tables.retention());
+        let limits = limits.in_cluster_version(replica.cluster_version());
+        let memory_max = history_limit(cx.tables.retention_memory_bytes());
+        let retention_ms = DAY_MS * u64::from(settings.retention_days);
+        let expired_before_ms = cx.now().unix_ms.saturating_sub(retention_ms);
+        let next = group.try_with_machine(|replica| {
+            let history = replica.state().history();
+            let command = trim_command(history, &limits, memory_max, expired_before_ms)?;
+            Some((command.encode(), history.memory_bytes() > memory_max))
+        });
+
+        let Some((command, exceeds_memory)) = next.flatten() else { break };
+        if group.propose_and_wait(command).await.is_err() {
+            break;
         }
+        memory_trims += u64::from(exceeds_memory);
+    }
+
+    if memory_trims > 0 {
+        cx.metrics.add(Counter::LimitHistoryIndex, memory_trims);
+        tracing::warn!(
+            target: "nacre::boot::durable",
+            limit = history_limit(cx.tables.retention_memory_bytes()),
+            "deleted config history, because its index exceeded its share of \
+             nacre.memory.limit"
+        );
     }
 }
 

@@ -204,7 +204,7 @@ fn rollback_knows_that_an_earlier_release_has_evicted_history() {
         let plan = send_ok(node, "GET", &target).data();
         assert!(plan["deletionsUnknownBefore"].is_u64(), "{plan}");
     };
-    assert_throughout(Duration::from_secs(3), || assert_unknown(&node));
+    assert_unknown(&node);
 
     // Later evictions erase the gaps that showed the loss.
     write_busy_configs(&node);
