@@ -109,18 +109,24 @@ fn node_that_history_has_filled_accepts_writes_once_it_is_gone() {
 #[test]
 fn node_below_its_reserve_applies_a_lower_history_limit_and_recovers() {
     let Some(mount) = Mount::tmpfs(DISK_BYTES) else { return };
-    let mut server = start_with_reserve(&mount, 24 << 20);
+    let mut server = start_with_reserve(&mount, 0);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::with_size(3_000);
     published.publish_ok(&client, 3);
-    let mut results = (0..200).map(|version| publish_sized(&client, "rules", version, 500_000));
-    let rejection = results.find(|result| *result != WriteResult::Done);
-    assert_eq!(rejection, Some(WriteResult::Rejected(FULL.to_owned())));
+    for version in 0..40 {
+        assert_eq!(publish_sized(&client, "rules", version, 500_000), WriteResult::Done);
+    }
     server.terminate();
 
-    // Keep the disk below the reserve, whatever the stop has freed.
+    // The history leaves less than this reserve, and frees more than a quarter of it.
     server.remove_setting("nacre.store.reserve-bytes");
-    server.add_arguments(&["-D", &format!("nacre.store.reserve-bytes={}", 36 << 20)]);
+    server.add_arguments(&["-D", &format!("nacre.store.reserve-bytes={}", 42 << 20)]);
+    server.start_again();
+    until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
+    let client = connect(server.grpc_address()).expect("connect");
+    assert_eq!(published.publish_next(&client), WriteResult::Rejected(FULL.to_owned()));
+    server.terminate();
+
     server.add_arguments(&["-D", "nacre.config.history.max-bytes=1048576"]);
     server.start_again();
 
