@@ -42,7 +42,7 @@ fn wait_for_advice(server: &Server, advice: &str) {
         status.exit == 1 && status.stdout.contains(advice)
     });
     assert!(server.log().contains(advice), "{}", server.log_tail());
-    assert_eq!(metric(server, "nacre_store_latched"), Some(1.0));
+    until("the gauge", || metric(server, "nacre_store_latched") == Some(1.0));
 }
 
 fn replace_with_copy(path: &Path) {
