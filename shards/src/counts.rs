@@ -104,6 +104,8 @@ pub struct Counters {
     pub storm_delays: u64,
     /// Changes of large lists whose push was delayed, to be merged with later ones.
     pub merge_delays: u64,
+    /// New revisions that were not pushed, because they list the same instances.
+    pub unchanged_lists: u64,
     /// Pushes and notifications withheld, and fuzzy watches ended, for lack of permission.
     pub withheld: u64,
     pub fuzzy_pushes: u64,

@@ -204,10 +204,12 @@ impl HomeState {
         }
         match core_reply {
             CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
-            CoreReply::Queried { waiter, service, revision, body, lease } => {
+            CoreReply::Queried { waiter, service, view, body, lease } => {
                 self.cx.respond_if_fits(waiter, body, || for_service(&service), turn);
                 self.query_cache.on_query_reply(&service, waiter, lease);
-                self.subscriptions.record_revision(&mut self.cx, waiter.conn, &service, revision);
+                if let Some(view) = view {
+                    self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
+                }
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
                 if let (Some(service), Some(resources)) =

@@ -201,9 +201,7 @@ impl HomeState {
         };
         for index in indices {
             trace.subscribers.extend(match topic {
-                Topic::Service(_) => {
-                    self.subscriber_trace::<Services>(&self.subscriptions, *index, clock, &pushes)
-                }
+                Topic::Service(key) => self.service_subscriber_trace(key, *index, clock, &pushes),
                 Topic::Config(key) => self.listener_trace(key, *index, clock, &pushes),
             });
         }
@@ -229,6 +227,24 @@ impl HomeState {
             &self.cx.env.tables,
             run_time_ms,
         ))
+    }
+
+    /// A subscriber that has the latest content counts as having the latest revision.
+    fn service_subscriber_trace(
+        &self,
+        key: &ServiceKey,
+        index: u32,
+        clock: UnixTimeConverter,
+        pushes: &TopicPushes,
+    ) -> Option<SubscriberTrace> {
+        let mut trace =
+            self.subscriber_trace::<Services>(&self.subscriptions, index, clock, pushes)?;
+        if let Some(current) = self.subscriptions.current_revisions(key)
+            && current.contains(&trace.revision)
+        {
+            trace.revision = *current.end();
+        }
+        Some(trace)
     }
 
     fn listener_trace(
@@ -442,7 +458,7 @@ fn service_row(service: &Service) -> ServiceRow {
         persistent: service.persistent,
         listed: service.listed,
         watched: !service.subscribed_cores.is_empty(),
-        pollers: service.pollers.as_ref().map_or(0, |pollers| pollers.0.len() as u32),
+        pollers: service.pollers.as_ref().map_or(0, |pollers| pollers.indexes.len() as u32),
         protect_threshold: explicit.map_or(0.0, |explicit| explicit.settings.protect_threshold),
     }
 }

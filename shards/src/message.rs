@@ -342,12 +342,13 @@ pub enum CoreReply {
         waiter: Waiter,
         body: Body,
     },
-    /// The response to a `Query`. No state older than `revision` may be pushed to the querying
-    /// connection afterwards; it is 0 unless the requesting home core subscribes to the service.
+    /// The response to a `Query`.
     Queried {
         waiter: Waiter,
         service: ServiceKey,
-        revision: u64,
+        /// The view of `body`, if the home core subscribes to the service. The core adopts it, so
+        /// that it pushes no older state after this response.
+        view: Option<Arc<View>>,
         body: Body,
         /// Lets the home core serve further queries from the same view.
         lease: Option<ViewLease>,

@@ -222,8 +222,7 @@ impl OwnerState {
             CoreRequest::NoSubscribers { service } => {
                 if let Some(id) = cx.services.find(&service) {
                     let record = cx.services.get(id).expect("indexed services exist");
-                    record.subscribed_cores.remove(from);
-                    record.unsubscribed_ms = now.tick_ms;
+                    record.unsubscribe_core(from, now.tick_ms);
                     cx.services.remove_if_idle(id);
                 }
                 CoreReply::Confirmed

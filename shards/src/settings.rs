@@ -76,6 +76,8 @@ pub enum PlantedBug {
     UnreachableIsDown,
     /// Injected bug: a member counts as reachable although the link to one of its cores is broken.
     BrokenLinkIsIgnored,
+    /// Injected bug: a provider that returns with another instance counts as having only moved.
+    ReplacementIsMove,
 }
 
 impl Default for Settings {
@@ -106,7 +108,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::AckDropsDeferredPush,
         Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
@@ -119,6 +121,7 @@ impl PlantedBug {
         Self::RedirectWithdraws,
         Self::UnreachableIsDown,
         Self::BrokenLinkIsIgnored,
+        Self::ReplacementIsMove,
     ];
 }
 

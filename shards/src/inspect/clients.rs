@@ -340,7 +340,7 @@ impl OwnerState {
     fn pollers_at(&self, filter: &ServiceFilter, slot: u32) -> Option<&[u32]> {
         let service =
             self.services().at_slot(slot).filter(|service| filter.matches(&service.key))?;
-        Some(&service.pollers.as_ref()?.0)
+        Some(&service.pollers.as_ref()?.indexes)
     }
 
     fn poller_slot_range(&self, filter: &ServiceFilter) -> (u32, u32) {

@@ -299,7 +299,7 @@ fn list_subscribers(
             Some(Watcher { clusters: poller.clusters.into(), ..watcher })
         };
         let pollers = owner.service(key).and_then(|service| service.pollers.as_ref());
-        let pollers = pollers.into_iter().flat_map(|pollers| &pollers.0);
+        let pollers = pollers.into_iter().flat_map(|pollers| &pollers.indexes);
         rows.extend(pollers.filter_map(watcher).take(INSPECTION_ROWS_MAX));
     }
     (rows, next)

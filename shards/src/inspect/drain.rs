@@ -95,7 +95,7 @@ impl OwnerState {
         let is_sent = |host: &Host| host.enabled() && address.has(host);
         let mut sources = service.linked.iter().flat_map(|it| it.selection.included_sources());
 
-        let pollers = service.pollers.iter().flat_map(|it| &it.0).take(NAMED_MAX);
+        let pollers = service.pollers.iter().flat_map(|it| &it.indexes).take(NAMED_MAX);
         ListState {
             revision: service.revision,
             has_address: match name == drained {
@@ -115,6 +115,11 @@ impl OwnerState {
 impl HomeState {
     /// Not paged: an unsubscription moves another subscriber, which a later page would miss.
     pub(crate) fn inspect_acks(&self, name: &ServiceKey, revision: u64) -> InspectionReply {
+        // A revision that repeats the content of an earlier one is never pushed.
+        let current = self.subscriptions.current_revisions(name);
+        let revision =
+            current.filter(|it| it.contains(&revision)).map_or(revision, |it| *it.start());
+
         // The subscribers of a busy service are rarely all idle, but the trace has their acks.
         let events = self.cx.trace.events(self.hasher.hash_one(name));
         let acks =

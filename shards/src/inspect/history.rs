@@ -44,7 +44,7 @@ fn state_of(
     }
 
     let service = owner.service(key);
-    let pollers = service.and_then(|it| it.pollers.as_ref()).map_or(&[][..], |it| &it.0);
+    let pollers = service.and_then(|it| it.pollers.as_ref()).map_or(&[][..], |it| &it.indexes);
     let named = pollers.iter().take(names_max).filter_map(|index| owner.pollers().info(*index));
     names.extend(named.map(|poller| poller.to.ip().to_string()));
 

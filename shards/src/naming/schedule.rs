@@ -36,6 +36,11 @@ impl PushSchedule {
         }
     }
 
+    /// Forgets the recorded changes, because together they have left the list as it was.
+    pub fn discard_changes(&mut self) {
+        self.change = None;
+    }
+
     /// Returns when a list of `bytes` that has all recorded changes is due. A later list never
     /// postpones a pending push. The delays grow over the range of `sizes`.
     pub fn schedule(&mut self, bytes: usize, available_clusters: u32, sizes: &Range<usize>) -> u64 {

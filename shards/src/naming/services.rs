@@ -2,7 +2,7 @@
 
 use crate::budget::list_cache::ListCache;
 use crate::containers::index::RecordIndex;
-use crate::key::ServiceKey;
+use crate::key::{Core, ServiceKey};
 use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS, CHANGE_PACE_MS_MAX};
 use crate::naming::cores::CoreSet;
 use crate::naming::history::ServiceHistory;
@@ -44,9 +44,14 @@ pub struct ServiceSettings {
     pub selector: Box<str>,
 }
 
-/// Indexes of the subscriptions of a service's polling clients (see `owner/poller.rs`).
-#[derive(Debug, Default)]
-pub struct PollerIndexes(pub Vec<u32>);
+/// The polling clients of a service (see `owner/poller.rs`).
+#[derive(Debug)]
+pub struct ServicePollers {
+    /// The indexes of their subscriptions.
+    pub indexes: Vec<u32>,
+    /// The latest revision that all of them have, or are scheduled to get.
+    pub revision: u64,
+}
 
 /// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in
 /// [`Service`], because nearly every service has ephemeral instances only.
@@ -106,6 +111,8 @@ pub struct Service {
     pub push_schedule: PushSchedule,
     /// The cached instance list; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
+    /// The last view of a watched service, from its change until the next view is built.
+    previous_view: Option<Arc<View>>,
     /// Keeps the leases of `view` valid. Dropping it revokes them.
     lease_token: Option<Arc<()>>,
     counts: Cell<Option<InstanceCounts>>,
@@ -119,7 +126,7 @@ pub struct Service {
     /// The state that Raft replicates for this service; `None` for nearly all services.
     pub replicated: Option<Box<ReplicatedServiceState>>,
     /// The subscriptions of polling clients; `None` if there are none, as for most services.
-    pub pollers: Option<Box<PollerIndexes>>,
+    pub pollers: Option<Box<ServicePollers>>,
     /// State for serving instances from other namespaces; `None` for nearly all services.
     pub linked: Option<Box<LinkedState>>,
     /// The version of the sharing rules (exports and links) from which `linked` was computed.
@@ -161,6 +168,7 @@ impl Service {
             paced_until_ms: 0,
             push_schedule: PushSchedule::default(),
             view: None,
+            previous_view: None,
             lease_token: None,
             counts: Cell::new(None),
             listed: false,
@@ -289,6 +297,12 @@ impl Service {
         }
         let selection = self.linked.as_ref().map(|part| &part.selection);
         let mut view = self.build_view(context, selection);
+
+        if let Some(previous) = self.previous_view.take().filter(|it| view.has_content_of(it)) {
+            view.content_revision = previous.content_revision;
+            self.push_schedule.discard_changes();
+        }
+
         let sizes = context.merge_list_bytes;
         view.push_due_ms =
             self.push_schedule.schedule(view.json_len(), view.available_clusters, sizes);
@@ -381,8 +395,24 @@ impl Service {
         // Increment the revision only if an instance list was built with it, so that a burst of
         // changes does not push revisions ahead of the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
-        (self.view, self.lease_token) = (None, None);
+
+        let last_view = self.view.take().or(self.previous_view.take());
+        self.previous_view = last_view.filter(|_| self.is_watched());
+        self.lease_token = None;
         self.invalidate_counts();
+    }
+
+    /// Makes the view of a changed service count as new content, whatever it lists.
+    pub fn forget_previous_view(&mut self) {
+        self.previous_view = None;
+    }
+
+    pub fn unsubscribe_core(&mut self, core: Core, now_ms: u64) {
+        self.subscribed_cores.remove(core);
+        self.unsubscribed_ms = now_ms;
+        if !self.is_watched() {
+            self.forget_previous_view();
+        }
     }
 
     pub fn invalidate_counts(&mut self) {

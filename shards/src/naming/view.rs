@@ -76,6 +76,9 @@ pub struct ServiceMetadata {
 pub struct View {
     /// Strictly increasing per service. Sent as `lastRefTime`; Go clients ignore a repeated value.
     pub revision: u64,
+    /// The revision since which the service has had this content. A client that has this revision
+    /// or a later one needs no push.
+    pub content_revision: u64,
     /// The monotonic time until which pushes of the whole list wait for further changes.
     pub(crate) push_due_ms: u64,
     /// The number of clusters that have an available instance; at most 64.
@@ -189,6 +192,7 @@ impl View {
 
         Self {
             revision: frame.revision,
+            content_revision: frame.revision,
             push_due_ms: 0,
             available_clusters: count_available_clusters(&listed),
             cache_ms: frame.cache_ms,

@@ -99,16 +99,13 @@ pub fn query_service(
     purpose: QueryPurpose,
 ) -> CoreReply {
     let context = cx.env.view_context();
-    let (mut revision, mut lease) = (0, None);
-    let reply = |body, revision, lease| CoreReply::Queried {
-        waiter,
-        service: key.clone(),
-        revision,
-        body,
-        lease,
-    };
-    if purpose == QueryPurpose::Query && cx.services.awaits_mirror(key) {
-        return reply(response::naming::unloaded_mirror_response(Kind::ServiceQuery), 0, None);
+    let mut subscribed_view = None;
+    let mut lease = None;
+    let reply =
+        |body, view, lease| CoreReply::Queried { waiter, service: key.clone(), view, body, lease };
+    let awaits_mirror = cx.services.awaits_mirror(key);
+    if purpose == QueryPurpose::Query && awaits_mirror {
+        return reply(response::naming::unloaded_mirror_response(Kind::ServiceQuery), None, None);
     }
 
     let info = match cx.services.find_with_sources(cx.now, cx.env, key) {
@@ -118,8 +115,9 @@ pub fn query_service(
             }
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);
-            if service.subscribed_cores.contains(from) {
-                revision = view.revision;
+            if service.subscribed_cores.contains(from) && !awaits_mirror && cx.env.is_push_enabled()
+            {
+                subscribed_view = Some(Arc::clone(&view));
             }
             lease = service.lease_view();
             let is_filtered = filter.clusters.as_deref() != Some("") || filter.healthy_only;
@@ -128,7 +126,7 @@ pub fn query_service(
                 && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.json_len())
             {
                 let error = response::naming::GrpcRejection::from(rejection);
-                return reply(error.body(Kind::ServiceQuery), 0, None);
+                return reply(error.body(Kind::ServiceQuery), None, None);
             }
             view.message_body(filter)
         }
@@ -141,7 +139,7 @@ pub fn query_service(
         QueryPurpose::Query => response::naming::query_service_response(info),
         QueryPurpose::Unsubscribe => response::naming::subscribe_response(info),
     };
-    reply(body, revision, lease)
+    reply(body, subscribed_view, lease)
 }
 
 /// Returns the empty view of an unknown service. The view is not stored, so that queries for random

@@ -130,6 +130,12 @@ impl ChangeQueues {
         self.bump_revision_as(ChangeKind::Update, now, id, service);
     }
 
+    /// Like [`Self::bump_revision`], but subscribers get a push even if the list stays the same.
+    fn force_push(&mut self, now: Now, id: ServiceId, service: &mut Service) {
+        self.bump_revision(now, id, service);
+        service.forget_previous_view();
+    }
+
     fn bump_revision_as(
         &mut self,
         kind: ChangeKind,
@@ -267,7 +273,7 @@ impl ServiceTable {
             if let Some(id) = found.and_then(|it| self.services.find(&it.key))
                 && let Some(service) = self.services.get_mut(id)
             {
-                self.changes.bump_revision(now, id, service);
+                self.changes.force_push(now, id, service);
             }
         }
     }

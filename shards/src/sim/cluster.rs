@@ -13,6 +13,7 @@ pub mod host;
 pub mod http_clients;
 pub mod links;
 pub mod maintenance;
+pub mod moves;
 pub mod node;
 pub mod phases;
 pub mod rpc;

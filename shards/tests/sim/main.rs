@@ -1,6 +1,7 @@
 //! Deterministic simulations of single nodes and of clusters.
 
 mod clusters;
+mod moves;
 mod nodes;
 mod sharing;
 

@@ -128,7 +128,7 @@ impl Future for NextView<'_> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match &*self.feed.latest.borrow() {
-            Some(Ok(view)) if view.revision <= self.after => {}
+            Some(Ok(view)) if view.content_revision <= self.after => {}
             Some(result) => return Poll::Ready(result.clone()),
             None => {}
         }

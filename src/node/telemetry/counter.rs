@@ -177,6 +177,9 @@ entries! {
     "nacre_push_merge_delays", "Changes of large lists that a core delayed to merge their pushes" {
         MergeDelays [] = home.merge_delays
     }
+    "nacre_push_unchanged_lists", "Revisions that a core did not push, as their list was the same" {
+        UnchangedLists [] = home.unchanged_lists
+    }
     "nacre_push_storm_delays", "Pushes delayed during a reconnect storm" {
         StormDelays [] = home.storm_delays
     }

@@ -1,10 +1,9 @@
 //! Holds back the views of a service until the time that its owner core has scheduled.
 
 use crate::home::turn::Turn;
-use crate::naming::view::View;
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 
-/// Invariant: while the latest view is newer than `due_revision`, a timer is pending.
+/// Invariant: while the last admitted revision is newer than `due_revision`, a timer is pending.
 #[derive(Debug)]
 pub(super) struct MergeGate {
     /// Clients with an older revision are sent the latest view.
@@ -19,11 +18,18 @@ impl Default for MergeGate {
 }
 
 impl MergeGate {
-    /// Returns true if a new view is due now. Otherwise `timer` fires by the time that it is.
-    pub fn admit(&mut self, view: &View, timer: Timer, wheel: &mut Wheel, turn: &Turn<'_>) -> bool {
-        let delay_ms = view.push_due_ms.saturating_sub(turn.now.tick_ms);
+    /// Returns true if a new `revision` is due now. Otherwise `timer` fires by `due_ms`.
+    pub fn admit(
+        &mut self,
+        revision: u64,
+        due_ms: u64,
+        timer: Timer,
+        wheel: &mut Wheel,
+        turn: &Turn<'_>,
+    ) -> bool {
+        let delay_ms = due_ms.saturating_sub(turn.now.tick_ms);
         if delay_ms == 0 || self.due_revision == 0 {
-            self.release(view.revision);
+            self.release(revision);
             return true;
         }
 

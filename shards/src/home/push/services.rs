@@ -24,10 +24,11 @@ use crate::limits::{FIRST_PUSH_DELAY_MS, STORM_HOLD_MS, STORM_SERVICE_PERIOD_MS}
 use crate::message::body::Body;
 use crate::naming::view::{Filter, ListJson, View};
 use crate::response;
-use crate::settings::Settings;
+use crate::settings::{PlantedBug, Settings};
 use crate::time::expand_deadline;
 use crate::wheel::{NO_TICK, Tick, Timer};
 use nacre_proto::quirks::Quirks;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 pub type FilterId = u32;
@@ -152,6 +153,12 @@ impl PushModule for Services {
 }
 
 impl Subscriptions<Services> {
+    /// The revisions of a service that have the content of this core's latest view.
+    pub(crate) fn current_revisions(&self, key: &ServiceKey) -> Option<RangeInclusive<u64>> {
+        let view = self.topics[self.find_topic(key)?].state.view.as_ref()?;
+        Some(view.content_revision..=view.revision)
+    }
+
     pub(crate) fn on_service_changed(
         &mut self,
         cx: &mut Context,
@@ -167,7 +174,7 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Caches the service's view if it is newer, and pushes it to the subscribers when it is due.
+    /// Caches the service's view if it is newer. New content is pushed when it is due.
     pub(crate) fn update_view(
         &mut self,
         cx: &mut Context,
@@ -182,15 +189,32 @@ impl Subscriptions<Services> {
         if service.state.view.is_none() {
             service.state.since_ms = turn.run_time_ms as u32;
         }
-        service.state.view = Some(view.clone());
+        let previous = service.state.view.replace(view.clone());
         service.revision = view.revision;
         cx.latency.record_change(service.hash, service.revision);
         self.update_pacing(cx, index);
 
+        let is_unchanged = |previous: Arc<View>| {
+            previous.revision >= view.content_revision
+                || cx.env.settings.has_bug(PlantedBug::ReplacementIsMove)
+                    && previous.len() == view.len()
+        };
+        if previous.is_some_and(is_unchanged) {
+            cx.env.counters.unchanged_lists += 1;
+            return;
+        }
+
+        let timer = Timer::MergedPush(index);
         let gate = &mut self.topics[index].state.gate;
         if cx.env.settings.push_delay_ms.is_some() {
-            gate.release(view.revision);
-        } else if !gate.admit(view, Timer::MergedPush(index), &mut cx.env.wheel, turn) {
+            gate.release(view.content_revision);
+        } else if !gate.admit(
+            view.content_revision,
+            view.push_due_ms,
+            timer,
+            &mut cx.env.wheel,
+            turn,
+        ) {
             cx.env.counters.merge_delays += 1;
             return;
         }
@@ -205,7 +229,8 @@ impl Subscriptions<Services> {
         turn: &Turn<'_>,
     ) {
         if let Some(service) = self.topics.get_mut(index)
-            && service.state.gate.on_timer(tick, service.revision)
+            && let Some(view) = &service.state.view
+            && service.state.gate.on_timer(tick, view.content_revision)
             && cx.env.phase != Phase::Stopping
         {
             self.push_due_view(cx, index, turn);

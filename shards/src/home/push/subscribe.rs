@@ -153,7 +153,6 @@ impl Subscriptions<Services> {
         self.trace_event(cx, index, TraceEvent::Responded, turn.now.unix_ms);
         let subscription = &mut self.records[index];
         if subscription.number == 0 {
-            // The first push must be sent, even if a query response was sent in between.
             subscription.must_push = true;
             if subscription.stage != Stage::Delayed {
                 self.schedule_first_push(cx, index, service, turn);
@@ -228,28 +227,6 @@ impl Subscriptions<Services> {
             && self.records[index].stage == Stage::Delayed
         {
             self.delay_push(cx, index, OUTDATED_LIST_DELAY_MS, turn.run_time_ms);
-        }
-    }
-
-    /// Records that a subscriber got `revision` of a service by a query, so older revisions are no
-    /// longer pushed to it. `revision` itself is still pushed once the owner core announces it,
-    /// because the query may have used a narrower filter than the subscription.
-    pub(crate) fn record_revision(
-        &mut self,
-        cx: &mut Context,
-        conn: ConnKey,
-        service: &ServiceKey,
-        revision: u64,
-    ) {
-        if cx.conns.get(conn).is_none() {
-            return;
-        }
-        let Some(index) = self.find(conn.slot, service) else { return };
-        let latest = self.topic_of(index).revision;
-        let subscription = &mut self.records[index];
-        if latest < revision {
-            subscription.revision = subscription.revision.max(revision - 1);
-            subscription.must_push = false;
         }
     }
 }

@@ -17,6 +17,28 @@ pub struct ViewDiff {
 }
 
 impl View {
+    /// Whether every filter gives the same list as in `earlier`, apart from its revision and order.
+    /// May return false if several instances share an address.
+    pub(crate) fn has_content_of(&self, earlier: &View) -> bool {
+        let summary = |it: &View| (it.len(), it.hosts_json_bytes, it.cache_ms, it.metadata);
+        if summary(self) != summary(earlier) || self.source_metadata != earlier.source_metadata {
+            return false;
+        }
+
+        // An instance that is registered again moves to the end, and the others keep their order.
+        let mut rest = self.hosts.iter().peekable();
+        let is_displaced = |host: &&ListedHost| rest.next_if_eq(host).is_none();
+        let mut displaced: Vec<_> = earlier.hosts.iter().filter(is_displaced).collect();
+        if rest.peek().is_some_and(|host| !displaced.contains(host)) {
+            return false;
+        }
+
+        let mut appended: Vec<_> = rest.collect();
+        displaced.sort_by_key(|host| address(host));
+        appended.sort_by_key(|host| address(host));
+        displaced == appended
+    }
+
     /// The changes from the list of `base` to that of this view. `None` if they exceed `bytes_max`.
     /// Costs a comparison of both lists and a hash of each address.
     pub fn diff(

@@ -8,7 +8,7 @@ use crate::key::ServiceKey;
 use crate::limits::{CHANGES_PER_TURN_MAX, DATAGRAM_LIST_BYTES_MAX, DATAGRAMS_PER_TURN_MAX};
 use crate::message::call::Poller;
 use crate::message::effect::Effect;
-use crate::naming::services::Service;
+use crate::naming::services::{Service, ServicePollers};
 use crate::naming::view::Filter;
 use crate::owner::context::Context;
 use crate::owner::poller::{AddOutcome, Pollers, ReadyPoller};
@@ -31,7 +31,10 @@ impl Pollers {
         let run_time_ms = cx.run_time_ms();
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
         match self.add(id, poller, filter, cx.env.tables.sharing().epoch(), run_time_ms, cx.wheel) {
-            AddOutcome::New(at) => service.pollers.get_or_insert_default().0.push(at),
+            AddOutcome::New(at) => {
+                let first = ServicePollers { indexes: Vec::new(), revision: service.revision };
+                service.pollers.get_or_insert_with(|| Box::new(first)).indexes.push(at);
+            }
             AddOutcome::Existing => {}
             AddOutcome::Full => cx.services.remove_if_idle(id),
         }
@@ -41,8 +44,8 @@ impl Pollers {
         let Some(id) = self.on_timer(at, tick, cx.run_time_ms(), cx.wheel) else { return };
         let Some(service) = cx.services.get(id) else { return };
         if let Some(pollers) = &mut service.pollers {
-            pollers.0.retain(|other| *other != at);
-            if pollers.0.is_empty() {
+            pollers.indexes.retain(|other| *other != at);
+            if pollers.indexes.is_empty() {
                 service.pollers = None;
             }
         }
@@ -63,8 +66,13 @@ impl Pollers {
             };
 
             service.pollers_queued = false;
+            let Some(pollers) = &mut service.pollers else { continue };
+            if std::mem::replace(&mut pollers.revision, view.revision) >= view.content_revision {
+                continue;
+            }
+
             let delay_ms = view.push_due_ms.saturating_sub(cx.now.tick_ms);
-            for at in service.pollers.iter().flat_map(|pollers| pollers.0.iter()) {
+            for at in &pollers.indexes {
                 match delay_ms {
                     0 => self.queue_datagram(*at, run_time_ms, cx.wheel),
                     _ => self.schedule_datagram(*at, run_time_ms + delay_ms, cx.wheel),

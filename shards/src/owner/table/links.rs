@@ -148,7 +148,7 @@ impl ServiceTable {
         }
         service.update_linked_sources(now.tick_ms);
         if old.uses_sources() || service.has_active_source() {
-            self.changes.bump_revision(now, id, service);
+            self.changes.force_push(now, id, service);
         }
     }
 

@@ -54,7 +54,7 @@ impl ServiceTable {
             if !self.withhold_if_incomplete(id)
                 && let Some(service) = self.services.get_mut(id)
             {
-                self.changes.bump_revision(now, id, service);
+                self.changes.force_push(now, id, service);
             }
         }
     }

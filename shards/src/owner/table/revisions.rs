@@ -148,7 +148,7 @@ impl ServiceTable {
         for _ in 0..CHANGES_PER_TURN_MAX {
             let Some((_, id)) = self.revisions.deferred.pop_first() else { break };
             if let Some(service) = self.services.get_mut(id) {
-                self.changes.bump_revision(now, id, service);
+                self.changes.force_push(now, id, service);
             }
         }
     }

@@ -214,16 +214,16 @@ fn query_response_suppresses_pushes_of_older_revisions_only() {
     single_reply(&bench.deliver_reply(CoreReply::Queried {
         waiter,
         service: service(0),
-        revision: 4,
+        view: Some(view(&service(0), 4)),
         body,
         lease: None,
     }));
-    assert_eq!(bench.ack(conn, id, true), [], "3 is outdated");
+    assert_eq!(pushes(&bench.ack(conn, id, true))[0].2, 4, "3 is outdated");
     bench.notify_service_changed(&service(0), 4);
-    assert_eq!(pushes(&bench.drain())[0].2, 4);
+    assert_eq!(bench.drain(), []);
 }
 
-/// A query cancels the pending first push, and the response to the second subscribe request
+/// A query overtakes the pending first push, and the response to the second subscribe request
 /// contains the change. The push that normally follows that response must still be sent.
 #[test]
 fn query_between_subscribes_does_not_suppress_first_push() {
@@ -238,7 +238,7 @@ fn query_between_subscribes_does_not_suppress_first_push() {
     single_reply(&bench.deliver_reply(CoreReply::Queried {
         waiter,
         service: service(0),
-        revision: 2,
+        view: Some(view(&service(0), 2)),
         body,
         lease: None,
     }));

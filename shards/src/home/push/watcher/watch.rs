@@ -114,7 +114,7 @@ impl Watchers {
             return;
         }
         service.view = Some(view.clone());
-        service.gate.admit(view, Timer::MergedWatch(index), wheel, turn);
+        service.gate.admit(view.revision, view.push_due_ms, Timer::MergedWatch(index), wheel, turn);
         self.complete_due_calls(index, wheel, turn);
     }
 
