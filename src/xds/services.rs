@@ -163,6 +163,7 @@ async fn watch_loop(
         let Some(service) = service.upgrade() else { return };
         match response {
             CallResult::View(view) => {
+                let has_changed = view.content_revision > after;
                 after = view.revision;
                 let earlier = service.state();
                 let state = ServiceState::new(&key, view, &names, earlier.as_deref());
@@ -170,7 +171,9 @@ async fn watch_loop(
                     service.first_seen_ms.set(state.revision());
                 }
                 *service.state.borrow_mut() = Some(Rc::new(state));
-                service.notify_streams_of_change();
+                if has_changed {
+                    service.notify_streams_of_change();
+                }
             }
             CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Invalid => {
                 service.is_invalid.set(true);
