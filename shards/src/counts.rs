@@ -146,6 +146,10 @@ pub struct ServiceCounts {
     pub datagrams: u64,
     pub datagrams_acknowledged: u64,
     pub pollers_dropped: u64,
+    /// Subscribe requests that waited for the next build of their list.
+    pub subscribers_delayed: u64,
+    /// Lists that were built early, because too many subscribe requests waited.
+    pub subscriber_overflows: u64,
     /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
     /// Totals of event journal readers that were rejected, and of those that missed events.

@@ -289,6 +289,10 @@ pub const CHANGE_PACE_MS: u64 = 8;
 /// Maximum pause between two rebuilds of a service's instance list. Equals Nacos' push delay.
 pub const CHANGE_PACE_MS_MAX: u64 = 500;
 
+/// Maximum subscribe requests that wait at an owner core for the next build of their lists. A
+/// further one builds its list immediately, so that they never fill the queue between two cores.
+pub const SUBSCRIBERS_WAITING_MAX: usize = QUEUE_REQUESTS_PAIR_MIN / 2;
+
 /// Maximum empty services checked per tick. If 64,000 services become empty at once, 64 ticks clean
 /// them up, each in well under a millisecond.
 pub const CLEANED_PER_TICK_MAX: usize = 1_024;

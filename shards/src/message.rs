@@ -234,12 +234,7 @@ pub enum CoreRequest {
     /// Reads the current state, and atomically subscribes the requesting home core to its changes.
     /// `age_ms` is the age of the client's connection; `None` if the subscriber does not compare
     /// revisions across nodes.
-    Subscribe {
-        waiter: Waiter,
-        service: ServiceKey,
-        filter: Box<Filter>,
-        age_ms: Option<u32>,
-    },
+    Subscribe(SubscribeRequest),
     /// The home core has no subscriber of the service left. Never rejected.
     NoSubscribers {
         service: ServiceKey,
@@ -311,6 +306,17 @@ pub enum CoreRequest {
         waiter: Waiter,
         request: Box<distro::Request>,
     },
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct SubscribeRequest {
+    pub waiter: Waiter,
+    pub service: ServiceKey,
+    pub filter: Box<Filter>,
+    /// The age of the client's connection, if the client may have a list from another node.
+    pub age_ms: Option<u32>,
+    /// Whether the home core needs each view at once, also while pushes are being merged.
+    pub is_eager: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

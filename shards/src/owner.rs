@@ -47,6 +47,7 @@ mod replicated;
 mod requests;
 mod retention;
 mod settings;
+mod subscribers;
 mod table;
 mod tombstones;
 pub mod unsaved;
@@ -83,6 +84,7 @@ use crate::owner::proposals::ProposalQueue;
 use crate::owner::replicated::ReplicatedView;
 use crate::owner::requests::success_reply;
 use crate::owner::retention::Retention;
+use crate::owner::subscribers::{Subscriber, WaitingSubscribers};
 use crate::owner::table::ServiceTable;
 use crate::response;
 use crate::time::Now;
@@ -119,6 +121,7 @@ pub struct OwnerState {
     /// Replication to other nodes; `None` on a standalone node.
     distro: Option<DistroState>,
     retention: Retention,
+    subscribers: WaitingSubscribers,
     pollers: Pollers,
     pub(crate) list_readers: ServiceListPolls,
     /// True during shutdown. Clients cannot send heartbeats then, so instances must not expire.
@@ -151,6 +154,7 @@ impl OwnerState {
             health: HealthChecks::new(&env, seed),
             distro: None,
             retention: Retention::default(),
+            subscribers: WaitingSubscribers::default(),
             pollers: Pollers::new(hasher),
             list_readers: ServiceListPolls::default(),
             stopping: false,
@@ -216,8 +220,8 @@ impl OwnerState {
             CoreRequest::Query { waiter, service, filter, purpose } => {
                 requests::query_service(cx, (from, waiter), &service, &filter, purpose)
             }
-            CoreRequest::Subscribe { waiter, service, filter, age_ms } => {
-                requests::subscribe_core(cx, (from, waiter), service, filter, age_ms)
+            CoreRequest::Subscribe(request) => {
+                Subscriber::register(cx, from, request).into_reply(cx)
             }
             CoreRequest::NoSubscribers { service } => {
                 if let Some(id) = cx.services.find(&service) {
@@ -253,6 +257,31 @@ impl OwnerState {
                 unreachable!("handled by the shard")
             }
         }
+    }
+
+    /// Like [`Self::handle`], but returns `None` if a subscriber waits for the next build of its
+    /// list. The replies that this adds to `earlier` must be sent before the returned one.
+    pub fn handle_or_defer(
+        &mut self,
+        now: Now,
+        from: Core,
+        request: CoreRequest,
+        earlier: &mut Vec<Effect>,
+    ) -> Option<CoreReply> {
+        if let CoreRequest::Subscribe(request) = request {
+            self.sync_replicated_state(now);
+            let cx = &mut context!(self, now);
+            let subscriber = Subscriber::register(cx, from, request);
+            return self.subscribers.reply_or_wait(cx, subscriber, earlier);
+        }
+
+        if let CoreRequest::Query { service, .. } = &request
+            && !self.subscribers.is_empty()
+            && let Some(id) = self.services.find(service)
+        {
+            self.subscribers.reply_for_service(&mut context!(self, now), id, earlier);
+        }
+        Some(self.handle(now, from, request))
     }
 
     /// Executes a Distro request. Returns `None` if the reply is deferred to [`Self::drain`].
@@ -341,10 +370,12 @@ impl OwnerState {
     }
 
     /// Emits due change notices and `UpdateName` requests, up to the `credit` and to
-    /// `CHANGES_PER_TURN_MAX` of each kind per core. Returns true if a message was delayed, either
-    /// for lack of credit or because its large list was just built. Messages over the per-turn
-    /// limit do not count; [`Self::has_pending_output`] reports them.
+    /// `CHANGES_PER_TURN_MAX` of each kind per core. Returns true if a message was delayed, and
+    /// must be retried shortly. [`Self::has_pending_output`] reports the messages over the per-turn
+    /// limit, and [`Self::next_output_ms`] those that wait for a known time.
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
+        self.subscribers.send_due_replies(&mut context!(self, now), out);
+
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
             self.services.flush(now, &self.env, capacity, &mut self.list_readers, out);
@@ -360,6 +391,14 @@ impl OwnerState {
         if let Some(distro) = &mut self.distro {
             distro.drain_output(&mut context!(self, now), out);
         }
+    }
+
+    /// The next time at which [`Self::drain`] has output that is not pending yet.
+    pub fn next_output_ms(&self) -> Option<u64> {
+        [self.services.next_delivery_ms(), self.subscribers.next_build_ms()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     pub fn has_pending_output(&self) -> bool {
@@ -562,6 +601,8 @@ impl OwnerState {
             expired,
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
+            subscribers_delayed: self.subscribers.delayed,
+            subscriber_overflows: self.subscribers.overflows,
             pollers_dropped: self.pollers.dropped,
             ..self.services.counts()
         }

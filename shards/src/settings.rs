@@ -78,6 +78,8 @@ pub enum PlantedBug {
     BrokenLinkIsIgnored,
     /// Injected bug: a provider that returns with another instance counts as having only moved.
     ReplacementIsMove,
+    /// Injected bug: a new subscriber shares the last build of a list instead of the next one.
+    LastBuildIsShared,
 }
 
 impl Default for Settings {
@@ -108,7 +110,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::AckDropsDeferredPush,
         Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
@@ -122,6 +124,7 @@ impl PlantedBug {
         Self::UnreachableIsDown,
         Self::BrokenLinkIsIgnored,
         Self::ReplacementIsMove,
+        Self::LastBuildIsShared,
     ];
 }
 

@@ -213,7 +213,7 @@ impl Shard {
     /// Sends pending pushes (at most [`crate::limits::PUSHES_PER_TURN_MAX`]), and as many changes
     /// and core requests as the queues accept. Call this after handling the pending input.
     pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {
-        if self.has_unsent_changes() {
+        if self.has_due_owner_output(now) || self.notifier.has_pending() {
             self.send_owner_changes(now, limits.changes, effects);
         }
         if self.link_notifier.has_work() {
@@ -273,7 +273,8 @@ impl Shard {
             self.home.cx.env.wheel.next_due_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
         let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_RETRY_MS);
         let timers = self.owner.next_deadline();
-        [home, blocked, timers, Some(self.next_owner_tick_ms)].into_iter().flatten().min()
+        let output = self.owner.next_output_ms();
+        [home, blocked, timers, output, Some(self.next_owner_tick_ms)].into_iter().flatten().min()
     }
 
     pub fn has_work(&self) -> bool {
@@ -284,6 +285,11 @@ impl Shard {
 
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
         self.home.pending_push_count(count) > count
+    }
+
+    fn has_due_owner_output(&self, now: Now) -> bool {
+        self.owner.has_pending_output()
+            || self.owner.next_output_ms().is_some_and(|at_ms| at_ms <= now.tick_ms)
     }
 
     fn has_unsent_changes(&self) -> bool {
@@ -360,7 +366,7 @@ impl Shard {
                 *changes = self.link_notifier.queue_changes(&mut self.home, changes.clone());
             }
         }
-        is_blocked |= self.owner.has_pending_output()
+        is_blocked |= self.has_due_owner_output(now)
             && self.owner.drain(now, &mut self.credit, &mut self.owner_effects);
         self.owner.update_linked_names();
         self.blocked_at = is_blocked.then_some(now.tick_ms);
@@ -449,6 +455,12 @@ fn execute_core_request(
             if owner.try_forward(from, waiter, &checked) =>
         {
             None
+        }
+        CoreRequest::Subscribe(_) | CoreRequest::Query { .. } => {
+            let mut earlier = Vec::new();
+            let reply = owner.handle_or_defer(turn.now, from, request, &mut earlier);
+            earlier.into_iter().for_each(|effect| route_owner_effect(home, effect, turn));
+            reply
         }
         request => Some(owner.handle(turn.now, from, request)),
     }

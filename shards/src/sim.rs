@@ -73,6 +73,8 @@ pub struct Summary {
     pub core_messages: u64,
     pub blocked_changes: u64,
     pub stalls: u64,
+    /// Subscribe requests that waited for the next build of their list.
+    pub shared_builds: u64,
 }
 
 impl std::ops::AddAssign for Summary {
@@ -92,6 +94,7 @@ impl std::ops::AddAssign for Summary {
         self.core_messages += other.core_messages;
         self.blocked_changes += other.blocked_changes;
         self.stalls += other.stalls;
+        self.shared_builds += other.shared_builds;
     }
 }
 

@@ -7,8 +7,8 @@ use nacre_proto::naming::{
 use nacre_shards::home::requests::instance::InstanceOp;
 use nacre_shards::home::requests::{instance, service_query, subscribe_service};
 use nacre_shards::key::{ConnKey, Core, CoreMap, Home};
-use nacre_shards::message::CoreRequest;
 use nacre_shards::message::waiter::{QueryPurpose, Waiter};
+use nacre_shards::message::{CoreRequest, SubscribeRequest};
 use nacre_shards::naming::host::IdGenerator;
 use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::owner::OwnerState;
@@ -94,12 +94,13 @@ impl OwnerFixture {
         };
         let (service, filter, _) =
             subscribe_service::check_request(&request, &self.rules).expect("a plain name");
-        let core_request = CoreRequest::Subscribe {
+        let core_request = CoreRequest::Subscribe(SubscribeRequest {
             waiter: client_waiter(at),
             service,
             filter: Box::new(filter),
             age_ms: None,
-        };
+            is_eager: false,
+        });
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 }

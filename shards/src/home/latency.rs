@@ -46,11 +46,17 @@ impl PushLatency {
 
     /// Records the time of a topic's new revision. `topic` is the topic's hash.
     pub fn record_change(&mut self, topic: u64, revision: u64) {
+        self.record_earlier_change(topic, revision, 0);
+    }
+
+    /// Like [`Self::record_change`], for a change that the owner core has held for `age_ms`.
+    pub fn record_earlier_change(&mut self, topic: u64, revision: u64, age_ms: u32) {
         if self.times.is_empty() {
             self.times = vec![ChangeTimestamp::default(); CHANGE_TIMES_MAX];
         }
         let (index, tag) = table_index_and_tag(topic, revision);
-        self.times[index] = ChangeTimestamp { tag, at_us: self.turn_us };
+        self.times[index] =
+            ChangeTimestamp { tag, at_us: self.turn_us.wrapping_sub(age_ms * 1_000) };
     }
 
     fn change_time_us(&self, topic: u64, revision: u64) -> Option<u32> {

@@ -1,4 +1,4 @@
-//! A compact set of cores. Every service stores two of them.
+//! A compact set of cores. Every service stores three of them.
 
 use crate::key::Core;
 
@@ -6,11 +6,15 @@ use crate::key::Core;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CoreSet {
     low: u64,
-    high: Option<Box<[u64]>>,
+    high: Option<Box<HighWords>>,
 }
 
-// Every service stores two `CoreSet`s, so keep them small.
-const _: () = assert!(size_of::<CoreSet>() <= 24);
+/// The bits of the cores from 64 on. Boxed, a `Vec` takes one word, and a slice two.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct HighWords(Vec<u64>);
+
+// Every service stores three `CoreSet`s, so keep them small.
+const _: () = assert!(size_of::<CoreSet>() <= 16);
 
 impl CoreSet {
     pub fn insert(&mut self, core: Core) -> bool {
@@ -31,18 +35,18 @@ impl CoreSet {
         let bit = 1 << (core.0 % 64);
         let word = match core.0 / 64 {
             0 => Some(&self.low),
-            at => self.high.as_ref().and_then(|high| high.get(usize::from(at) - 1)),
+            at => self.high_words().get(usize::from(at) - 1),
         };
         word.is_some_and(|word| word & bit != 0)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.low == 0 && self.high.iter().flatten().all(|word| *word == 0)
+        self.low == 0 && self.high_words().iter().all(|word| *word == 0)
     }
 
     /// Iterates over the cores in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = Core> + '_ {
-        let words = std::iter::once(self.low).chain(self.high.iter().flatten().copied());
+        let words = std::iter::once(self.low).chain(self.high_words().iter().copied());
         words.enumerate().flat_map(|(at, mut word)| {
             std::iter::from_fn(move || {
                 let bit = (word != 0).then(|| word.trailing_zeros())?;
@@ -52,18 +56,20 @@ impl CoreSet {
         })
     }
 
+    fn high_words(&self) -> &[u64] {
+        self.high.as_ref().map_or(&[], |high| &high.0)
+    }
+
     fn word_and_bit(&mut self, core: Core, grow: bool) -> Option<(&mut u64, u64)> {
         let bit = 1 << (core.0 % 64);
         let at = usize::from(core.0 / 64);
         if at == 0 {
             return Some((&mut self.low, bit));
         }
-        if grow && self.high.as_ref().is_none_or(|high| high.len() < at) {
-            let mut words = self.high.take().unwrap_or_default().into_vec();
-            words.resize(at, 0);
-            self.high = Some(words.into_boxed_slice());
+        if grow && self.high_words().len() < at {
+            self.high.get_or_insert_default().0.resize(at, 0);
         }
-        Some((self.high.as_mut()?.get_mut(at - 1)?, bit))
+        Some((self.high.as_mut()?.0.get_mut(at - 1)?, bit))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Settings of the naming module. They are read once at startup and equal on every core.
 
 use crate::health::policy::Policy;
-use crate::limits::MERGE_LIST_BYTES;
+use crate::limits::{CHANGE_PACE_INSTANCES, MERGE_LIST_BYTES};
 use std::ops::Range;
 
 /// The effective settings of the naming module. The defaults are those of Nacos.
@@ -39,6 +39,8 @@ pub struct NamingSettings {
     pub redirect_grace_ms: u64,
     /// See [`MERGE_LIST_BYTES`]. The simulation uses small sizes.
     pub merge_list_bytes: Range<usize>,
+    /// See [`CHANGE_PACE_INSTANCES`]. The simulation uses a small number.
+    pub pace_instances: usize,
     pub index_dns_labels: bool,
     pub probe_policy: Policy,
 }
@@ -60,6 +62,7 @@ impl Default for NamingSettings {
             sudden_loss: 0.5,
             redirect_grace_ms: 30_000,
             merge_list_bytes: MERGE_LIST_BYTES,
+            pace_instances: CHANGE_PACE_INSTANCES,
             index_dns_labels: false,
             probe_policy: Policy::default(),
         }

@@ -3,7 +3,7 @@
 use crate::budget::list_cache::ListCache;
 use crate::containers::index::RecordIndex;
 use crate::key::{Core, ServiceKey};
-use crate::limits::{CHANGE_PACE_INSTANCES, CHANGE_PACE_MS, CHANGE_PACE_MS_MAX};
+use crate::limits::{CHANGE_PACE_MS, CHANGE_PACE_MS_MAX, MERGE_ADDITIONS_MS};
 use crate::naming::cores::CoreSet;
 use crate::naming::history::ServiceHistory;
 use crate::naming::host::{Edit, Host};
@@ -100,13 +100,15 @@ pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
     pub subscribed_cores: CoreSet,
+    /// The subscribed cores that need each view before its push is due.
+    pub eager_cores: CoreSet,
     /// The subscribed cores that have yet to be sent the latest state; each has the service queued.
     pub dirty: CoreSet,
     /// The revision of the latest change, which clients receive as `lastRefTime`.
     pub revision: u64,
     /// Monotonic time at which the service's publishers last changed.
     pub changed_ms: u64,
-    /// No instance list is built for a push before this time; see [`CHANGE_PACE_INSTANCES`].
+    /// No list is built for subscribers before this time; see [`CHANGE_PACE_MS`].
     paced_until_ms: u64,
     pub push_schedule: PushSchedule,
     /// The cached instance list; built on demand, and dropped on each change.
@@ -152,6 +154,7 @@ pub struct InstanceCounts {
 pub struct ViewContext<'a> {
     pub cache_ms: u64,
     pub merge_list_bytes: &'a Range<usize>,
+    pub pace_instances: usize,
     pub hasher: &'a RandomState,
     pub list_cache: &'a Arc<ListCache>,
 }
@@ -162,6 +165,7 @@ impl Service {
             key,
             publishers: Publishers::default(),
             subscribed_cores: CoreSet::default(),
+            eager_cores: CoreSet::default(),
             dirty: CoreSet::default(),
             revision,
             changed_ms: 0,
@@ -306,6 +310,8 @@ impl Service {
         let sizes = context.merge_list_bytes;
         view.push_due_ms =
             self.push_schedule.schedule(view.json_len(), view.available_clusters, sizes);
+        let delay_ms = view.push_due_ms.saturating_sub(self.changed_ms);
+        view.push_delay_ms = if delay_ms <= MERGE_ADDITIONS_MS { delay_ms as u16 } else { 0 };
         self.view.insert(Arc::new(view)).clone()
     }
 
@@ -371,17 +377,31 @@ impl Service {
         }
     }
 
-    /// Returns the view to push, or `None` while rebuilds are rate-limited: a list of 10,000
-    /// instances takes a millisecond to build, and its instances often change in bursts.
-    pub fn view_to_push(&mut self, now_ms: u64, context: ViewContext<'_>) -> Option<Arc<View>> {
-        if self.view.is_none() {
-            if now_ms < self.paced_until_ms {
-                return None;
-            }
-            let steps = (self.view(context).len() / CHANGE_PACE_INSTANCES) as u64;
-            self.paced_until_ms = now_ms + (steps * CHANGE_PACE_MS).min(CHANGE_PACE_MS_MAX);
+    /// When subscribers can get the latest list, if that is after `now_ms`. Rebuilds are paced: a
+    /// list of 10,000 instances takes a millisecond to build, and often changes in bursts.
+    pub fn next_build_ms(&self, now_ms: u64) -> Option<u64> {
+        (self.view.is_none() && now_ms < self.paced_until_ms).then_some(self.paced_until_ms)
+    }
+
+    /// Like [`Self::view`], but a build starts the pause of [`Self::next_build_ms`].
+    pub fn paced_view(&mut self, now_ms: u64, context: ViewContext<'_>) -> Arc<View> {
+        if let Some(view) = &self.view {
+            return view.clone();
         }
-        Some(self.view(context))
+
+        let view = self.view(context);
+        let steps = (view.len() / context.pace_instances) as u64;
+        self.paced_until_ms = now_ms + (steps * CHANGE_PACE_MS).min(CHANGE_PACE_MS_MAX);
+        // The pause never delays a push that is scheduled.
+        if now_ms < view.delivery_ms() {
+            self.paced_until_ms = self.paced_until_ms.min(view.delivery_ms());
+        }
+        view
+    }
+
+    /// Returns the view to push, or `None` until [`Self::next_build_ms`].
+    pub fn view_to_push(&mut self, now_ms: u64, context: ViewContext<'_>) -> Option<Arc<View>> {
+        self.next_build_ms(now_ms).is_none().then(|| self.paced_view(now_ms, context))
     }
 
     pub fn drop_unread_bodies(&self) {
@@ -409,6 +429,7 @@ impl Service {
 
     pub fn unsubscribe_core(&mut self, core: Core, now_ms: u64) {
         self.subscribed_cores.remove(core);
+        self.eager_cores.remove(core);
         self.unsubscribed_ms = now_ms;
         if !self.is_watched() {
             self.forget_previous_view();

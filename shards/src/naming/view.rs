@@ -10,6 +10,7 @@ use crate::naming::check::is_blank;
 use crate::naming::digits::Decimal;
 use crate::naming::host::{EscapedName, Host};
 use crate::naming::linked::{SOURCES_MAX, SourceSelection};
+use crate::wheel::BUCKET_MS;
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::json;
@@ -81,6 +82,8 @@ pub struct View {
     pub content_revision: u64,
     /// The monotonic time until which pushes of the whole list wait for further changes.
     pub(crate) push_due_ms: u64,
+    /// The time from the latest change to `push_due_ms`.
+    pub(crate) push_delay_ms: u16,
     /// The number of clusters that have an available instance; at most 64.
     pub(crate) available_clusters: u32,
     cache_ms: u64,
@@ -194,6 +197,7 @@ impl View {
             revision: frame.revision,
             content_revision: frame.revision,
             push_due_ms: 0,
+            push_delay_ms: 0,
             available_clusters: count_available_clusters(&listed),
             cache_ms: frame.cache_ms,
             service: frame.service.clone(),
@@ -213,6 +217,12 @@ impl View {
         // The seed is irrelevant, because an empty view hashes nothing.
         let hasher = &RandomState::with_seeds(0, 0, 0, 0);
         Self::build(&ViewParams { service, revision, cache_ms, metadata: None, hasher }, [].iter())
+    }
+
+    /// When the owner core sends the view to home cores that merge pushes. That is one tick of
+    /// their timers early, so that the lists that are due together reach a client in one packet.
+    pub(crate) fn delivery_ms(&self) -> u64 {
+        self.push_due_ms.next_multiple_of(BUCKET_MS).saturating_sub(BUCKET_MS)
     }
 
     pub fn service(&self) -> &ServiceKey {

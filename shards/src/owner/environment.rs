@@ -52,6 +52,7 @@ impl OwnerEnv {
         ViewContext {
             cache_ms: self.rules.cache_ms,
             merge_list_bytes: &self.rules.merge_list_bytes,
+            pace_instances: self.rules.pace_instances,
             hasher: &self.hasher,
             list_cache: self.tables.budget().list_cache(),
         }

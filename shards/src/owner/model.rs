@@ -4,6 +4,7 @@
 use super::*;
 use crate::key::ConnKey;
 use crate::key::Home;
+use crate::message::SubscribeRequest;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::host::Publication;
 use crate::naming::host::{Host, IdGenerator};
@@ -159,9 +160,16 @@ impl Harness {
         let conn = ConnKey { home: Home(Core(home)), slot: 9, generation: 0 };
         let (waiter, key) = (Waiter { conn, stream: 1 }, self.keys[service].clone());
         let filter = Box::new(Filter::all());
-        match self
-            .request(home, CoreRequest::Subscribe { waiter, service: key, filter, age_ms: None })
-        {
+        match self.request(
+            home,
+            CoreRequest::Subscribe(SubscribeRequest {
+                waiter,
+                service: key,
+                filter,
+                age_ms: None,
+                is_eager: false,
+            }),
+        ) {
             CoreReply::Subscribed { view, .. } => {
                 assert_eq!(view_ports(&view), self.expected_ports(service), "read your writes");
                 self.record_view(home, service, &view);

@@ -1,4 +1,4 @@
-//! Stateless handlers for gRPC requests to register, deregister, subscribe and query.
+//! Stateless handlers for gRPC requests to register, deregister and query.
 
 use crate::key::{Core, ServiceKey};
 use crate::message::event::Cause;
@@ -66,29 +66,6 @@ pub fn deregister_instances(
         }
     }
     success_reply(waiter, response::naming::deregister_response)
-}
-
-/// Subscribes the core `from` to a service. `age_ms` is the age of the client's connection.
-pub fn subscribe_core(
-    cx: &mut Context<'_>,
-    (from, waiter): (Core, Waiter),
-    key: ServiceKey,
-    filter: Box<Filter>,
-    age_ms: Option<u32>,
-) -> CoreReply {
-    debug_assert_eq!(cx.env.map.owner(&key).0, cx.env.core, "another core's service");
-    let (id, _) = cx.services.get_or_create(&key, cx.now.unix_ms);
-    cx.services.attach_sources(cx.now, id);
-    let may_be_outdated = age_ms.is_some() && cx.services.defer_revision(cx.now, cx.env, id);
-    if let Some(age_ms) = age_ms.filter(|_| !may_be_outdated) {
-        cx.services.bump_for_subscriber(cx.now, cx.env, id, age_ms);
-    }
-    let service = cx.services.get(id).expect("indexed services exist");
-    service.subscribed_cores.insert(from);
-    let view = service.view(cx.env.view_context());
-
-    let awaits_mirror = cx.services.withhold_if_incomplete(id);
-    CoreReply::Subscribed { waiter, service: key, filter, view, may_be_outdated, awaits_mirror }
 }
 
 pub fn query_service(

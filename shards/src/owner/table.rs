@@ -3,6 +3,7 @@
 //! quota usage, Distro digests, unsaved changes and event journal, and queues the notifications of
 //! home cores, polling clients and the directory core.
 
+mod delivery;
 mod exports;
 mod links;
 mod maintenance;
@@ -18,12 +19,11 @@ use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::item::Items;
 use crate::distro::{DigestSpan, Reply};
-use crate::key::{ClientKey, Core, Home, ServiceKey};
-use crate::limits::CHANGES_PER_TURN_MAX;
-use crate::message::CoreReply;
+use crate::key::{ClientKey, Core, ServiceKey};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
 use crate::message::inspection::history::CoreChanges;
+use crate::naming::cores::CoreSet;
 use crate::naming::host::Publication;
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::publishers::PutOutcome;
@@ -56,6 +56,7 @@ const BODY_VISITS_PER_TICK: usize = 2_048;
 pub struct ServiceTable {
     services: Services,
     changes: ChangeQueues,
+    postponed: delivery::PostponedViews,
     listing: ListingTracker,
     links: links::LinkedServices,
     pub(super) queries: queries::RecentQueries,
@@ -149,14 +150,19 @@ impl ChangeQueues {
         service.mark_changed(now.unix_ms.max(self.floor + 1));
         self.revision = self.revision.max(service.revision);
         self.namespaces.increment(service.key.namespace());
-        for home in service.subscribed_cores.iter() {
-            if service.dirty.insert(home) {
+        self.queue_for_cores(id, &service.subscribed_cores, &mut service.dirty);
+        if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
+            self.polled_services.push_back(id);
+        }
+    }
+
+    /// Queues a service for those `cores` that are not yet in its set of `dirty` ones.
+    fn queue_for_cores(&mut self, id: ServiceId, cores: &CoreSet, dirty: &mut CoreSet) {
+        for home in cores.iter() {
+            if dirty.insert(home) {
                 self.dirty[usize::from(home.0)].push_back(id);
                 self.dirty_count += 1;
             }
-        }
-        if service.pollers.is_some() && !std::mem::replace(&mut service.pollers_queued, true) {
-            self.polled_services.push_back(id);
         }
     }
 }
@@ -176,6 +182,7 @@ impl ServiceTable {
                 exports: exports::ServiceExporter::default(),
                 history: HistoryRecorder::new(env.hasher.clone()),
             },
+            postponed: delivery::PostponedViews::default(),
             listing: ListingTracker::new(env.map, &env.rules),
             links: links::LinkedServices::default(),
             queries: queries::RecentQueries::default(),
@@ -593,8 +600,9 @@ impl ServiceTable {
     ) -> bool {
         let mut blocked = self.has_sharing_work(env)
             && self.process_sharing_changes(now, env, replies, list_readers, out);
+        self.queue_due_views(now);
         for core in 0..self.changes.dirty.len() {
-            blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
+            self.send_views(now, env, Core(core as u16), &mut replies[core], out);
             if self.listing.drain_reports(core, &mut self.services, &mut requests[core], out) {
                 list_readers.record_change();
             }
@@ -603,44 +611,6 @@ impl ServiceTable {
             blocked |= requests[core] == 0 && self.listing.is_pending_for(core);
         }
         blocked
-    }
-
-    /// Sends changes to one home core. Returns true if rebuilding a large list was throttled.
-    fn drain_changes(
-        &mut self,
-        now: Now,
-        env: &OwnerEnv,
-        core: usize,
-        credit: &mut usize,
-        out: &mut Vec<Effect>,
-    ) -> bool {
-        let home = Core(core as u16);
-        let mut paced = false;
-        if self.changes.dirty[core].is_empty() || !env.is_push_enabled() {
-            return false;
-        }
-        for _ in 0..CHANGES_PER_TURN_MAX.min(*credit).min(self.changes.dirty[core].len()) {
-            let Some(id) = self.changes.dirty[core].pop_front() else { break };
-            self.changes.dirty_count -= 1;
-            let is_withheld = self.withhold_if_incomplete(id);
-            let Some(service) = self.services.get_mut(id) else { continue };
-            if is_withheld || !service.subscribed_cores.contains(home) {
-                service.dirty.remove(home);
-                continue;
-            }
-            let view = service.view_to_push(now.tick_ms, env.view_context());
-            let Some(view) = view else {
-                self.changes.dirty[core].push_back(id);
-                self.changes.dirty_count += 1;
-                paced = true;
-                continue;
-            };
-            service.dirty.remove(home);
-            *credit -= 1;
-            let core_reply = CoreReply::ViewChanged { service: service.key.clone(), view };
-            out.push(Effect::CoreReply { to: Home(home), core_reply });
-        }
-        paced
     }
 
     pub fn has_pending_work(&self, env: &OwnerEnv) -> bool {

@@ -2,6 +2,7 @@ use super::*;
 use crate::key::ConnKey;
 use crate::key::Home;
 use crate::limits::CHANGES_PER_TURN_MAX;
+use crate::message::SubscribeRequest;
 use crate::message::body::Body;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::host::Publication;
@@ -58,7 +59,13 @@ fn withdraw_request(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
 
 fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
     let filter = Box::new(Filter::all());
-    CoreRequest::Subscribe { waiter, service: service.clone(), filter, age_ms: None }
+    CoreRequest::Subscribe(SubscribeRequest {
+        waiter,
+        service: service.clone(),
+        filter,
+        age_ms: None,
+        is_eager: false,
+    })
 }
 
 fn response_body(core_reply: CoreReply) -> Body {
@@ -328,7 +335,8 @@ fn changes_per_drain_are_limited_despite_unlimited_credit() {
 
 #[test]
 fn large_list_is_not_rebuilt_for_every_change() {
-    let mut state = state();
+    let rules = NamingSettings { merge_list_bytes: 1 << 20..2 << 20, ..NamingSettings::default() };
+    let mut state = OwnerState::new(Core(0), CORE_MAP, 7, rules);
     let (large, small) = (core0_service(1), core0_service(2));
     for key in [&large, &small] {
         for home in [1, 2] {
@@ -353,7 +361,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
         let (changes, _) = drain_due(&mut state, at(tick), &mut unlimited_credit());
         let names: Vec<&str> = changes.iter().map(|change| &*change.1).collect();
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
-        assert!(state.drain(at(tick), &mut unlimited_credit(), &mut vec![]), "reported as blocked");
+        assert_eq!(state.next_output_ms(), Some(25));
     }
     let (changes, _) = drain_due(&mut state, at(25), &mut unlimited_credit());
     assert_eq!(changes.len(), 2);
@@ -363,6 +371,114 @@ fn large_list_is_not_rebuilt_for_every_change() {
     state.handle(at(25), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
     assert!(query_list(&mut state, at(25), &large).0.contains(&"newer".to_owned()));
     assert_eq!(drain_due(&mut state, at(25), &mut unlimited_credit()).0.len(), 2);
+}
+
+/// A service whose builds pause for 24 ms, and whose list core 1 was sent at time 1.
+fn large_watched_service() -> (OwnerState, ServiceKey) {
+    let mut state = state();
+    let key = core0_service(1);
+    let ips: Vec<_> =
+        (0..3 * crate::limits::CHANGE_PACE_INSTANCES).map(|n| n.to_string()).collect();
+    let ips: Vec<_> = ips.iter().map(String::as_str).collect();
+
+    state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
+    state.handle(at(1), Core(1), publish(waiter(1, 2), &key, batch(&key, &ips)));
+    assert_eq!(notified_cores(&mut state, 1), [1]);
+    (state, key)
+}
+
+fn add_instance(state: &mut OwnerState, tick_ms: u64, key: &ServiceKey, slot: u32) {
+    let instance = single_instance(key, &format!("new-{slot}"));
+    state.handle(at(tick_ms), Core(1), publish(waiter(1, slot), key, instance));
+}
+
+fn notified_cores(state: &mut OwnerState, tick_ms: u64) -> Vec<u16> {
+    let (changes, _) = drain_due(state, at(tick_ms), &mut unlimited_credit());
+    changes.iter().map(|(core, ..)| *core).collect()
+}
+
+#[test]
+fn merged_view_reaches_only_eager_cores_before_it_is_due() {
+    let (mut state, key) = large_watched_service();
+    let CoreRequest::Subscribe(request) = subscribe(waiter(2, 1), &key) else { unreachable!() };
+    let eager = SubscribeRequest { is_eager: true, ..request };
+    state.handle(at(1), Core(2), CoreRequest::Subscribe(eager));
+
+    for slot in 3..9 {
+        let tick_ms = u64::from(slot) * 100;
+        add_instance(&mut state, tick_ms, &key, slot);
+        assert_eq!(notified_cores(&mut state, tick_ms), [2]);
+    }
+
+    assert_eq!(state.next_output_ms(), Some(992), "additions are due at 1,001");
+    assert_eq!(notified_cores(&mut state, 992), [1]);
+
+    add_instance(&mut state, 3_000, &key, 9);
+    assert_eq!(notified_cores(&mut state, 3_000), [1, 2], "an isolated change does not wait");
+}
+
+#[test]
+fn subscribers_of_a_changing_list_share_its_next_build() {
+    let (mut state, key) = large_watched_service();
+    let mut out = Vec::new();
+    for slot in [3, 4] {
+        add_instance(&mut state, 2, &key, slot);
+        let request = subscribe(waiter(2, slot), &key);
+        assert_eq!(state.handle_or_defer(at(2), Core(2), request, &mut out), None);
+    }
+
+    state.drain(at(25), &mut unlimited_credit(), &mut out);
+    let view_of = |effect| match effect {
+        Effect::CoreReply { core_reply, .. } => subscribed_view(core_reply),
+        other => panic!("{other:?}"),
+    };
+    let views: Vec<_> = out.into_iter().map(view_of).collect();
+    assert!(Arc::ptr_eq(&views[0], &views[1]));
+    assert!(view_ips(&views[0]).ends_with(&["new-3".to_owned(), "new-4".to_owned()]));
+}
+
+#[test]
+fn list_is_built_early_when_too_many_subscribers_wait() {
+    let (mut state, key) = large_watched_service();
+    add_instance(&mut state, 2, &key, 3);
+
+    let mut earlier = Vec::new();
+    let first_reply = (0..1_000).position(|slot| {
+        let request = subscribe(waiter(2, slot), &key);
+        state.handle_or_defer(at(2), Core(2), request, &mut earlier).is_some()
+    });
+
+    assert_eq!(first_reply, Some(crate::limits::SUBSCRIBERS_WAITING_MAX));
+    assert_eq!(first_reply, Some(earlier.len()));
+    assert_eq!(state.service_counts().subscriber_overflows, 1);
+}
+
+#[test]
+fn moved_instance_keeps_the_content_and_delays_no_later_change() {
+    let (mut state, key) = large_watched_service();
+    let next_view = |state: &mut OwnerState, tick_ms| {
+        drain_due(state, at(tick_ms), &mut unlimited_credit()).0.remove(0).2
+    };
+    let replace = |state: &mut OwnerState, tick_ms, [old, new]: [u32; 2], ip| {
+        state.handle(
+            at(tick_ms),
+            Core(1),
+            publish(waiter(1, new), &key, single_instance(&key, ip)),
+        );
+        state.handle(at(tick_ms), Core(1), withdraw_request(waiter(1, old), &key));
+        next_view(state, tick_ms)
+    };
+    add_instance(&mut state, 2_000, &key, 3);
+    add_instance(&mut state, 2_000, &key, 4);
+    let before = next_view(&mut state, 2_000);
+
+    let moved = replace(&mut state, 4_000, [3, 5], "new-3");
+    assert!(moved.revision > before.revision);
+    assert_eq!(moved.content_revision, before.revision);
+
+    let replaced = replace(&mut state, 4_100, [5, 6], "new-6");
+    assert_eq!(replaced.content_revision, replaced.revision);
+    assert_eq!(replaced.push_due_ms, 4_100);
 }
 
 #[test]

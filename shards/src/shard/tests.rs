@@ -3,6 +3,7 @@ use crate::home::fixture::{body_text, conn_key, pushes, register, setup, subscri
 use crate::key::{ConnKey, Owner, ServiceKey};
 use crate::limits::PUSHES_PER_TURN_MAX;
 use crate::message::CoreReply;
+use crate::message::SubscribeRequest;
 use crate::message::effect::CloseReason;
 use nacre_proto::request::Request;
 
@@ -88,12 +89,13 @@ fn service_changes_blocked_by_a_full_cross_core_queue_are_retried_soon() {
         .find(|service| map.owner(service) == Owner(Core(0)))
         .unwrap();
     let waiter = crate::message::waiter::Waiter { conn: conn_key(9), stream: 3 };
-    let core_request = CoreRequest::Subscribe {
+    let core_request = CoreRequest::Subscribe(SubscribeRequest {
         waiter,
         service: service.clone(),
         filter: Box::new(crate::naming::view::Filter::all()),
         age_ms: None,
-    };
+        is_eager: false,
+    });
     let effects = handle(&mut shard, 1, Message::CoreRequest { from: Core(1), core_request });
     let [Effect::CoreReply { to, core_reply: CoreReply::Subscribed { .. } }] = &effects[..] else {
         panic!()

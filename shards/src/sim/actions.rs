@@ -111,9 +111,15 @@ impl World {
         if let Op::ConfigQuery(data_id, floor) = &mut op {
             *floor = self.log.confirmed_version(data_id);
         }
+        let withdrawn = matches!(op, Op::Subscribe(..)).then(|| {
+            let sessions = self.clients.iter().flatten();
+            sessions.flat_map(|it| it.expected.withdrawn.iter().cloned()).collect()
+        });
+
         let Some(session) = &mut self.clients[client] else { return };
         session.stream += 1;
         let (conn, stream) = (session.conn, session.stream);
+        session.withdrawn_before.extend(withdrawn.map(|instances| (stream, instances)));
         session.calls.insert(stream, op.clone());
         self.calls += 1;
         self.send_to_server(client, Input::Call { conn, stream, op });

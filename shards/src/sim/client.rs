@@ -166,6 +166,9 @@ pub struct Session {
     pub to_client_ms: u64,
     pub stream: u32,
     pub calls: BTreeMap<u32, Op>,
+    /// For each pending subscribe request, the instances whose removal any client had seen
+    /// acknowledged before it was sent.
+    pub withdrawn_before: BTreeMap<u32, BTreeSet<String>>,
     pub expected: ExpectedState,
     pub lists: BTreeMap<ServiceKey, ReceivedList>,
     pub known_names: BTreeMap<&'static str, BTreeSet<String>>,
@@ -209,6 +212,7 @@ impl Session {
             to_client_ms: now_ms,
             stream: 0,
             calls: BTreeMap::new(),
+            withdrawn_before: BTreeMap::new(),
             expected: ExpectedState::default(),
             lists: BTreeMap::new(),
             known_names: BTreeMap::new(),
@@ -255,7 +259,13 @@ impl Session {
         self.expected.apply_op(&op);
         let list = decoded.instance_list();
         match (&op, list) {
-            (Op::Subscribe(..), Some(list)) => self.handle_list(list, names, 0)?,
+            (Op::Subscribe(..), Some(list)) => {
+                let withdrawn = self.withdrawn_before.remove(&stream).unwrap_or_default();
+                if let Some(instance) = list.hosts.intersection(&withdrawn).next() {
+                    return Err(format!("{op:?} lists {instance}, whose removal was acknowledged"));
+                }
+                self.handle_list(list, names, 0)?;
+            }
             (Op::Unsubscribe(service), _) => _ = self.lists.remove(service),
             (Op::Query(service, _), Some(list)) => {
                 if let Some(seen) = self.lists.get_mut(service) {

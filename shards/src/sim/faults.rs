@@ -100,6 +100,10 @@ impl RunParams {
             // Merge the pushes of every list that has an instance.
             faults.settings.naming.merge_list_bytes = 300..1_000;
         }
+        if faults.chaos_ms.is_multiple_of(2) {
+            // Pace the builds of every list that has an instance.
+            faults.settings.naming.pace_instances = 1;
+        }
         faults
     }
 

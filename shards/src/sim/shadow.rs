@@ -14,11 +14,18 @@ pub struct ExpectedState {
     /// The subscribed services, each with its cluster filter.
     pub subscriptions: BTreeMap<ServiceKey, &'static str>,
     pub watches: BTreeSet<&'static str>,
+    /// The instances that the connection has replaced or deregistered.
+    pub withdrawn: BTreeSet<String>,
 }
 
 impl ExpectedState {
     /// Updates the expected state for a request that got a successful response.
     pub fn apply_op(&mut self, op: &Op) {
+        if let Op::Register(service, _) | Op::Batch(service, _) | Op::Deregister(service) = op {
+            let earlier = self.published.get(service).into_iter().flatten();
+            self.withdrawn.extend(earlier.map(Instance::id));
+        }
+
         match op {
             Op::Register(service, instance) => {
                 self.published.insert(service.clone(), vec![instance.clone()]);

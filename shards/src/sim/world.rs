@@ -161,6 +161,7 @@ impl World {
         };
         for server in &self.servers {
             let home = server.shard.metrics().home;
+            summary.shared_builds += server.shard.metrics().owner.subscribers_delayed;
             summary.pushes += home.pushes.sent;
             summary.fuzzy_pushes += home.fuzzy_pushes;
             summary.failed_pushes += home.pushes.failed;

@@ -34,6 +34,7 @@ fn run_quarter_of_seeds(offset: u64) {
             total.core_messages < 50_000,
             total.blocked_changes == 0,
             total.stalls == 0,
+            total.shared_builds < 100,
             total.commits < 5_000,
             total.config_notifications < 5_000,
             total.coalesced_notifications == 0,
@@ -122,4 +123,9 @@ fn simulation_detects_a_late_response_that_restores_a_cancelled_subscription() {
 #[test]
 fn simulation_detects_a_change_lost_while_a_push_is_in_flight() {
     assert_detected(PlantedBug::PushInFlightCovers);
+}
+
+#[test]
+fn simulation_detects_a_shared_build_that_lacks_an_acknowledged_write() {
+    assert_detected(PlantedBug::LastBuildIsShared);
 }

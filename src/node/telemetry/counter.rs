@@ -123,6 +123,7 @@ entries! {
         LimitRequestBytes ["limit" = "request_bytes"] = grpc.bodies_rejected,
         LimitRequestElements ["limit" = "request_elements"],
         LimitCompression ["limit" = "compression"],
+        LimitWaitingSubscribers ["limit" = "waiting_subscribers"] = owner.subscriber_overflows,
         LimitResponseBytes ["limit" = "response_bytes"],
         LimitUploads ["limit" = "unfinished_uploads"],
         LimitOpenFiles ["limit" = "open_files"],
@@ -179,6 +180,9 @@ entries! {
     }
     "nacre_push_unchanged_lists", "Revisions that a core did not push, as their list was the same" {
         UnchangedLists [] = home.unchanged_lists
+    }
+    "nacre_subscribe_delays", "Subscriptions that waited to share the next build of a large list" {
+        SubscribeDelays [] = owner.subscribers_delayed
     }
     "nacre_push_storm_delays", "Pushes delayed during a reconnect storm" {
         StormDelays [] = home.storm_delays

@@ -191,7 +191,10 @@ impl Subscriptions<Services> {
         }
         let previous = service.state.view.replace(view.clone());
         service.revision = view.revision;
-        cx.latency.record_change(service.hash, service.revision);
+
+        let remaining_ms = view.push_due_ms.saturating_sub(turn.now.tick_ms);
+        let held_ms = u64::from(view.push_delay_ms).saturating_sub(remaining_ms);
+        cx.latency.record_earlier_change(service.hash, service.revision, held_ms as u32);
         self.update_pacing(cx, index);
 
         let is_unchanged = |previous: Arc<View>| {

@@ -130,6 +130,9 @@ impl Subscriptions<Services> {
         turn: &mut Turn<'_>,
     ) {
         let service = self.find_topic(key);
+        let stale = service.filter(|_| cx.env.settings.has_bug(PlantedBug::LastBuildIsShared));
+        let view = stale.and_then(|it| self.topics[it].state.view.clone()).unwrap_or(view);
+
         let body = response::naming::subscribe_response(view.message_body(&filter));
         let is_sent = cx.respond_if_fits(waiter, body, || for_service(key), turn);
         let (Some(service), true) = (service, cx.env.phase != Phase::Stopping) else { return };

@@ -6,8 +6,8 @@ use crate::auth::resource::{Action, Resource};
 use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
-use crate::message::CoreRequest;
 use crate::message::waiter::QueryPurpose;
+use crate::message::{CoreRequest, SubscribeRequest};
 use crate::naming::check::Params;
 use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
@@ -34,11 +34,9 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             let filter = Box::new(filter);
             let accepted_ms = home.cx.conns.get(waiter.conn).map(|it| it.accepted_ms);
             let age_ms = accepted_ms.map(|ms| (turn.run_time_ms as u32).wrapping_sub(ms));
-            home.cx.env.queues.send(
-                owner,
-                CoreRequest::Subscribe { waiter, service, filter, age_ms },
-                turn,
-            );
+            let is_eager = home.cx.env.settings.push_delay_ms.is_some();
+            let request = SubscribeRequest { waiter, service, filter, age_ms, is_eager };
+            home.cx.env.queues.send(owner, CoreRequest::Subscribe(request), turn);
             return Ok(None);
         }
         // Queue capacity for the query was checked above. If this was the core's last subscriber,

@@ -5,9 +5,9 @@ use crate::distro::{LiveNodes, PurgeScope, Reachability};
 use crate::distro::{Request, Route};
 use crate::key::{CoreMap, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
-use crate::message::CoreRequest;
 use crate::message::checked_call::InstanceAddr;
 use crate::message::event::Cause;
+use crate::message::{CoreRequest, SubscribeRequest};
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
@@ -190,7 +190,13 @@ fn replicated_change_notifies_subscriber() {
     remote.handle(
         now(0),
         Core(0),
-        CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms: None },
+        CoreRequest::Subscribe(SubscribeRequest {
+            waiter,
+            service: service(1),
+            filter,
+            age_ms: None,
+            is_eager: false,
+        }),
     );
     apply(&mut remote, take_changes(&mut local));
     let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
@@ -429,7 +435,13 @@ fn subscribe(
 ) -> std::sync::Arc<crate::naming::view::View> {
     let waiter = Waiter::for_internal_request(Home(Core(0)));
     let (filter, age_ms) = (Box::new(crate::naming::view::Filter::all()), Some(age_ms));
-    let request = CoreRequest::Subscribe { waiter, service: service(1), filter, age_ms };
+    let request = CoreRequest::Subscribe(SubscribeRequest {
+        waiter,
+        service: service(1),
+        filter,
+        age_ms,
+        is_eager: false,
+    });
     match owner.handle(now(at_ms), Core(0), request) {
         CoreReply::Subscribed { view, .. } => view,
         other => panic!("{other:?}"),

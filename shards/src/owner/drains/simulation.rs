@@ -13,7 +13,7 @@ use crate::durable::test_disk::{self, Disk};
 use crate::key::{ConnKey, Core, CoreMap, Home, ServiceKey};
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
-use crate::message::{CoreReply, CoreRequest, RetainReason};
+use crate::message::{CoreReply, CoreRequest, RetainReason, SubscribeRequest};
 use crate::naming::host::{Host, IdGenerator, Publication};
 use crate::naming::maintenance::{Rule, Scope};
 use crate::naming::replicated::Drain;
@@ -244,7 +244,13 @@ impl World {
         let waiter = self.new_waiter();
         let service = endpoint.key.clone();
         let filter = Box::new(Filter::all());
-        let reply = self.send(CoreRequest::Subscribe { waiter, service, filter, age_ms: None });
+        let reply = self.send(CoreRequest::Subscribe(SubscribeRequest {
+            waiter,
+            service,
+            filter,
+            age_ms: None,
+            is_eager: false,
+        }));
         let CoreReply::Subscribed { view, .. } = reply else { panic!("{reply:?}") };
 
         let list: Value = serde_json::from_slice(&view.body(&Filter::all())).unwrap();

@@ -8,9 +8,9 @@ use crate::home::push::watcher::{IDLE_MS, WatchCall, WatchedService, Watchers};
 use crate::home::turn::{Phase, Turn};
 use crate::key::ServiceKey;
 use crate::limits::WATCHED_PER_CORE_MAX;
-use crate::message::CoreRequest;
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
+use crate::message::{CoreRequest, SubscribeRequest};
 use crate::naming::view::{Filter, View};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
@@ -53,7 +53,13 @@ impl Watchers {
         cx.env.tables.budget().admit_watches(0, 1)?;
         let waiter = Waiter::for_ticket(cx.conns.table().home(), 0);
         let filter = Box::new(Filter::all());
-        let request = CoreRequest::Subscribe { waiter, service: key.clone(), filter, age_ms: None };
+        let request = CoreRequest::Subscribe(SubscribeRequest {
+            waiter,
+            service: key.clone(),
+            filter,
+            age_ms: None,
+            is_eager: true,
+        });
         let watched = WatchedService {
             key,
             view: None,
