@@ -150,11 +150,19 @@ pub struct ServiceCounts {
     pub subscribers_delayed: u64,
     /// Lists that were built early, because too many subscribe requests waited.
     pub subscriber_overflows: u64,
+    pub forwarded: ForwardedCalls,
     /// Events in the journal, which exists only while it has a reader.
     pub events: usize,
     /// Totals of event journal readers that were rejected, and of those that missed events.
     pub readers_rejected: u64,
     pub readers_behind: u64,
+}
+
+/// Calls of HTTP clients that were forwarded to other nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ForwardedCalls {
+    pub on_links: u64,
+    pub on_control_connection: u64,
 }
 
 /// The metrics of one shard. Read about ten times a second.

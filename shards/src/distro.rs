@@ -15,6 +15,7 @@ pub mod digests;
 pub mod item;
 pub mod limits;
 pub mod link;
+pub mod link_calls;
 pub mod message;
 pub mod peers;
 mod queue;

@@ -54,7 +54,8 @@ pub mod unsaved;
 
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
-use crate::distro::link::LinkReply;
+use crate::distro::link::{LinkReply, LinkRequest};
+use crate::distro::link_calls::{self, CallBatch};
 use crate::distro::{LiveNodes, Reply, Request, Route};
 use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome};
 use crate::key::{Core, CoreMap, ServiceKey};
@@ -90,6 +91,7 @@ use crate::response;
 use crate::time::Now;
 use crate::wheel::{Timer, Wheel};
 use ahash::RandomState;
+use bytes::Bytes;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -315,7 +317,9 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Conditions => Reply::Conditions(self.env.reachability.conditions),
-            Request::Execute { from, call } => self.execute_forwarded(now, from, &call),
+            Request::Execute { from, call } => {
+                Reply::Executed { response: self.execute_forwarded(now, from, &call) }
+            }
             Request::Query { to, query } => {
                 if self.distro.as_mut().is_some_and(|it| it.query_node(from, waiter, to, query)) {
                     return None;
@@ -346,27 +350,58 @@ impl OwnerState {
                 Reply::Done
             }
             Request::Purge { peer, from, scope } => retention.purge_lost(cx, peer, from, scope),
-            Request::Link(request) => Reply::Link(match &mut self.distro {
-                Some(distro) => {
-                    distro.on_link_request(cx, heartbeats, retention, (from, waiter), request)?
-                }
-                None => LinkReply::Closed,
-            }),
+            Request::Link(request) => {
+                Reply::Link(self.handle_link(now, (from, waiter), request)?)
+            }
         };
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
     }
 
-    /// Forwards a call if another node owns its client. Returns true if so; the reply comes later.
-    pub fn try_forward(&mut self, from: Core, waiter: Waiter, call: &CheckedCall) -> bool {
-        self.distro.as_mut().is_some_and(|distro| distro.try_forward(&self.env, from, waiter, call))
+    /// Handles a request of a link's task. Returns `None` if the reply is deferred.
+    fn handle_link(
+        &mut self,
+        now: Now,
+        task: (Core, Waiter),
+        request: LinkRequest,
+    ) -> Option<LinkReply> {
+        let Some(distro) = &mut self.distro else { return Some(LinkReply::Closed) };
+        if let LinkRequest::Receive { connection, message } = &request
+            && CallBatch::is_batch(message)
+        {
+            let batch = distro.admit_calls(*connection, message);
+            return Some(batch.map_or(LinkReply::Closed, |batch| self.execute_batch(now, &batch)));
+        }
+
+        let cx = &mut context!(self, now);
+        distro.on_link_request(cx, &mut self.heartbeats, &mut self.retention, task, request)
     }
 
-    fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Reply {
+    fn execute_batch(&mut self, now: Now, batch: &CallBatch) -> LinkReply {
+        let calls = batch.calls.iter();
+        let results =
+            calls.map(|(slot, call)| (*slot, self.execute_forwarded(now, batch.from, call)));
+        LinkReply::Send(link_calls::encode_results(&results.collect()))
+    }
+
+    /// Forwards a call if another node owns its client. Returns true if so; the reply comes later.
+    pub fn try_forward(
+        &mut self,
+        now: Now,
+        from: Core,
+        waiter: Waiter,
+        call: &CheckedCall,
+    ) -> bool {
+        self.distro
+            .as_mut()
+            .is_some_and(|distro| distro.try_forward(now.tick_ms, &self.env, from, waiter, call))
+    }
+
+    fn execute_forwarded(&mut self, now: Now, from: u64, call: &[u8]) -> Bytes {
         let result = match forwarding::decode(call) {
             Ok(checked) => self.execute_via(now, checked, Route::via(from)),
             Err(reason) => CallResult::Rejected(CallError::busy(reason)),
         };
-        Reply::Executed { response: forwarding::encode_result(&result).into() }
+        forwarding::encode_result(&result).into()
     }
 
     /// Emits due change notices and `UpdateName` requests, up to the `credit` and to
@@ -395,10 +430,10 @@ impl OwnerState {
 
     /// The next time at which [`Self::drain`] has output that is not pending yet.
     pub fn next_output_ms(&self) -> Option<u64> {
-        [self.services.next_delivery_ms(), self.subscribers.next_build_ms()]
-            .into_iter()
-            .flatten()
-            .min()
+        let views = self.services.next_delivery_ms();
+        let subscribers = self.subscribers.next_build_ms();
+        let calls = self.distro.as_ref().and_then(DistroState::call_deadline_ms);
+        [views, subscribers, calls].into_iter().flatten().min()
     }
 
     pub fn has_pending_output(&self) -> bool {
@@ -601,6 +636,7 @@ impl OwnerState {
             expired,
             datagrams: self.pollers.sent,
             datagrams_acknowledged: self.pollers.acknowledged,
+            forwarded: self.distro.as_ref().map(|it| it.forwarded).unwrap_or_default(),
             subscribers_delayed: self.subscribers.delayed,
             subscriber_overflows: self.subscribers.overflows,
             pollers_dropped: self.pollers.dropped,

@@ -452,7 +452,7 @@ fn execute_core_request(
             Some(CoreReply::ApiReply { waiter, result: CallResult::Done })
         }
         CoreRequest::ApiCall { waiter, call: checked }
-            if owner.try_forward(from, waiter, &checked) =>
+            if owner.try_forward(turn.now, from, waiter, &checked) =>
         {
             None
         }

@@ -4,9 +4,10 @@
 use super::item::{self, Items};
 use super::limits::LINK_QUEUE_BYTES_MIN;
 use super::link::{LinkReply, LinkReport, SlotRange};
+use super::link_calls::{CallOutcome, CallQueue};
 use super::message::{EncodedDigests, SyncResponse};
 use super::queue::{DigestSlots, PeerQueue, QueueEntry, RepairLimiter};
-use super::{DigestSpan, SlotItem};
+use super::{DigestSpan, ForwardedCall, SlotItem};
 use crate::key::{Core, PeerId, SLOTS};
 use crate::limits::FEED_BYTES_MAX;
 use bytes::Bytes;
@@ -21,6 +22,7 @@ pub struct CoreLinks<W> {
     incoming: BTreeMap<u64, IncomingLink>,
     /// The latest unread report of each link.
     reports: BTreeMap<ReportKey, LinkReport>,
+    call_outcomes: Vec<CallOutcome>,
     /// Tasks whose link was closed while they waited.
     orphaned_waiters: Vec<W>,
     /// True if a reply may be ready for a waiting task, so [`Self::take_replies`] should run.
@@ -48,8 +50,12 @@ struct IncomingLink {
 
 #[derive(Debug)]
 struct OutgoingLink<W> {
+    node: u64,
     slots: SlotRange,
     queue: PeerQueue,
+    calls: CallQueue,
+    /// Whether the last message was a batch of calls.
+    has_sent_calls: bool,
     waiter: Option<W>,
     /// The slots whose digests were sent in the message that is in flight.
     compared_slots: Option<DigestSlots>,
@@ -60,6 +66,28 @@ struct OutgoingLink<W> {
 }
 
 impl<W> OutgoingLink<W> {
+    /// Takes the next message. Calls and changes alternate, so that neither starves the other.
+    fn next_message(&mut self, local_node: u64) -> Option<Bytes> {
+        let are_changes_next = self.has_sent_calls && self.queue.queued_bytes() > 0;
+        if !are_changes_next && let Some(batch) = self.calls.next_batch(local_node) {
+            self.has_sent_calls = true;
+            return Some(batch);
+        }
+
+        let message = self.queue.next_message()?;
+        self.has_sent_calls = false;
+        self.compared_slots = message.compared_slots;
+        Some(message.bytes)
+    }
+
+    /// A link that is being repaired takes no calls, because they would wait behind large pages.
+    fn can_carry(&self, call: &ForwardedCall) -> bool {
+        self.node == call.to
+            && self.slots.contains(call.slot)
+            && self.calls.is_responsive()
+            && self.repair.is_none()
+    }
+
     /// Returns true if the queue exceeds this link's share of the per-peer budget. Repair pages do
     /// not count, since only one is queued at a time.
     fn is_full(&self) -> bool {
@@ -77,6 +105,7 @@ impl<W> CoreLinks<W> {
             outgoing: BTreeMap::new(),
             incoming: BTreeMap::new(),
             reports: BTreeMap::new(),
+            call_outcomes: Vec::new(),
             orphaned_waiters: Vec::new(),
             is_ready: false,
             wants_digests: false,
@@ -86,10 +115,13 @@ impl<W> CoreLinks<W> {
     }
 
     /// Adds an outgoing link, and requests a digest comparison to find what its peer has missed.
-    pub fn open_outgoing(&mut self, link: u32, slots: SlotRange, is_synced: bool) {
+    pub fn open_outgoing(&mut self, link: u32, node: u64, slots: SlotRange, is_synced: bool) {
         let outgoing = OutgoingLink {
+            node,
             slots,
             queue: PeerQueue::default(),
+            calls: CallQueue::default(),
+            has_sent_calls: false,
             waiter: None,
             compared_slots: None,
             repair: None,
@@ -101,7 +133,8 @@ impl<W> CoreLinks<W> {
     }
 
     pub fn close_outgoing(&mut self, link: u32, is_overflow: bool) {
-        let Some(outgoing) = self.outgoing.remove(&link) else { return };
+        let Some(mut outgoing) = self.outgoing.remove(&link) else { return };
+        outgoing.calls.abandon(&mut self.call_outcomes);
         self.orphaned_waiters.extend(outgoing.waiter);
         self.is_ready = true;
         self.reports.insert(ReportKey::Outgoing(link), LinkReport::Closed { link, is_overflow });
@@ -128,6 +161,8 @@ impl<W> CoreLinks<W> {
             return self.orphaned_waiters.push(waiter);
         };
         self.orphaned_waiters.extend(outgoing.waiter.replace(waiter));
+        outgoing.calls.on_response(response.as_ref(), &mut self.call_outcomes);
+
         let response = response.map(SyncResponse::decode).filter(|response| response.has_compared);
         let Some((compares, response)) = outgoing.compared_slots.take().zip(response) else {
             return;
@@ -143,6 +178,31 @@ impl<W> CoreLinks<W> {
         {
             outgoing.repair = Some((slots, 0));
         }
+    }
+
+    /// Queues a heartbeat on the link to its node. Returns it if that link is not ready.
+    pub fn queue_call(&mut self, now_ms: u64, call: ForwardedCall) -> Result<(), ForwardedCall> {
+        let Some(link) = self.outgoing.values_mut().find(|link| link.can_carry(&call)) else {
+            return Err(call);
+        };
+        link.calls.push(now_ms, call);
+        self.is_ready |= link.waiter.is_some();
+        Ok(())
+    }
+
+    /// The time at which the oldest call times out.
+    pub fn call_deadline_ms(&self) -> Option<u64> {
+        self.outgoing.values().filter_map(|link| link.calls.deadline_ms()).min()
+    }
+
+    /// Takes the calls that have been executed, and those whose link has failed or timed out.
+    pub fn take_call_outcomes(&mut self, now_ms: u64) -> Vec<CallOutcome> {
+        for link in self.outgoing.values_mut() {
+            if link.calls.deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms) {
+                link.calls.abandon(&mut self.call_outcomes);
+            }
+        }
+        std::mem::take(&mut self.call_outcomes)
     }
 
     /// Whether to collect the core's changes now. While all links are busy, changes coalesce.
@@ -195,15 +255,14 @@ impl<W> CoreLinks<W> {
     }
 
     /// Replies to the tasks whose link has a message or is closed.
-    pub fn take_replies(&mut self, mut reply: impl FnMut(W, LinkReply)) {
+    pub fn take_replies(&mut self, local_node: u64, mut reply: impl FnMut(W, LinkReply)) {
         self.is_ready = false;
         self.orphaned_waiters.drain(..).for_each(|waiter| reply(waiter, LinkReply::Closed));
         for outgoing in self.outgoing.values_mut().filter(|link| link.waiter.is_some()) {
-            if let Some(message) = outgoing.queue.next_message()
+            if let Some(message) = outgoing.next_message(local_node)
                 && let Some(waiter) = outgoing.waiter.take()
             {
-                outgoing.compared_slots = message.compared_slots;
-                reply(waiter, LinkReply::Send(message.bytes));
+                reply(waiter, LinkReply::Send(message));
             }
         }
     }

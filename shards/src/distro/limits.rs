@@ -69,3 +69,10 @@ pub const REVISION_LEAP_MS: u64 = 5_000;
 
 /// Milliseconds between sweeps for the idle HTTP clients of a departed node.
 pub const IDLE_SWEEP_MS: u64 = 2_000;
+
+/// Maximum heartbeats in one message of a core link. The peer executes them in one step.
+pub const LINK_CALL_BATCH_MAX: usize = 256;
+
+/// Time after which a heartbeat on a core link is sent on the control connection instead. With that
+/// connection's timeout, it stays below the 3 s for which clients wait.
+pub const LINK_CALL_TIMEOUT_MS: u64 = 500;

@@ -69,10 +69,13 @@ impl SlotRange {
 pub enum LinkRequest {
     /// Send changes on core links from now on, instead of in the reply to `Request::Changes`.
     Enable,
+    /// Forward [heartbeats](super::link_calls) on core links from now on.
+    EnableCalls,
     /// Starts to queue changes for a link. `is_synced` means that the peer is serving or has
     /// already received all slots.
     Open {
         link: u32,
+        node: u64,
         slots: SlotRange,
         is_synced: bool,
     },

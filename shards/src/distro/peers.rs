@@ -132,6 +132,7 @@ pub struct Peers {
     senders: BTreeMap<PeerId, Sender>,
     /// True if the cores send changes on their own connections, not on the control connection.
     uses_core_links: bool,
+    uses_link_calls: bool,
     links: BTreeMap<u32, OutLink>,
     jobs: BTreeMap<u32, Job>,
     last_id: u32,
@@ -166,6 +167,7 @@ impl Peers {
             feeds: BTreeMap::new(),
             senders: BTreeMap::new(),
             uses_core_links: false,
+            uses_link_calls: false,
             links: BTreeMap::new(),
             jobs: BTreeMap::new(),
             last_id: 0,

@@ -5,6 +5,7 @@
 
 mod links;
 
+use crate::counts::ForwardedCalls;
 use crate::distro::core_links::CoreLinks;
 use crate::distro::item::{Items, Origin, ReplicatedChange};
 use crate::distro::{ForwardedCall, PeerId, QUERY_SLOT, REPLY_BYTES, Reply, item};
@@ -37,6 +38,8 @@ pub struct DistroState {
     links: CoreLinks<(Core, Waiter)>,
     /// True if changes are sent over the core links instead of through the Raft core.
     uses_links: bool,
+    uses_link_calls: bool,
+    pub forwarded: ForwardedCalls,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,8 @@ impl DistroState {
             last_call: 0,
             links: CoreLinks::new(core),
             uses_links: false,
+            uses_link_calls: false,
+            forwarded: ForwardedCalls::default(),
         }
     }
 
@@ -63,6 +68,7 @@ impl DistroState {
     /// too many calls are pending.
     pub fn try_forward(
         &mut self,
+        now_ms: u64,
         env: &OwnerEnv,
         from: Core,
         waiter: Waiter,
@@ -74,29 +80,43 @@ impl DistroState {
             return false;
         };
         let slot = call.service().map_or(0, ServiceKey::slot) as u16;
-        let pending = PendingCall { from, waiter, is_query: false };
-        self.queue_call(pending, to, slot, || forwarding::encode_call(call).into())
+        let Some(number) = self.add_pending_call(PendingCall { from, waiter, is_query: false })
+        else {
+            return false;
+        };
+
+        let bytes = forwarding::encode_call(call).into();
+        let forwarded = ForwardedCall { to, call: number, slot, bytes };
+        if !self.uses_link_calls || !matches!(call, CheckedCall::Heartbeat { .. }) {
+            self.forward_on_control_connection(forwarded);
+        } else if let Err(forwarded) = self.links.queue_call(now_ms, forwarded) {
+            self.forward_on_control_connection(forwarded);
+        }
+        true
+    }
+
+    fn forward_on_control_connection(&mut self, call: ForwardedCall) {
+        self.forwarded.on_control_connection += 1;
+        self.calls.push(call);
     }
 
     /// Sends a query to another node. Returns false if too many calls are pending.
     pub fn query_node(&mut self, from: Core, waiter: Waiter, to: u64, query: Bytes) -> bool {
-        self.queue_call(PendingCall { from, waiter, is_query: true }, to, QUERY_SLOT, || query)
+        let Some(call) = self.add_pending_call(PendingCall { from, waiter, is_query: true }) else {
+            return false;
+        };
+        self.calls.push(ForwardedCall { to, call, slot: QUERY_SLOT, bytes: query });
+        true
     }
 
-    fn queue_call(
-        &mut self,
-        pending: PendingCall,
-        to: u64,
-        slot: u16,
-        encode: impl FnOnce() -> Bytes,
-    ) -> bool {
+    /// Returns the call's ID, or `None` if too many calls are pending.
+    fn add_pending_call(&mut self, pending: PendingCall) -> Option<u32> {
         if self.pending_calls.len() >= FORWARDED_CALLS_MAX {
-            return false;
+            return None;
         }
         self.last_call = self.last_call.wrapping_add(1);
         self.pending_calls.insert(self.last_call, pending);
-        self.calls.push(ForwardedCall { to, call: self.last_call, slot, bytes: encode() });
-        true
+        Some(self.last_call)
     }
 
     pub fn on_call_response(&mut self, call: u32, response: Option<Bytes>, out: &mut Vec<Effect>) {
@@ -152,6 +172,7 @@ impl DistroState {
 
     pub(super) fn drain_output(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         self.flush_links(cx, out);
+        self.finish_link_calls(cx.now.tick_ms, out);
 
         if let Some((from, waiter, reply)) = self.take_poll_reply(cx) {
             let result = CallResult::Distro(Box::new(reply));

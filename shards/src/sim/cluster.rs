@@ -53,6 +53,8 @@ pub struct RunCoverage {
     pub lists: u64,
     pub registrations: u64,
     pub heartbeats: u64,
+    /// The batches of heartbeats that core links have delivered.
+    pub call_batches: u64,
 }
 
 impl std::ops::AddAssign for RunCoverage {
@@ -74,6 +76,7 @@ impl std::ops::AddAssign for RunCoverage {
         self.lists += other.lists;
         self.registrations += other.registrations;
         self.heartbeats += other.heartbeats;
+        self.call_batches += other.call_batches;
     }
 }
 

@@ -37,6 +37,7 @@ fn run_half_of_seeds(offset: u64) {
             total.lists < 1_000,
             total.registrations < 500,
             total.heartbeats < 500,
+            total.call_batches < 100,
             // Only about one seed in a hundred defers a service, so short runs are exempt.
             seeds >= 1_000 && total.deferred_services == 0,
         ];

@@ -138,8 +138,9 @@ impl LinkRunner {
     }
 
     async fn send_messages(&self, io: TokioStream, link: u32) -> Result<(), LinkError> {
+        let mut accepts_compression = false;
         let next = async |response: Option<Bytes>| {
-            let accepts_compression = response.as_deref().is_some_and(compression::is_announced);
+            accepts_compression |= response.as_deref().is_some_and(compression::is_announced);
             let message = self.call_shard(LinkRequest::Next { link, response }).await?;
             let message = compression::encode_message(message, accepts_compression);
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());

@@ -17,7 +17,7 @@ use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
 use nacre_shards::distro::peers::{MessageSource, PeerAction, PeerIdentity, Peers, SyncStatus};
-use nacre_shards::distro::{ForwardedCall, Request};
+use nacre_shards::distro::{ForwardedCall, Request, link_calls};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::runtime::{
@@ -96,6 +96,9 @@ impl Distro {
     fn enable_links_if_supported(&self) {
         if self.links.cluster_version() >= link::MIN_VERSION {
             self.peers.borrow_mut().enable_core_links();
+        }
+        if self.links.cluster_version() >= link_calls::MIN_VERSION {
+            self.peers.borrow_mut().enable_link_calls();
         }
     }
 

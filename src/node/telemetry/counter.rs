@@ -350,6 +350,10 @@ entries! {
         CoreRequests ["lane" = "ask"],
         CoreReplies ["lane" = "tell"],
     }
+    "nacre_forwarded_calls", "Calls of HTTP clients that went to another node, by connection" {
+        ForwardedOnLinks ["connection" = "core_link"] = owner.forwarded.on_links,
+        ForwardedOnControl ["connection" = "control"] = owner.forwarded.on_control_connection,
+    }
     "nacre_core_turns", "Event loop iterations" { Turns [] }
     "nacre_core_sleeps", "Times an idle core went to sleep" {
         Sleeps ["way" = "sleep"],

@@ -8,7 +8,7 @@ const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 fn open_two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
     for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
-        links.open_outgoing(link, slots, true);
+        links.open_outgoing(link, link.into(), slots, true);
         links.wait_for_message(link, None, link);
     }
     links
@@ -16,7 +16,7 @@ fn open_two_links() -> CoreLinks<u32> {
 
 fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
     let mut replies = Vec::new();
-    links.take_replies(|task, reply| replies.push((task, reply)));
+    links.take_replies(0, |task, reply| replies.push((task, reply)));
     replies
 }
 

@@ -42,6 +42,13 @@ impl Peers {
         }
     }
 
+    /// Starts forwarding heartbeats over the links. Every member must support that.
+    pub fn enable_link_calls(&mut self) {
+        if !std::mem::replace(&mut self.uses_link_calls, true) {
+            self.notify_cores(|| Request::Link(LinkRequest::EnableCalls));
+        }
+    }
+
     pub fn on_link_connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
         self.reset_if_stalled(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
@@ -137,6 +144,7 @@ impl Peers {
         let share = (LINK_HANDSHAKES_MAX / self.feeds.len().max(1)).max(1);
         let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_core_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
+        let node = feed.identity.map_or(0, |peer| peer.run.node);
         let is_connecting =
             |link: &&OutLink| link.feed == number && link.state == LinkState::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
@@ -147,7 +155,7 @@ impl Peers {
         let mut requests = Vec::new();
         for (&link, OutLink { core, slots, state, .. }) in due.take(free) {
             *state = LinkState::Connecting;
-            requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
+            requests.push((*core, LinkRequest::Open { link, node, slots: *slots, is_synced }));
         }
         requests.into_iter().for_each(|(core, request)| self.send_link_request(core, request));
     }

@@ -1,6 +1,7 @@
 //! Sends and applies service changes over a core's [links](crate::distro::link) to other nodes.
 
 use crate::distro::link::{LinkReply, LinkRequest};
+use crate::distro::link_calls::{CallBatch, CallOutcome};
 use crate::distro::message::{self, SyncResponse};
 use crate::distro::{DigestSpan, Reply};
 use crate::key::{Core, Home};
@@ -28,8 +29,9 @@ impl DistroState {
         links.close_if_stalled(cx.env.stalled_ms);
         match request {
             LinkRequest::Enable => self.uses_links = true,
-            LinkRequest::Open { link, slots, is_synced } => {
-                links.open_outgoing(link, slots, is_synced);
+            LinkRequest::EnableCalls => self.uses_link_calls = true,
+            LinkRequest::Open { link, node, slots, is_synced } => {
+                links.open_outgoing(link, node, slots, is_synced);
                 return Some(LinkReply::Opened { link });
             }
             LinkRequest::Next { link, response } => {
@@ -80,6 +82,30 @@ impl DistroState {
         Some(SyncResponse { has_compared: true, slots: differ }.encode())
     }
 
+    /// Decodes a peer's heartbeats. `None` if their link was not accepted, or lacks their slots.
+    pub fn admit_calls(&self, connection: u64, message: &Bytes) -> Option<CallBatch> {
+        let (_, slots) = self.links.admitted_peer(connection)?;
+        let batch = CallBatch::decode(message)?;
+        batch.calls.iter().all(|(slot, _)| slots.contains(*slot)).then_some(batch)
+    }
+
+    /// The time at which [`Self::drain_output`] gives up a heartbeat on a link.
+    pub fn call_deadline_ms(&self) -> Option<u64> {
+        if self.pending_calls.is_empty() { None } else { self.links.call_deadline_ms() }
+    }
+
+    pub(super) fn finish_link_calls(&mut self, now_ms: u64, out: &mut Vec<Effect>) {
+        for outcome in self.links.take_call_outcomes(now_ms) {
+            match outcome {
+                CallOutcome::Executed { call, result } => {
+                    self.forwarded.on_links += 1;
+                    self.on_call_response(call, Some(result), out);
+                }
+                CallOutcome::Undelivered(call) => self.forward_on_control_connection(call),
+            }
+        }
+    }
+
     /// Queues changes and repairs on the peer links, and hands messages to the links' I/O tasks.
     pub(super) fn flush_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.distro_mut() else { return };
@@ -101,7 +127,9 @@ impl DistroState {
         {
             self.links.queue_repair_page(cx.now.tick_ms, link, &items, next);
         }
-        self.links.take_replies(|(from, waiter), reply| {
+
+        let local_node = cx.env.members.as_ref().map_or(0, |members| members.local);
+        self.links.take_replies(local_node, |(from, waiter), reply| {
             let result = CallResult::Distro(Box::new(Reply::Link(reply)));
             let core_reply = CoreReply::ApiReply { waiter, result };
             out.push(Effect::CoreReply { to: Home(from), core_reply });

@@ -219,8 +219,12 @@ fn call_is_forwarded_to_responsible_node() {
         let address = InstanceAddr { ip: "a".into(), port, cluster: "".into() };
         CheckedCall::Heartbeat { service: service(1), address, register: None }
     };
-    let port = (0..).find(|port| node1.try_forward(Core(0), waiter, &heartbeat(*port))).unwrap();
-    assert!(!node2.try_forward(Core(0), waiter, &heartbeat(port)), "node 2 owns the client");
+    let port =
+        (0..).find(|port| node1.try_forward(now(0), Core(0), waiter, &heartbeat(*port))).unwrap();
+    assert!(
+        !node2.try_forward(now(0), Core(0), waiter, &heartbeat(port)),
+        "node 2 owns the client"
+    );
     let mut out = Vec::new();
     assert!(node1.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut out).is_none());
     node1.drain_distro(now(0), &mut out);

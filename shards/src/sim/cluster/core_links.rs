@@ -4,6 +4,7 @@
 use crate::distro::Request;
 use crate::distro::item::RunId;
 use crate::distro::link::{LinkReply, LinkRequest, SlotRange};
+use crate::distro::link_calls::CallBatch;
 use crate::key::Core;
 use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::host::SimMachine;
@@ -119,6 +120,7 @@ impl World {
             }
             Packet::Message(message) => {
                 self.summary.link_messages += 1;
+                self.summary.call_batches += u64::from(CallBatch::is_batch(&message));
                 Some(LinkRequest::Receive { connection: number, message })
             }
             Packet::Ended => Some(LinkRequest::End { connection: number }),

@@ -450,6 +450,7 @@ impl World {
         let Some(node) = self.hosts[host].node.as_mut() else { return };
         if self.clock.now_ms >= applied_ms && !std::mem::replace(&mut node.uses_core_links, true) {
             node.peers.enable_core_links();
+            node.peers.enable_link_calls();
             self.summary.switches += u64::from(node.is_serving());
         }
     }
