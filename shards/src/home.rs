@@ -41,7 +41,6 @@ use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::PendingMetricsQueries;
 use crate::home::config::watch::WatchScans;
 use crate::home::conns::connection::Stage as ConnectionStage;
-use crate::home::conns::storm::StormDetector;
 use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::env::Env;
@@ -97,7 +96,6 @@ impl HomeState {
     ) -> Self {
         let limits = QueueLimits::for_cores(usize::from(map.cores));
         let limits = settings.queues.unwrap_or(limits);
-        let storm = StormDetector::new(settings.storm_arrivals);
         let has_reordering_bug = settings.has_bug(PlantedBug::WaitingIsOvertaken);
         let listeners = ConfigListeners::new(hasher.clone(), core, &tables);
         let env = Env {
@@ -110,7 +108,7 @@ impl HomeState {
             queues: CoreQueues::new(core, map, limits).with_reordering_bug(has_reordering_bug),
             counters: Counters::default(),
         };
-        let conns = Connections::new(Home(core), storm, hasher.clone());
+        let conns = Connections::new(Home(core), hasher.clone());
         Self {
             cx: Context { conns, env, latency: PushLatency::default(), trace: Trace::default() },
             subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
@@ -135,7 +133,7 @@ impl HomeState {
             Message::Started => {
                 if self.cx.env.phase == Phase::Starting {
                     self.cx.env.phase = Phase::Serving;
-                    self.cx.conns.on_node_started(turn.run_time_ms);
+                    self.cx.env.tables.storm().on_node_started(turn.now.tick_ms);
                 }
             }
             Message::Stopping => {

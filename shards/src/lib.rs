@@ -41,6 +41,7 @@ pub mod settings;
 pub mod shard;
 #[cfg(any(test, feature = "sim"))]
 pub mod sim;
+mod storm;
 pub mod time;
 pub mod validate;
 pub mod wheel;

@@ -77,7 +77,7 @@ pub const TIMER_EFFECTS_MAX: usize = 16;
 /// Capacity that reused vectors (effects, messages to other cores) keep after a burst.
 pub const RETAINED_CAPACITY: usize = 256;
 
-/// A reconnect storm is at least this many new connections on one core in each of [`STORM_WINDOWS`]
+/// A reconnect storm is at least this many new connections of the node in each of [`STORM_WINDOWS`]
 /// consecutive windows of [`STORM_WINDOW_MS`]. A few services starting up, or a burst of a few
 /// thousand clients, do not sustain 500 connections a second for five seconds.
 pub const STORM_ARRIVALS_PER_WINDOW: u64 = 125;

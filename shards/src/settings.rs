@@ -22,8 +22,8 @@ pub struct Settings {
     pub push_coalesce_ms: u32,
     /// Paces the fan-out of large lists and configs. The simulation uses a small window.
     pub push_window: PushWindowLimits,
-    /// The sustained number of new connections per core and [`crate::limits::STORM_WINDOW_MS`] that
-    /// counts as a reconnect storm. With 0, the core is always in storm mode.
+    /// The sustained number of new connections per node and [`crate::limits::STORM_WINDOW_MS`] that
+    /// counts as a reconnect storm. With 0, the node is always in storm mode.
     pub storm_arrivals: u64,
     /// `nacos.naming.push.pushTaskTimeout`: a push fails unless acknowledged within this time.
     pub push_timeout_ms: u32,

@@ -27,6 +27,7 @@ use crate::naming::switches;
 use crate::problems::Problems;
 use crate::proxies::Proxies;
 use crate::retention::{Retention, RetentionSetting};
+use crate::storm::StormDetector;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -94,6 +95,7 @@ pub struct Tables {
     retention: Retention,
     problems: Box<Problems>,
     proxies: Proxies,
+    storm: Box<StormDetector>,
     changed_cores: ChangedCores,
     interests: Box<ConfigInterests>,
     recent_changes: RecentChanges,
@@ -131,11 +133,16 @@ impl Tables {
             retention: Retention::default(),
             problems: Box::default(),
             proxies: Proxies::default(),
+            storm: Box::default(),
             changed_cores: ChangedCores::default(),
             interests: Box::default(),
             recent_changes: RecentChanges::default(),
             resubscribed_unix_ms: AtomicU64::new(0),
         }
+    }
+
+    pub(crate) fn storm(&self) -> &StormDetector {
+        &self.storm
     }
 
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {

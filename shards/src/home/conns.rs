@@ -12,7 +12,6 @@ mod problems;
 mod proxied;
 pub mod published;
 pub mod setup;
-pub mod storm;
 pub mod table;
 pub mod users;
 
@@ -21,7 +20,6 @@ use crate::config::table::Tables;
 use crate::containers::intern::Interner;
 use crate::containers::slab::END;
 use crate::home::conns::connection::{Connection, ConnectionResources};
-use crate::home::conns::storm::StormDetector;
 use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::users::ConnectionUsers;
 use crate::home::turn::Turn;
@@ -38,7 +36,6 @@ pub struct Connections {
     table: ConnectionTable,
     profiles: Interner<ClientProfile>,
     connection_users: ConnectionUsers,
-    setup_rate: StormDetector,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
     /// Until this time (ms since startup), disconnects are blamed on a stall of this process.
@@ -53,12 +50,11 @@ pub struct Connections {
 pub(crate) struct MustClose(pub ConnKey, pub CloseReason);
 
 impl Connections {
-    pub(crate) fn new(home: Home, storm: StormDetector, hasher: RandomState) -> Self {
+    pub(crate) fn new(home: Home, hasher: RandomState) -> Self {
         Self {
             table: ConnectionTable::new(home),
             profiles: Interner::new(hasher.clone()),
             connection_users: ConnectionUsers::new(hasher),
-            setup_rate: storm,
             reset_cursor: 0,
             stall_window_until_ms: 0,
             withdrawals: VecDeque::new(),
@@ -109,14 +105,6 @@ impl Connections {
 
     pub(crate) fn is_checking_revocations(&self) -> bool {
         self.connection_users.is_checking_revocations()
-    }
-
-    pub(crate) fn on_node_started(&mut self, now_ms: u64) {
-        self.setup_rate.on_node_started(now_ms);
-    }
-
-    pub(crate) fn is_reconnect_storm(&mut self, now_ms: u64) -> bool {
-        self.setup_rate.is_storm(now_ms)
     }
 
     pub(crate) fn set_stall_window_end(&mut self, until_ms: u64) {

@@ -90,7 +90,7 @@ impl Connections {
                 }
                 env.counters.modules[module_index(profile.module)] += 1;
                 connection.profile = self.profiles.intern(profile);
-                self.setup_rate.record_setup(turn.run_time_ms);
+                env.tables.storm().record_setup(turn.now.tick_ms, env.settings.storm_arrivals);
             }
         }
         if setup.ability_table.is_some() {

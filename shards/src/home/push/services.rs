@@ -243,7 +243,7 @@ impl Subscriptions<Services> {
     fn push_due_view(&mut self, cx: &mut Context, index: u32, turn: &Turn<'_>) {
         match self.topics[index].fan {
             FanOutState::Delayed => {}
-            FanOutState::Idle => match self.push_delay_ms(cx, index, turn.run_time_ms) {
+            FanOutState::Idle => match self.push_delay_ms(cx, index, turn) {
                 None => self.start_fan_out(cx, index),
                 Some(delay) => self.delay_fan_out(cx, index, turn.run_time_ms + u64::from(delay)),
             },
@@ -257,14 +257,15 @@ impl Subscriptions<Services> {
         &mut self,
         cx: &mut Context,
         service: u32,
-        now_ms: u64,
+        turn: &Turn<'_>,
     ) -> Option<u32> {
         let since_ms = self.topics[service].state.since_ms;
-        let has_recovered = (now_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_PERIOD_MS;
-        if cx.env.settings.push_delay_ms.is_some()
-            || has_recovered
-            || !cx.conns.is_reconnect_storm(now_ms)
-        {
+        let has_recovered =
+            (turn.run_time_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_PERIOD_MS;
+        let is_storm = || {
+            cx.env.settings.storm_arrivals == 0 || cx.env.tables.storm().is_storm(turn.now.tick_ms)
+        };
+        if cx.env.settings.push_delay_ms.is_some() || has_recovered || !is_storm() {
             return cx.env.settings.push_delay_ms;
         }
         cx.env.counters.storm_delays += 1;

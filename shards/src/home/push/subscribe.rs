@@ -210,8 +210,7 @@ impl Subscriptions<Services> {
     /// Schedules a subscription's first push. It is delayed because it only repeats the subscribe
     /// response; a change of the service is still pushed without that delay.
     fn schedule_first_push(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
-        let delay_ms =
-            self.push_delay_ms(cx, service, turn.run_time_ms).unwrap_or(FIRST_PUSH_DELAY_MS);
+        let delay_ms = self.push_delay_ms(cx, service, turn).unwrap_or(FIRST_PUSH_DELAY_MS);
         self.delay_push(cx, index, delay_ms, turn.run_time_ms);
     }
 
