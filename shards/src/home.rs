@@ -49,6 +49,7 @@ use crate::home::latency::PushLatency;
 use crate::home::push::id::AckTarget;
 use crate::home::push::trace::Trace;
 use crate::home::push::watcher::Watchers;
+use crate::home::push::window::PushWindow;
 use crate::home::push::{Subscriptions, id};
 use crate::home::query_cache::QueryCache;
 use crate::home::queues::CoreQueues;
@@ -98,6 +99,7 @@ impl HomeState {
         let limits = settings.queues.unwrap_or(limits);
         let has_reordering_bug = settings.has_bug(PlantedBug::WaitingIsOvertaken);
         let listeners = ConfigListeners::new(hasher.clone(), core, &tables);
+        let window = PushWindow::new(&tables.unconfirmed_lists);
         let env = Env {
             home: Home(core),
             map,
@@ -111,7 +113,11 @@ impl HomeState {
         let conns = Connections::new(Home(core), hasher.clone());
         Self {
             cx: Context { conns, env, latency: PushLatency::default(), trace: Trace::default() },
-            subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
+            subscriptions: Subscriptions::new(
+                hasher.clone(),
+                Interner::new(hasher.clone()),
+                window,
+            ),
             watchers: Watchers::new(hasher.clone()),
             query_cache: QueryCache::default(),
             listeners,

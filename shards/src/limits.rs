@@ -28,7 +28,7 @@ pub const FILTERED_BYTES_MAX: usize = 4 << 20;
 /// Subscriptions of one service that a fan-out processes before it moves to the next service.
 pub const FAN_OUT_SLICE: usize = 128;
 
-/// The limits of a core's push window (`home::push::window`); naming and config have one each.
+/// The limits of a node's push window (`home::push::window`); naming and config have one each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PushWindowLimits {
     /// Pushes of instance lists or configs above this size are paced by the push window.
@@ -43,7 +43,7 @@ pub struct PushWindowLimits {
 }
 
 /// The push window limits. A push of `large_bytes` always congests its connection until it is
-/// written. Even if no client acknowledges its pushes, a core sends 32 MiB per second.
+/// written. Even if no client acknowledges its pushes, a node sends 32 MiB per second.
 pub const PUSH_WINDOW: PushWindowLimits = PushWindowLimits {
     large_bytes: 32 << 10,
     in_flight_bytes: 16 << 20,

@@ -96,6 +96,9 @@ pub struct Tables {
     problems: Box<Problems>,
     proxies: Proxies,
     storm: Box<StormDetector>,
+    /// The bytes that count against the push windows of all cores.
+    pub(crate) unconfirmed_lists: Arc<AtomicUsize>,
+    pub(crate) unconfirmed_configs: Arc<AtomicUsize>,
     changed_cores: ChangedCores,
     interests: Box<ConfigInterests>,
     recent_changes: RecentChanges,
@@ -134,6 +137,8 @@ impl Tables {
             problems: Box::default(),
             proxies: Proxies::default(),
             storm: Box::default(),
+            unconfirmed_lists: Arc::default(),
+            unconfirmed_configs: Arc::default(),
             changed_cores: ChangedCores::default(),
             interests: Box::default(),
             recent_changes: RecentChanges::default(),

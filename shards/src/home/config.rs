@@ -27,6 +27,7 @@ use crate::home::context::Context;
 use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
 use crate::home::push::notify::Listener;
+use crate::home::push::window::PushWindow;
 use crate::home::turn::Turn;
 use crate::key::{ConfigKey, ConnKey, Core};
 use crate::limits::POLL_RECEIPT_CHANGES_MAX;
@@ -44,7 +45,11 @@ pub struct ConfigListeners {
 impl ConfigListeners {
     pub(crate) fn new(hasher: RandomState, core: Core, tables: &Tables) -> Self {
         Self {
-            listeners: Subscriptions::new(hasher.clone(), ()),
+            listeners: Subscriptions::new(
+                hasher.clone(),
+                (),
+                PushWindow::new(&tables.unconfirmed_configs),
+            ),
             polls: PollTable::new(hasher, core, tables),
             verifier: FreshnessVerifier::default(),
         }

@@ -365,6 +365,7 @@ impl<M: PushModule> Subscriptions<M> {
         turn: &mut Turn<'_>,
     ) -> PushBudget {
         self.copied_bytes = 0;
+        self.window.update_capacity(&cx.env.settings.push_window);
         let has_paced = self.window.has_sendable_push();
         let paced = if has_paced { self.push_paced(cx, budget.div_ceil(2), turn) } else { 0 };
         self.push_unpaced(cx, budget - paced, others_wait, turn)

@@ -105,7 +105,7 @@ pub enum FanOutState {
 }
 
 impl<M: PushModule> Subscriptions<M> {
-    pub fn new(hasher: RandomState, filters: M::Filters) -> Self {
+    pub fn new(hasher: RandomState, filters: M::Filters, window: PushWindow) -> Self {
         Self {
             records: Slab::default(),
             topics: Slab::default(),
@@ -113,7 +113,7 @@ impl<M: PushModule> Subscriptions<M> {
             by_key: RecordIndex::new(hasher),
             ready: VecDeque::new(),
             fan_out_queue: VecDeque::new(),
-            window: PushWindow::default(),
+            window,
             ledger: Ledger::default(),
             filters,
             copied_bytes: 0,
@@ -158,7 +158,7 @@ impl<M: PushModule> Subscriptions<M> {
     pub fn discard_queued_pushes(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
-        self.window = PushWindow::default();
+        self.window.clear();
     }
 
     pub fn find_topic(&self, key: &M::Name) -> Option<u32> {

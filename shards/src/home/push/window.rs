@@ -5,11 +5,16 @@
 //! client confirms the payload, or until the charge expires, so that clients that do not read delay
 //! the others only briefly. Changes are coalesced while subscribers wait for the window.
 //!
+//! The cores share one window, as they share the network. A core with nothing in flight may always
+//! send one push, so a core that waits is woken by a confirmation or an expiry of its own.
+//!
 //! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
 //! would be a minimum rate, which overruns a slower link that all clients share.
 
 use crate::limits::PushWindowLimits;
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// Cap on a latency sample, in multiples of the minimum expiry. It bounds how long slow clients can
 /// delay the others.
@@ -37,7 +42,8 @@ pub struct PushWindow {
     /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order
     /// in which they are confirmed.
     charges: VecDeque<UnconfirmedPush>,
-    in_flight_bytes: usize,
+    /// The sum of the charges of all cores.
+    node_bytes: Arc<AtomicUsize>,
     /// Bytes counted against the window in the current event loop iteration.
     drain_bytes: usize,
     is_full: bool,
@@ -52,6 +58,22 @@ pub struct PushWindow {
 }
 
 impl PushWindow {
+    pub fn new(node_bytes: &Arc<AtomicUsize>) -> Self {
+        Self { node_bytes: Arc::clone(node_bytes), ..Self::default() }
+    }
+
+    /// Drops the waiting pushes, and releases all charges.
+    pub fn clear(&mut self) {
+        self.node_bytes.fetch_sub(self.charges.iter().map(|it| it.bytes).sum(), Relaxed);
+        *self = Self::new(&self.node_bytes);
+    }
+
+    /// Takes account of what all cores have charged and released.
+    pub fn update_capacity(&mut self, limits: &PushWindowLimits) {
+        self.is_full =
+            self.has_unconfirmed() && self.node_bytes.load(Relaxed) >= limits.in_flight_bytes;
+    }
+
     pub fn enqueue(&mut self, paced: PacedPush) {
         match paced {
             PacedPush::Topic(topic) => self.topics.push_back(topic),
@@ -98,9 +120,9 @@ impl PushWindow {
         limits: &PushWindowLimits,
     ) -> bool {
         self.charges.push_back(UnconfirmedPush { subscription, bytes, charged_ms: now_ms });
-        self.in_flight_bytes += bytes;
+        self.node_bytes.fetch_add(bytes, Relaxed);
         self.drain_bytes += bytes;
-        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+        self.update_capacity(limits);
         self.is_full
     }
 
@@ -161,8 +183,9 @@ impl PushWindow {
     }
 
     fn release_charge(&mut self, position: usize, limits: &PushWindowLimits) {
-        self.in_flight_bytes -= self.charges.remove(position).map_or(0, |charge| charge.bytes);
-        self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
+        let bytes = self.charges.remove(position).map_or(0, |charge| charge.bytes);
+        self.node_bytes.fetch_sub(bytes, Relaxed);
+        self.update_capacity(limits);
     }
 }
 

@@ -148,3 +148,25 @@ fn listener_that_reports_a_current_md5_frees_its_share_of_the_push_window() {
     node.core.drain();
     assert_eq!(node.core.home.cx.env.counters.configs.notifications.sent, 2);
 }
+
+#[test]
+fn cores_share_one_window_and_each_may_send_one_push() {
+    const PUSH_BYTES: usize = 1 << 20;
+    let limits = PushWindowLimits { drain_bytes: usize::MAX, ..PUSH_WINDOW };
+    let fill = |window: &mut super::PushWindow| {
+        window.update_capacity(&limits);
+        let mut pushes = 0;
+        while window.can_send_push(&limits) {
+            window.charge_push(pushes, PUSH_BYTES, 0, &limits);
+            pushes += 1;
+        }
+        pushes
+    };
+    let node_bytes = std::sync::Arc::default();
+    let mut cores = [(); 3].map(|()| super::PushWindow::new(&node_bytes));
+
+    assert_eq!(cores.each_mut().map(fill), [16, 1, 1]);
+
+    cores[0].clear();
+    assert_eq!(fill(&mut cores[1]), 14);
+}
