@@ -94,19 +94,39 @@ pub trait Handler {
     fn on_sent(&mut self, sends: &mut SendQueues, socket: Socket, backlog_bytes: usize);
     /// The connection has ended. Called exactly once per socket, as the last call for it.
     fn on_closed(&mut self, sends: &mut SendQueues, socket: Socket, reason: CloseCause);
+
+    /// Whether the turn should end after the current batch of events.
+    fn is_out_of_time(&self) -> bool {
+        false
+    }
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct TurnProgress {
     pub events: usize,
-    /// More events are pending, so a client that seems idle may have sent something.
+    /// More events are pending.
     pub has_more: bool,
+    /// This turn has completed a pass: all input that was pending at the start of that pass has
+    /// been handled. Otherwise a client that seems idle may have sent something.
+    pub has_completed_pass: bool,
+    /// The pass has reached [`limits::EVENTS_PER_TURN_MAX`] events, and more are pending.
+    pub is_backlogged: bool,
     /// The descriptor given to [`Engine::watch_executor_fd`] is readable.
     pub has_task_events: bool,
 }
 
+impl TurnProgress {
+    fn is_budget_spent(&self, handler: &impl Handler) -> bool {
+        self.events >= limits::EVENTS_PER_TURN_MAX || self.events > 0 && handler.is_out_of_time()
+    }
+}
+
 /// The sockets of one core. Created and used on that core's thread only.
-pub struct Engine(Backend);
+pub struct Engine {
+    backend: Backend,
+    /// The events of the current pass over the input, which may take several turns.
+    pass_events: usize,
+}
 
 enum Backend {
     IoUring(Box<uring::Engine>),
@@ -115,7 +135,7 @@ enum Backend {
 
 macro_rules! either {
     ($self:ident, $engine:ident => $call:expr) => {
-        match &mut $self.0 {
+        match &mut $self.backend {
             Backend::IoUring($engine) => $call,
             Backend::Epoll($engine) => $call,
         }
@@ -126,10 +146,11 @@ impl Engine {
     /// `core_waker` is an eventfd that other threads write to wake the core; it need not be read.
     /// Fails if the host lacks a required feature or resource; the error names the remedy.
     pub fn new(config: &EngineConfig, core_waker: impl AsFd) -> Result<Self, EngineError> {
-        Ok(Self(match config.kind {
+        let backend = match config.kind {
             IoApi::IoUring => Backend::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
             IoApi::Epoll => Backend::Epoll(Box::new(epoll::Engine::new(config, core_waker)?)),
-        }))
+        };
+        Ok(Self { backend, pass_events: 0 })
     }
 
     pub fn listen(&mut self, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>, EngineError> {
@@ -176,9 +197,17 @@ impl Engine {
 
     /// Sends queued data, fetches events and calls the handler. Never blocks. `now_ms` comes from
     /// any monotonic clock. Stops after the batch that reaches [`limits::EVENTS_PER_TURN_MAX`]
-    /// events.
+    /// events, or that uses up the handler's time.
     pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> TurnProgress {
-        either!(self, engine => engine.run_turn(now_ms, handler))
+        let mut progress = either!(self, engine => engine.run_turn(now_ms, handler));
+
+        self.pass_events += progress.events;
+        progress.is_backlogged =
+            progress.has_more && self.pass_events >= limits::EVENTS_PER_TURN_MAX;
+        if progress.has_completed_pass {
+            self.pass_events = 0;
+        }
+        progress
     }
 
     /// Submits queued sends mid-iteration. New events are not fetched until [`Self::run_turn`].

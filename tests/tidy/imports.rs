@@ -22,6 +22,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "auth",
             "problems",
             "proxies",
+            "storm",
             "config",
             "settings",
             "durable",

@@ -96,6 +96,8 @@ pub struct CoreState {
     /// The last precise clock reading, taken once per event-loop iteration and after each received
     /// chunk, so that a call's latency includes only the work on its own chunk.
     pub read_ns: u64,
+    /// When the current phase of the turn has used up its time.
+    phase_end_ns: u64,
     pub metrics: metrics::CoreMetricsHandle,
     pub node: Arc<NodeState>,
     deadlines: DeadlineQueue,
@@ -140,6 +142,7 @@ impl CoreState {
             moderator: WakeModerator::default(),
             now,
             read_ns: 0,
+            phase_end_ns: 0,
             metrics,
             node,
             deadlines: DeadlineQueue::default(),
@@ -155,6 +158,11 @@ impl CoreState {
             proxy_headers: PendingHeaders::default(),
             last_id_ms: 0,
         }
+    }
+
+    /// Starts a phase of the turn, after which [`Handler::is_out_of_time`] returns true.
+    pub(super) fn begin_phase(&mut self, budget_ns: u64) {
+        self.phase_end_ns = self.clock.precise_ns() + budget_ns;
     }
 
     pub fn dispatch(&mut self, sends: &mut SendQueues, message: Message<'_>) {
@@ -445,6 +453,10 @@ impl CoreState {
 }
 
 impl Handler for CoreState {
+    fn is_out_of_time(&self) -> bool {
+        self.clock.precise_ns() >= self.phase_end_ns
+    }
+
     fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr) {
         let open = || self.node.connections() + self.metrics.gauge_of_all_cores(Gauge::LongPolls);
         if !self.node.limits.admit_connection(open) || !heap::admit(0) {

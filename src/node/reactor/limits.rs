@@ -3,6 +3,16 @@
 use nacre_runtime::engine::limits::EVENTS_PER_TURN_MAX;
 use nacre_shards::limits::{CLIENT_MESSAGE_BYTES_MAX, PUSH_WINDOW, PUSHES_PER_TURN_MAX};
 
+/// Time after which a turn stops reading its sockets.
+pub const SOCKET_BUDGET_NS: u64 = 1_500_000;
+
+/// Time for each further phase of a turn: messages from other cores, TLS handshakes, calls from
+/// tasks, and pushes. Each has its own, so that none starves the others.
+pub const PHASE_BUDGET_NS: u64 = 750_000;
+
+/// Messages or calls that are handled between two checks of the time.
+pub const MESSAGES_PER_TIME_CHECK: usize = 4;
+
 /// A client with more unread bytes than this is congested and gets no pushes. Nacos also treats a
 /// stream as not ready above 32 KiB.
 pub const CONGESTED_BYTES: usize = 32 * 1024;
@@ -64,8 +74,7 @@ pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 /// two completions (sent, acknowledged), so this rate lets the backlog shrink.
 pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
-/// Maximum pushes sent in one burst (about 8 ms) before input is read again, so that the last of
-/// 1,000 subscribers does not wait while acks are processed. Larger fan-outs are sent in small
+/// Maximum pushes that are sent as fast as the turns' time allows. Larger fan-outs are sent in small
 /// batches with reads in between, so that they do not delay other clients' requests.
 pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 

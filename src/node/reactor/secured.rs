@@ -1,11 +1,11 @@
 //! TLS on the gRPC port.
 
 use super::core_state::CoreState;
-use super::limits::{HANDSHAKES_PER_TURN_MAX, PLAINTEXT_BYTES_KEPT};
+use super::limits::{HANDSHAKES_PER_TURN_MAX, PHASE_BUDGET_NS, PLAINTEXT_BYTES_KEPT};
 use super::link::conn_key;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::engine::limits::{ACCEPTS_IN_FLIGHT, RECEIVE_BUFFER_BYTES};
-use nacre_runtime::engine::{ClosePolicy, SendQueues, Socket};
+use nacre_runtime::engine::{ClosePolicy, Handler as _, SendQueues, Socket};
 use nacre_transport::tls::{HANDSHAKE_BYTE, ReceiveStatus, Session};
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -155,11 +155,19 @@ impl CoreState {
 
     /// Continues a bounded number of handshakes per event loop iteration.
     pub fn advance_handshakes(&mut self, sends: &mut SendQueues) {
+        if !self.handshakes.has_pending() {
+            return;
+        }
+
+        self.begin_phase(PHASE_BUDGET_NS);
         for _ in 0..HANDSHAKES_PER_TURN_MAX {
             let Some(socket) = self.handshakes.pop_next() else { return };
             if let Some(link) = self.conns.get(socket.slot, socket.generation) {
                 link.is_handshake_queued = false;
                 self.process_tls_input(sends, socket, &[]);
+            }
+            if self.is_out_of_time() {
+                return;
             }
         }
     }

@@ -151,6 +151,11 @@ impl ShardClient {
         self.0.inner.borrow_mut().calls.pop_front()
     }
 
+    /// The number of calls that wait for [`Self::take_call`].
+    pub fn queue_len(&self) -> usize {
+        self.0.inner.borrow().calls.len()
+    }
+
     pub fn take_datagram_ack(&self) -> Option<(SocketAddr, u64)> {
         self.0.inner.borrow_mut().acks.pop_front()
     }

@@ -3,8 +3,9 @@
 use super::core_state::CoreState;
 use super::limits::{
     BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, CORE_MESSAGES_PER_TURN_MAX,
-    OUTSTANDING_BYTES_MAX, PUSH_BURST_MAX, PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT,
-    PUSHES_WITH_PENDING_INPUT, STOP_POLL_MS, STOP_SAVE_MS_MIN,
+    MESSAGES_PER_TIME_CHECK, OUTSTANDING_BYTES_MAX, PHASE_BUDGET_NS, PUSH_BURST_MAX,
+    PUSHES_IN_LARGE_FAN_OUT, PUSHES_PER_SUBMIT, PUSHES_WITH_PENDING_INPUT, SOCKET_BUDGET_NS,
+    STOP_POLL_MS, STOP_SAVE_MS_MIN,
 };
 use super::locks::LockService;
 use super::parker::Parker;
@@ -13,7 +14,7 @@ use super::report::MetricsReporter;
 use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
-use nacre_runtime::engine::{AcceptRate, Engine, EngineError, TurnProgress};
+use nacre_runtime::engine::{AcceptRate, Engine, EngineError, Handler as _, TurnProgress};
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Stop, StopPhase};
@@ -124,16 +125,24 @@ impl Reactor {
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().unsent_bytes());
+
+        self.core_state.begin_phase(SOCKET_BUDGET_NS);
         let mut progress = self.engine.run_turn(now_ms, &mut self.core_state);
+        if progress.has_more && self.core_state.is_out_of_time() {
+            self.core_state.metrics.inc(Counter::TurnYields);
+        }
         self.core_state.send_compressed_output(self.engine.sends());
-        let messages = self.handle_core_messages() + self.handle_raft_messages();
+        let messages = self.run_phase(CORE_MESSAGES_PER_TURN_MAX, Self::handle_next_core_message)
+            + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
-        let all_input_seen = !progress.has_more
-            && messages < CORE_MESSAGES_PER_TURN_MAX
-            && calls < CALLS_PER_TURN_MAX;
+
+        let all_input_seen = progress.has_completed_pass
+            && !progress.is_backlogged
+            && messages + self.port.queue_len() < CORE_MESSAGES_PER_TURN_MAX
+            && calls + self.core_state.shard_client.queue_len() < CALLS_PER_TURN_MAX;
         // Slow down accepts while input or handshakes are backlogged; either keeps the core awake.
-        self.engine.set_accept_rate(match progress.has_more {
+        self.engine.set_accept_rate(match progress.is_backlogged {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             true => AcceptRate::Paced,
             false => AcceptRate::Full,
@@ -170,17 +179,42 @@ impl Reactor {
         }
     }
 
-    fn handle_core_messages(&mut self) -> usize {
-        let (core_state, sends) = (&mut self.core_state, self.engine.sends());
-        self.port.drain(CORE_MESSAGES_PER_TURN_MAX, |from, message| {
+    /// Calls `handle_next` until it returns false, `count_max` is reached, or the time of a phase
+    /// is used up. Returns the number of items that it has handled.
+    fn run_phase(&mut self, count_max: usize, handle_next: impl Fn(&mut Self) -> bool) -> usize {
+        let mut count = 0;
+        while count < count_max && handle_next(self) {
+            count += 1;
+            // Most turns have nothing to handle, and so do not read the clock.
+            if count == 1 {
+                self.core_state.begin_phase(PHASE_BUDGET_NS);
+            } else if count.is_multiple_of(MESSAGES_PER_TIME_CHECK)
+                && self.core_state.is_out_of_time()
+            {
+                self.core_state.metrics.inc(Counter::TurnYields);
+                break;
+            }
+        }
+        count
+    }
+
+    fn handle_next_core_message(&mut self) -> bool {
+        let handle = |from, message| {
             let message = match message {
                 MeshMessage::CoreRequest(core_request) => {
                     Message::CoreRequest { from, core_request }
                 }
                 MeshMessage::CoreReply(core_reply) => Message::CoreReply { from, core_reply },
             };
-            core_state.dispatch(sends, message);
-        })
+            self.core_state.dispatch(self.engine.sends(), message);
+        };
+        self.port.drain(1, handle) > 0
+    }
+
+    fn handle_next_task_call(&mut self) -> bool {
+        let Some((ticket, call)) = self.core_state.shard_client.take_call() else { return false };
+        self.core_state.dispatch(self.engine.sends(), Message::ApiCall { ticket, call });
+        true
     }
 
     /// Handles a bounded number of calls and results from this core's HTTP tasks and health checks.
@@ -195,13 +229,10 @@ impl Reactor {
             core_state.dispatch(sends, Message::HealthChecked { ticket, outcome });
             count += 1;
         }
-        for _ in 0..CALLS_PER_TURN_MAX {
-            let Some((ticket, call)) = core_state.shard_client.take_call() else { break };
-            core_state.dispatch(sends, Message::ApiCall { ticket, call });
-            count += 1;
-        }
+        count += self.run_phase(CALLS_PER_TURN_MAX, Self::handle_next_task_call);
+
         // Send task output last, so that it includes calls that the shard has just completed.
-        count + core_state.send_task_output(sends)
+        count + self.core_state.send_task_output(self.engine.sends())
     }
 
     /// Opens the gRPC port once the Raft log is replayed. Opening it earlier would delay SDKs,
@@ -246,6 +277,8 @@ impl Reactor {
             false => PUSHES_WITH_PENDING_INPUT,
             true => self.push_budget.max(PUSHES_IN_LARGE_FAN_OUT),
         };
+
+        self.core_state.begin_phase(PHASE_BUDGET_NS);
         loop {
             let batch = pushes.min(PUSHES_PER_SUBMIT);
             self.send_output_batch(batch);
@@ -264,6 +297,9 @@ impl Reactor {
             }
             self.flush_outgoing();
             self.engine.send_now();
+            if self.core_state.is_out_of_time() {
+                return self.core_state.metrics.inc(Counter::TurnYields);
+            }
         }
     }
 

@@ -355,6 +355,9 @@ entries! {
         ForwardedOnControl ["connection" = "control"] = owner.forwarded.on_control_connection,
     }
     "nacre_core_turns", "Event loop iterations" { Turns [] }
+    "nacre_core_turn_yields", "Phases of event loop iterations that ended at their time budget" {
+        TurnYields []
+    }
     "nacre_core_sleeps", "Times an idle core went to sleep" {
         Sleeps ["way" = "sleep"],
         Naps ["way" = "nap"],

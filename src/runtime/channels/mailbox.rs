@@ -159,6 +159,11 @@ impl<A, T> Port<A, T> {
         count
     }
 
+    /// The number of messages that wait for this core.
+    pub fn queue_len(&self) -> usize {
+        self.inbox().queue.len()
+    }
+
     /// True if no message waits. Before a sleep, call it only after [`CoreWaker::announce_sleep`].
     pub fn is_idle(&self) -> bool {
         self.inbox().queue.is_empty()

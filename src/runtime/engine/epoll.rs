@@ -22,7 +22,7 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
-const EVENTS_PER_POLL: usize = 256;
+const EVENTS_PER_POLL: usize = EVENTS_PER_TURN_MAX;
 
 /// Size of the core's only receive buffer. A large one reads a large message in few calls.
 const RECEIVE_BYTES: usize = 64 * 1_024;
@@ -137,8 +137,10 @@ impl Engine {
             }
             while let Some(event) = self.events.pop_front() {
                 self.handle_event(event, &mut progress, handler);
-                if progress.events >= EVENTS_PER_TURN_MAX {
+                if progress.is_budget_spent(handler) {
                     progress.has_more = true;
+                    progress.has_completed_pass =
+                        self.events.is_empty() && self.fetched.len() < EVENTS_PER_POLL;
                     return progress;
                 }
             }
@@ -148,6 +150,7 @@ impl Engine {
             }
         }
         progress.has_more |= !self.unread.is_empty();
+        progress.has_completed_pass = !progress.has_more;
         progress
     }
 

@@ -30,8 +30,9 @@ pub const SUBMISSIONS_MAX: u32 = 512;
 /// Completion queue entries of a ring. The kernel keeps further completions until they are fetched.
 pub const COMPLETIONS_MAX: u32 = 2_048;
 
-/// Completions copied out of a ring at a time (16 bytes each, on the stack).
-pub const COMPLETION_BATCH: usize = 64;
+/// Completions copied out of a ring at a time (16 bytes each, on the stack). A turn's budget is
+/// checked between batches.
+pub const COMPLETION_BATCH: usize = 16;
 
 /// Completions handled per event-loop iteration, so that sockets cannot starve cross-core messages.
 pub const EVENTS_PER_TURN_MAX: usize = 1_024;

@@ -20,6 +20,7 @@ macro_rules! engine_tests {
     };
 }
 
+mod budget;
 mod closing;
 mod flow;
 mod iowait;
@@ -66,9 +67,14 @@ pub(super) struct Recorder {
     pub order: Vec<Socket>,
     pub live: HashMap<u32, Socket>,
     pub responder: Option<Responder>,
+    pub is_out_of_time: bool,
 }
 
 impl Handler for Recorder {
+    fn is_out_of_time(&self) -> bool {
+        self.is_out_of_time
+    }
+
     fn on_accepted(&mut self, _: &mut SendQueues, socket: Socket, peer: SocketAddr) {
         let former = self.live.insert(socket.slot, socket);
         assert!(former.is_none(), "slot {} given out while {former:?} has it", socket.slot);
@@ -187,21 +193,21 @@ pub(super) fn config_for(kind: IoApi) -> EngineConfig {
 impl Engine {
     /// Slots in use, including connections that are being closed.
     fn occupied_slots(&self) -> usize {
-        match &self.0 {
+        match &self.backend {
             Backend::IoUring(engine) => engine.occupied_slots(),
             Backend::Epoll(engine) => engine.occupied_slots(),
         }
     }
 
     fn is_accepting(&self) -> bool {
-        match &self.0 {
+        match &self.backend {
             Backend::IoUring(engine) => engine.is_accepting(),
             Backend::Epoll(engine) => engine.is_accepting(),
         }
     }
 
     fn as_uring(&mut self) -> &mut uring::Engine {
-        let Backend::IoUring(engine) = &mut self.0 else { panic!("a test of io_uring") };
+        let Backend::IoUring(engine) = &mut self.backend else { panic!("a test of io_uring") };
         engine
     }
 }

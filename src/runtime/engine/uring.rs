@@ -15,12 +15,10 @@ mod ring;
 mod send;
 mod wait;
 
-use super::limits::{
-    COMPLETION_BATCH, EVENTS_PER_TURN_MAX, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX,
-};
+use super::limits::{COMPLETION_BATCH, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX};
 use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen, sys};
 use op::{Op, Tag};
-use ring::{Ring, WakeMode};
+use ring::{Pass, Ring, WakeMode};
 use rustix::process::Resource;
 use std::marker::PhantomData;
 use std::mem::{ManuallyDrop, MaybeUninit};
@@ -98,12 +96,12 @@ impl Engine {
             // be stale, so a call without completions also ends the loop.
             let has_more = loop {
                 let before = progress.events;
-                self.rings[ring].enter(&mut self.sends.counters);
+                self.rings[ring].fetch_if_empty(&mut self.sends.counters);
                 self.reap(ring, &mut progress, handler);
                 if !self.rings[ring].may_have_completions() {
                     break false;
                 }
-                if progress.events >= EVENTS_PER_TURN_MAX {
+                if progress.is_budget_spent(handler) {
                     break true;
                 }
                 if progress.events == before {
@@ -111,9 +109,19 @@ impl Engine {
                 }
             };
             progress.has_more |= has_more;
+            match has_more {
+                true => self.rings[ring].mark_pass_end(),
+                false => self.rings[ring].pass = Pass::Complete,
+            }
         }
         self.first_ring = (self.first_ring + 1) % self.rings.len();
-        progress.has_more |= self.has_sockets_awaiting_buffers();
+
+        if self.has_sockets_awaiting_buffers() {
+            progress.has_more = true;
+        } else if self.rings.iter().all(|ring| ring.pass == Pass::Complete) {
+            self.rings.iter_mut().for_each(|ring| ring.pass = Pass::Started);
+            progress.has_completed_pass = true;
+        }
         progress
     }
 
@@ -152,7 +160,7 @@ impl Engine {
 
     fn reap(&mut self, ring: usize, progress: &mut TurnProgress, handler: &mut impl Handler) {
         let mut batch = [const { MaybeUninit::uninit() }; COMPLETION_BATCH];
-        while progress.events < EVENTS_PER_TURN_MAX {
+        while !progress.is_budget_spent(handler) {
             let completions = self.rings[ring].reap(&mut batch);
             if completions.is_empty() {
                 return;
@@ -174,7 +182,10 @@ impl Engine {
                             self.on_wake_source_ready(tag, flags) == wait::TASKS
                     }
                     Op::Option => self.sends.counters.quick_acks_failed += 1,
-                    Op::Ignored => {}
+                    Op::PassEnd if self.rings[ring].pass == Pass::Marked => {
+                        self.rings[ring].pass = Pass::Complete
+                    }
+                    Op::PassEnd | Op::Ignored => {}
                 }
             }
             self.rings[ring].buffers.publish();

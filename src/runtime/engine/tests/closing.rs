@@ -158,7 +158,7 @@ fn engine_can_be_dropped_with_pending_io(kind: IoApi) {
         bed.engine.run_turn(now, &mut bed.recorder);
     }
     assert!(bed.engine.sends().unsent_bytes() > 0);
-    if let Backend::IoUring(engine) = &mut bed.engine.0 {
+    if let Backend::IoUring(engine) = &mut bed.engine.backend {
         assert!(engine.cancel_requests_and_wait(), "the kernel still uses our buffers");
     }
     drop(bed);

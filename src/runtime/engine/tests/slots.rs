@@ -174,7 +174,7 @@ fn incoming_cpu_is_set_on_the_listeners(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     bed.engine.set_incoming_cpu(3).unwrap();
 
-    let listeners = match &bed.engine.0 {
+    let listeners = match &bed.engine.backend {
         Backend::IoUring(engine) => &engine.listeners,
         Backend::Epoll(engine) => &engine.listeners,
     };

@@ -19,6 +19,8 @@ pub(super) enum Op {
     /// A watched descriptor (not a socket) is readable. The tag's `index` identifies it.
     Watch = 8,
     Ignored = 9,
+    /// All completions that preceded this marker have been fetched.
+    PassEnd = 10,
 }
 
 /// Packed as `op` in bits 56–59, `index` in bits 32–51 and `generation` in bits 0–31.
@@ -53,6 +55,7 @@ impl Tag {
             6 => Op::Cancel,
             7 => Op::Option,
             8 => Op::Watch,
+            10 => Op::PassEnd,
             _ => Op::Ignored,
         };
         Self { op, index: (bits >> 32 & INDEX_MASK) as u32, generation: bits as u32 }

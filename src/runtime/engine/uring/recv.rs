@@ -3,6 +3,7 @@
 use super::Engine;
 use super::buffers::BUFFER_GROUP;
 use super::op::{Op, Tag};
+use super::ring::Pass;
 use crate::engine::Handler;
 use crate::engine::limits::UNBUFFERED_QUEUE_CAPACITY;
 use crate::engine::sends::CloseMode;
@@ -88,14 +89,15 @@ impl Engine {
     }
 
     /// Re-arms receives that failed with ENOBUFS. Re-arming all n of them together would cost n²
-    /// receives in a burst, so a ring re-arms only while it has no completions, and at most half as
-    /// many receives as it has buffers.
+    /// receives in a burst, so a ring re-arms only once it has handled its pending input, and at
+    /// most half as many receives as it has buffers.
     pub(super) fn resume_receives(&mut self) {
         for ring in 0..self.rings.len() {
-            if self.rings[ring].unbuffered.is_empty() || self.rings[ring].has_completions() {
+            if self.rings[ring].unbuffered.is_empty() || self.rings[ring].pass != Pass::Complete {
                 continue;
             }
 
+            self.rings[ring].pass = Pass::Started;
             self.rings[ring].buffers.grow();
             for _ in 0..self.rings[ring].buffers.provided_count().div_ceil(2) {
                 let Some(socket) = self.rings[ring].unbuffered.pop_front() else { break };

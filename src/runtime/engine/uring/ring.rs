@@ -37,6 +37,7 @@ pub(super) struct Ring {
     pub occupied: u32,
     /// Sockets whose receive ended because no buffer was free, oldest first.
     pub unbuffered: VecDeque<Socket>,
+    pub pass: Pass,
     /// True if the kernel is allocating slots far above the lowest free one.
     sparse: bool,
     /// Requests that did not fit into the submission queue.
@@ -44,6 +45,15 @@ pub(super) struct Ring {
     /// The number of requests that await their final completion. Requests that report only failures
     /// (cancels, options) own no memory and are not counted.
     in_flight: usize,
+}
+
+/// How far a ring is in the engine's current pass over its input.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pass {
+    Started,
+    /// An [`Op::PassEnd`] is on its way.
+    Marked,
+    Complete,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,6 +115,7 @@ impl Ring {
             pending_accepts: 0,
             occupied: 0,
             unbuffered: VecDeque::new(),
+            pass: Pass::Started,
             sparse: false,
             overflow: VecDeque::new(),
             in_flight: 0,
@@ -142,6 +153,20 @@ impl Ring {
             return;
         }
         self.overflow.push_back(entry);
+    }
+
+    /// Marks the end of the input that is pending now. Clients that send a request for each
+    /// response can keep a ring from ever being empty at the end of a turn.
+    pub fn mark_pass_end(&mut self) {
+        // Unlike a no-op, a timeout completes behind the work that the kernel has deferred.
+        static IMMEDIATELY: Timespec = Timespec::new();
+
+        if self.pass == Pass::Started {
+            self.pass = Pass::Marked;
+            let marker = io_uring::opcode::Timeout::new(&raw const IMMEDIATELY).build();
+            // SAFETY: the request points only to static memory.
+            unsafe { self.push(marker, Tag::new(Op::PassEnd, 0, 0)) };
+        }
     }
 
     pub fn record_slot_allocated(&mut self, index: u32) {
@@ -222,6 +247,12 @@ impl Ring {
                 self.uring.submitter().enter::<libc::sigset_t>(queued as u32, 0, flags, None)
             };
         }
+    }
+
+    /// Like [`Self::enter`], but fetches nothing while an earlier turn has left completions, which
+    /// hold receive buffers.
+    pub fn fetch_if_empty(&mut self, counters: &mut Counters) {
+        if self.has_completions() { self.submit(counters) } else { self.enter(counters) }
     }
 
     /// Submits queued requests without fetching completions.
