@@ -65,6 +65,9 @@ pub struct EngineConfig {
     pub connections_max: u32,
     /// Socket slots per io_uring, set by tests. `None` uses as many as the limits allow.
     pub ring_slots: Option<u32>,
+    /// How long input may wait in the further rings of a busy core, which then polls them. With
+    /// zero, each of their packets wakes the thread, also while it sleeps outside the engine.
+    pub batch_delay: Duration,
     /// The number of receive buffers per io_uring; a power of two.
     pub receive_buffers: u16,
     pub receive_buffer_bytes: u32,
@@ -78,6 +81,7 @@ impl Default for EngineConfig {
             kind: IoApi::IoUring,
             connections_max: 1_000_000,
             ring_slots: None,
+            batch_delay: Duration::ZERO,
             receive_buffers: limits::RECEIVE_BUFFERS,
             receive_buffer_bytes: limits::RECEIVE_BUFFER_BYTES,
             backlog_bytes_max: limits::BACKLOG_BYTES_MAX,

@@ -160,7 +160,13 @@ fn engine_config(settings: &Settings) -> EngineConfig {
     // The kernel distributes connections unevenly, by a hash. So each core has slots for the node's
     // whole limit plus a margin, and the node's limit is always reached first.
     let connections_max = settings.transport.connections_max.saturating_add(EXTRA_SLOTS);
-    EngineConfig { kind: settings.engine.kind, connections_max, ..EngineConfig::default() }
+    let batch_delay = Duration::from_micros(settings.batch_us.into());
+    EngineConfig {
+        kind: settings.engine.kind,
+        connections_max,
+        batch_delay,
+        ..EngineConfig::default()
+    }
 }
 
 fn grpc_limits(settings: &Settings) -> grpc::Limits {

@@ -20,6 +20,15 @@ pub const RING_SLOTS_MAX: u32 = 65_536;
 /// Maximum rings per engine. With 20,000 files each (a low `nofile`), 64 hold a million sockets.
 pub const RINGS_MAX: usize = 64;
 
+/// Rings of up to this many slots are never polled. They come from the default open-files limit,
+/// and a core that fills one of them is still mostly idle.
+pub const SMALL_RING_SLOTS: u32 = 1_024;
+
+/// The interval at which further rings are polled grows to their idle time divided by this number,
+/// and at most to the maximum. A hundred SDK connections keep a ring from being idle that long.
+pub const RING_POLL_IDLE_DIVISOR: u64 = 64;
+pub const RING_POLL_MS_MAX: u64 = 20;
+
 /// Free file slots tolerated below the highest used one before the kernel's search for a free slot
 /// is reset to the lowest. Large enough that a burst of disconnects does not cause a reset.
 pub const SLOT_GAP_MAX: u32 = 512;

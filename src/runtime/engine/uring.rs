@@ -15,7 +15,7 @@ mod ring;
 mod send;
 mod wait;
 
-use super::limits::{COMPLETION_BATCH, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX};
+use super::limits::{COMPLETION_BATCH, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX, SMALL_RING_SLOTS};
 use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen, sys};
 use op::{Op, Tag};
 use ring::{Pass, Ring, WakeMode};
@@ -35,6 +35,10 @@ pub(super) struct Engine {
     watches: [Option<WakeSource>; 3],
     ring_slots: u32,
     rings_max: usize,
+    /// The mode of all rings but the first.
+    further_mode: WakeMode,
+    /// When one of those rings last had a completion, in milliseconds.
+    further_active_ms: u64,
     /// The ring that the next event loop iteration polls first.
     first_ring: usize,
     /// True if accept requests may have to be submitted, or moved to another ring.
@@ -59,6 +63,7 @@ impl Engine {
         let core_waker = core_waker.as_fd().try_clone_to_owned().map_err(|source| {
             EngineError::Kernel { what: "duplicate the wake-up descriptor", source }
         })?;
+        let is_polled = ring_slots > SMALL_RING_SLOTS && !config.batch_delay.is_zero();
         let mut engine = Self {
             rings: Vec::new(),
             sends: ManuallyDrop::new(SendQueues::new(config.backlog_bytes_max)),
@@ -67,6 +72,8 @@ impl Engine {
             watches: [Some(WakeSource::new(core_waker, true)), None, None],
             ring_slots,
             rings_max: (config.connections_max.div_ceil(usable) as usize).clamp(1, RINGS_MAX),
+            further_mode: if is_polled { WakeMode::Direct } else { WakeMode::ByDescriptor },
+            further_active_ms: 0,
             first_ring: 0,
             accepts_due: false,
             accept_retry_ms: 0,
@@ -133,14 +140,14 @@ impl Engine {
     }
 
     fn add_ring(&mut self) -> Result<(), EngineError> {
-        let is_first = self.rings.is_empty();
+        let mode = if self.rings.is_empty() { WakeMode::Direct } else { self.further_mode };
         let ring = Ring::new(
             self.ring_slots,
             self.config.receive_buffers,
             self.config.receive_buffer_bytes,
-            if is_first { WakeMode::Direct } else { WakeMode::ByDescriptor },
+            mode,
         )?;
-        if !is_first {
+        if mode == WakeMode::ByDescriptor {
             self.watch_ring(&ring)?;
         }
         self.rings.push(ring);
@@ -164,6 +171,9 @@ impl Engine {
             let completions = self.rings[ring].reap(&mut batch);
             if completions.is_empty() {
                 return;
+            }
+            if ring > 0 {
+                self.further_active_ms = self.sends.now_ms;
             }
             progress.events += completions.len();
             self.sends.counters.completions += completions.len() as u64;
@@ -204,6 +214,12 @@ impl Engine {
 
 #[cfg(test)]
 impl Engine {
+    /// Treats small rings like large ones.
+    pub fn poll_further_rings(&mut self, batch_delay: std::time::Duration) {
+        self.further_mode = WakeMode::Direct;
+        self.config.batch_delay = batch_delay;
+    }
+
     pub fn ring_count(&self) -> usize {
         self.rings.len()
     }

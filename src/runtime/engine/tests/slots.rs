@@ -59,7 +59,18 @@ fn rings_are_added_before_connections_are_rejected(kind: IoApi) {
 fn input_on_any_ring_wakes_the_core(kind: IoApi) {
     let config =
         EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
+    assert_no_input_is_slept_over(Harness::new(&config));
+}
+
+fn input_on_a_polled_ring_is_not_slept_over(kind: IoApi) {
+    let config =
+        EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
+    bed.engine.as_uring().poll_further_rings(Duration::from_micros(900));
+    assert_no_input_is_slept_over(bed);
+}
+
+fn assert_no_input_is_slept_over(mut bed: Harness) {
     let pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
     assert_eq!(bed.engine.as_uring().ring_count(), 3);
     for (at, (mut stream, socket)) in pairs.into_iter().enumerate() {
@@ -198,4 +209,5 @@ engine_tests!(
     IoUring,
     rings_are_added_before_connections_are_rejected,
     input_on_any_ring_wakes_the_core,
+    input_on_a_polled_ring_is_not_slept_over,
 );

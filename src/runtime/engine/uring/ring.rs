@@ -58,10 +58,11 @@ pub(super) enum Pass {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WakeMode {
-    /// The core sleeps in this ring, and the kernel's task work runs inside the core's own system
-    /// calls. This is the cheapest mode, but another ring cannot poll such a ring.
+    /// The kernel's task work runs inside the core's own system calls. This is the cheapest mode,
+    /// but such a ring wakes the core only while the core sleeps in it.
     Direct,
-    /// The core sleeps in another ring, which polls this ring's descriptor.
+    /// The core sleeps in another ring, which polls this ring's descriptor. Each packet interrupts
+    /// any sleep of the thread.
     ByDescriptor,
 }
 

@@ -1,11 +1,15 @@
 //! Sleeping: a core sleeps in its first ring, which polls all other descriptors that can wake it.
 //!
+//! Large further rings cannot wake it, so that their packets do not interrupt its naps. A core that
+//! needs them rarely sleeps for long, and its sleeps are limited to the length of a nap.
+//!
 //! A registered eventfd is not used, because the kernel may write it late (16 ms on Linux 6.18).
 
 use super::Engine;
 use super::op::{Op, Tag};
-use super::ring::Ring;
+use super::ring::{Ring, WakeMode};
 use crate::engine::EngineError;
+use crate::engine::limits::{RING_POLL_IDLE_DIVISOR, RING_POLL_MS_MAX};
 use io_uring::cqueue;
 use io_uring::opcode::PollAdd;
 use io_uring::types::Fd;
@@ -47,7 +51,8 @@ impl Engine {
             return;
         }
         self.arm_wake_source_polls();
-        let timeout = [timeout, self.next_timeout()].into_iter().flatten().min();
+        let timeout =
+            [timeout, self.next_timeout(), self.ring_poll_interval()].into_iter().flatten().min();
         let mut has_completions = false;
         let (first, others) = self.rings.split_first_mut().expect("an engine has a ring");
         for ring in others {
@@ -57,6 +62,18 @@ impl Engine {
         if !has_completions {
             first.wait(timeout, &mut self.sends.counters);
         }
+    }
+
+    /// The longest sleep while a ring that cannot wake the core is in use.
+    fn ring_poll_interval(&self) -> Option<Duration> {
+        let is_in_use = |ring: &Ring| ring.occupied > 0 || ring.pending_accepts > 0;
+        if self.further_mode != WakeMode::Direct || !self.rings[1..].iter().any(is_in_use) {
+            return None;
+        }
+
+        let idle_ms = self.sends.now_ms.saturating_sub(self.further_active_ms);
+        let backoff_ms = (idle_ms / RING_POLL_IDLE_DIVISOR).min(RING_POLL_MS_MAX);
+        Some(self.config.batch_delay.max(Duration::from_millis(backoff_ms)))
     }
 
     /// Time until the next linger deadline or accept retry.
