@@ -92,6 +92,11 @@ impl CoreNotifier {
 
         tables.interests().synchronize();
         self.queue_batch(changes, epoch, |core| recipients.include(tables.interests().of(core)));
+
+        // The timeline needs their notes about listeners, even if a notice is still on its way.
+        for (_, core) in self.changes.iter().zip(0..).filter(|(queue, _)| !queue.is_empty()) {
+            tables.changed_cores().insert(Core(core));
+        }
     }
 
     fn queue_batch(

@@ -107,12 +107,7 @@ async fn collect_round(watcher: &OutageWatcher, with_levels: bool) -> Round {
     }
 
     for core in (0..cx.core_query.core_map().cores).rev().map(Core) {
-        // The notification of a config's listeners may still be on its way to the core.
-        let has_configs = round.cores.first().is_some_and(|it| !it.configs.is_empty());
-        let is_needed =
-            cx.tables.changed_cores().remove(core) || has_configs || !round.records.is_empty();
-
-        let changes = if is_needed {
+        let changes = if cx.tables.changed_cores().remove(core) {
             collect_core(watcher, core, with_levels).await
         } else {
             CoreChanges::default()
