@@ -1,7 +1,7 @@
 //! The naming module: the state of services, its allowed changes, and the lists that clients see.
 
 pub mod check;
-pub(crate) mod cores;
+pub mod cores;
 pub mod detail;
 pub mod digits;
 pub mod fuzzy;

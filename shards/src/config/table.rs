@@ -20,7 +20,7 @@ use crate::config::names::NameIndex;
 use crate::config::recent::RecentChanges;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
-use crate::naming::history::ChangedCores;
+use crate::naming::cores::SharedCoreSet;
 use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
@@ -99,7 +99,7 @@ pub struct Tables {
     /// The bytes that count against the push windows of all cores.
     pub(crate) unconfirmed_lists: Arc<AtomicUsize>,
     pub(crate) unconfirmed_configs: Arc<AtomicUsize>,
-    changed_cores: ChangedCores,
+    changed_cores: SharedCoreSet,
     interests: Box<ConfigInterests>,
     recent_changes: RecentChanges,
     /// The Unix time by which the clients that had to leave this node have subscribed again.
@@ -139,7 +139,7 @@ impl Tables {
             storm: Box::default(),
             unconfirmed_lists: Arc::default(),
             unconfirmed_configs: Arc::default(),
-            changed_cores: ChangedCores::default(),
+            changed_cores: SharedCoreSet::default(),
             interests: Box::default(),
             recent_changes: RecentChanges::default(),
             resubscribed_unix_ms: AtomicU64::new(0),
@@ -165,7 +165,9 @@ impl Tables {
         Self { sharing: SharingTable::new(namespaces), ..self }
     }
 
-    pub fn changed_cores(&self) -> &ChangedCores {
+    /// The cores that have changes for the timeline, so that the idle ones need not be woken. A
+    /// caller that removes a core must take its changes.
+    pub fn changed_cores(&self) -> &SharedCoreSet {
         &self.changed_cores
     }
 

@@ -1,6 +1,7 @@
-//! A compact set of cores. Every service stores three of them.
+//! Compact sets of cores.
 
 use crate::key::Core;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A set of cores. It needs no heap allocation for up to 64 cores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -70,6 +71,35 @@ impl CoreSet {
             self.high.get_or_insert_default().0.resize(at, 0);
         }
         Some((self.high.as_mut()?.0.get_mut(at - 1)?, bit))
+    }
+}
+
+/// A set of cores that any thread can change. Its operations order no other memory accesses.
+#[derive(Debug, Default)]
+pub struct SharedCoreSet([AtomicU64; 2]);
+
+impl SharedCoreSet {
+    /// Core numbers are below 128.
+    fn locate(&self, Core(core): Core) -> (&AtomicU64, u64) {
+        (&self.0[usize::from(core / 64)], 1 << (core % 64))
+    }
+
+    pub fn contains(&self, core: Core) -> bool {
+        let (word, bit) = self.locate(core);
+        word.load(Ordering::Relaxed) & bit != 0
+    }
+
+    pub fn insert(&self, core: Core) {
+        let (word, bit) = self.locate(core);
+        if word.load(Ordering::Relaxed) & bit == 0 {
+            word.fetch_or(bit, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether the core was in the set.
+    pub fn remove(&self, core: Core) -> bool {
+        let (word, bit) = self.locate(core);
+        word.fetch_and(!bit, Ordering::Relaxed) & bit != 0
     }
 }
 

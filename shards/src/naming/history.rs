@@ -1,9 +1,7 @@
 //! What a service remembers for the timeline.
 
-use crate::key::Core;
 use crate::naming::host::Host;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Losses of instances that are closer together belong to one decline.
 const DECLINE_PAUSE_MS: u64 = 30_000;
@@ -61,30 +59,6 @@ impl ServiceHistory {
         let is_last = self.addresses.binary_search(&hash).is_err();
         self.distinct -= u32::from(is_last);
         is_last
-    }
-}
-
-/// The cores that have changes for the timeline, so that the idle ones need not be woken.
-#[derive(Debug, Default)]
-pub struct ChangedCores([AtomicU64; 2]);
-
-impl ChangedCores {
-    /// Core numbers are below 128.
-    fn locate(&self, Core(core): Core) -> (&AtomicU64, u64) {
-        (&self.0[usize::from(core / 64)], 1 << (core % 64))
-    }
-
-    pub(crate) fn insert(&self, core: Core) {
-        let (word, bit) = self.locate(core);
-        if word.load(Ordering::Relaxed) & bit == 0 {
-            word.fetch_or(bit, Ordering::Relaxed);
-        }
-    }
-
-    /// Returns whether the core was in the set. If so, the caller must take its changes.
-    pub fn remove(&self, core: Core) -> bool {
-        let (word, bit) = self.locate(core);
-        word.fetch_and(!bit, Ordering::Relaxed) & bit != 0
     }
 }
 

@@ -125,7 +125,12 @@ impl CoreState {
         node: Arc<NodeState>,
     ) -> Self {
         let now = clock.start_iteration().now;
-        let compressor = Compressor::new(node.cores, task_calls.core_waker(), metrics.clone());
+        let compressor = Compressor::new(
+            home.0,
+            Arc::clone(&node.gzip),
+            task_calls.core_waker(),
+            metrics.clone(),
+        );
         Self {
             home,
             conns: GrpcConnections::default(),

@@ -33,6 +33,9 @@ pub const GZIP_BYTES_MIN: usize = 8 << 10;
 /// Bytes that a core compresses itself per event-loop iteration. The rest goes to its gzip thread.
 pub const GZIP_BYTES_PER_TURN_MAX: usize = 128 << 10;
 
+/// Encoders that a node keeps for reuse. Further concurrent compressions set up their own.
+pub const GZIP_ENCODERS_MAX: usize = 4;
+
 /// While this many bytes wait for a core's gzip thread, new bodies are sent uncompressed.
 pub const GZIP_QUEUE_BYTES_MAX: usize = 16 << 20;
 

@@ -1,6 +1,6 @@
 //! State shared by the cores of one node: settings and the connection count.
 
-use super::compression::GzipIndex;
+use super::compression::NodeCompression;
 use crate::rate_limit::RateLimits;
 use crate::telemetry::health::Readiness;
 use nacre_transport::proxy_protocol::ProxyProtocol;
@@ -21,7 +21,7 @@ pub struct NodeState {
     pub proxy: Arc<ProxyProtocol>,
     pub readiness: Readiness,
     pub limits: Arc<RateLimits>,
-    pub(super) gzip: GzipIndex,
+    pub(super) gzip: Arc<NodeCompression>,
     connections: AtomicU64,
 }
 
@@ -37,7 +37,7 @@ impl NodeState {
             proxy: Arc::default(),
             readiness: Readiness::new(),
             limits: Arc::default(),
-            gzip: GzipIndex::default(),
+            gzip: Arc::new(NodeCompression::new(cores)),
             connections,
         }
     }

@@ -145,7 +145,7 @@ impl CoreState {
 
         match list {
             Some(list) => self.compressor.get_list(list),
-            None => self.compressor.get(buffer?, &self.node.gzip),
+            None => self.compressor.get(buffer?),
         }
     }
 

@@ -23,11 +23,21 @@ pub struct Deflated {
     plain_bytes: usize,
 }
 
+/// A reusable encoder. Its 350 KiB of tables cost more to set up than a small list to compress.
+#[derive(Debug)]
+pub struct Encoder(Compress);
+
+impl Default for Encoder {
+    fn default() -> Self {
+        Self(Compress::new(DEFLATE_LEVEL, false))
+    }
+}
+
 impl Deflated {
     /// Compresses `plain`. Returns `None` if that saves less than an eighth.
-    pub fn new(plain: &[u8]) -> Option<Self> {
+    pub fn new(plain: &[u8], Encoder(encoder): &mut Encoder) -> Option<Self> {
         let mut blocks = Vec::with_capacity(plain.len() - plain.len() / 8);
-        let mut encoder = Compress::new(DEFLATE_LEVEL, false);
+        encoder.reset();
         encoder.compress_vec(plain, &mut blocks, FlushCompress::Sync).ok()?;
 
         let is_complete = encoder.total_in() == plain.len() as u64
@@ -88,10 +98,15 @@ mod tests {
 
     #[test]
     fn wrapped_message_inflates_to_its_three_parts() {
+        // An attempt that fails leaves nothing behind in the encoder.
+        let mut encoder = Encoder::default();
+        let random: Vec<u8> = (0..100_000).map(|_| rand::random()).collect();
+        assert!(Deflated::new(&random, &mut encoder).is_none());
+
         for count in [100, 5_000, 300_000] {
             let lines = (0..count).flat_map(|number| format!("key.{number}=value\n").into_bytes());
             let shared = Bytes::from_iter(lines);
-            let deflated = Deflated::new(&shared).unwrap();
+            let deflated = Deflated::new(&shared, &mut encoder).unwrap();
 
             for (head, tail) in [(&b""[..], &b""[..]), (b"head", b"tail"), (&[7; 65_535], b"")] {
                 let message = Message { head, shared: Some(&shared), tail, ..Message::default() };
@@ -109,6 +124,6 @@ mod tests {
     #[test]
     fn random_bytes_are_not_compressed() {
         let random: Vec<u8> = (0..100_000).map(|_| rand::random()).collect();
-        assert!(Deflated::new(&random).is_none());
+        assert!(Deflated::new(&random, &mut Encoder::default()).is_none());
     }
 }
