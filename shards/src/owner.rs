@@ -588,6 +588,10 @@ impl OwnerState {
         self.services.history()
     }
 
+    pub(crate) fn has_unsaved_changes(&self) -> bool {
+        self.services.has_unsaved_changes()
+    }
+
     pub(crate) fn take_history(&mut self, with_levels: bool) -> CoreChanges {
         self.services.take_history(with_levels)
     }

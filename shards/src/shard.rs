@@ -225,6 +225,9 @@ impl Shard {
         if self.owner.history().has_changes() || self.home.history.has_notes() {
             self.home.cx.env.tables.changed_cores().insert(self.core);
         }
+        if self.owner.has_unsaved_changes() {
+            self.home.cx.env.tables.unsaved_cores().insert(self.core);
+        }
     }
 
     /// Handles a bounded number of due timers (see [`Shard::has_overdue_timers`]). Call this at

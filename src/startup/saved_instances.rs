@@ -16,6 +16,7 @@ use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, with_timeout};
 use nacre_runtime::process::memory;
 use nacre_runtime::process::stop::Stop;
+use nacre_shards::config::table::Tables;
 use nacre_shards::distro::item::Items;
 use nacre_shards::distro::retention::{ClusterState, PurgeTimer};
 use nacre_shards::distro::{PeerId, PurgeScope, Reply, Request};
@@ -25,6 +26,7 @@ use nacre_shards::message::result::CallResult;
 use nacre_storage::at_rest::SmallFileCipher;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -47,6 +49,9 @@ const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 const APPENDED_BYTES_MAX: u64 = 128 << 20;
 
+/// The changes of several cores share a chunk, and so one write, until it has this size.
+const CHUNK_BYTES: u64 = 256 << 10;
+
 /// Delay before retrying a request to a core whose queue was full.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
 
@@ -55,6 +60,7 @@ pub struct SavedInstances {
     path: PathBuf,
     cipher: SmallFileCipher,
     shard_client: ShardClient,
+    tables: Arc<Tables>,
     map: CoreMap,
     metrics: metrics::CoreMetricsHandle,
 }
@@ -65,11 +71,19 @@ impl SavedInstances {
         data: &Path,
         cipher: SmallFileCipher,
         shard_client: &ShardClient,
+        tables: &Arc<Tables>,
         metrics: metrics::CoreMetricsHandle,
         cores: u16,
     ) -> Self {
         let shard_client = shard_client.clone();
-        Self { path: data.join(file::NAME), cipher, shard_client, map: CoreMap { cores }, metrics }
+        Self {
+            path: data.join(file::NAME),
+            cipher,
+            shard_client,
+            tables: Arc::clone(tables),
+            map: CoreMap { cores },
+            metrics,
+        }
     }
 
     /// Restores the previous run's instances before clients are served. True if there were any.
@@ -219,19 +233,24 @@ impl SavedInstances {
         result.inspect_err(report).ok()
     }
 
-    /// Appends one chunk per core with changes, so that a torn write never splits the changes of a
-    /// service. Returns the bytes written, or `None` if a core has dropped changes or they exceed
-    /// `capacity`. After `None` or an error, the next write must be a snapshot.
+    /// Appends the cores' changes. Those of a core are in one chunk, so that a torn write never
+    /// splits the changes of a service. Returns the bytes written, or `None` if a core has dropped
+    /// changes or they exceed `capacity`. After `None` or an error, the next write must be a
+    /// snapshot.
     async fn append_changes(&self, capacity: u64) -> io::Result<Option<u64>> {
+        let all_cores = (0..self.map.cores).map(Core);
+        let mut cores = all_cores.filter(|it| self.tables.unsaved_cores().remove(*it)).peekable();
+        let mut changes = Items::new();
         let mut written = 0;
-        for core in (0..self.map.cores).map(Core) {
-            let (mut changes, mut bytes) = (Items::new(), written);
+        let mut bytes = 0;
+
+        while let Some(core) = cores.next() {
             loop {
                 let Reply::Slots { items, next } = self.call(core, Request::Edits).await else {
                     return Ok(None);
                 };
                 bytes += items.iter().map(|(_, item)| item.len() as u64).sum::<u64>();
-                if bytes > capacity {
+                if written + bytes > capacity {
                     return Ok(None);
                 }
                 changes.extend(items);
@@ -239,10 +258,13 @@ impl SavedInstances {
                     break;
                 }
             }
-            if !changes.is_empty() {
+
+            if !changes.is_empty() && (bytes >= CHUNK_BYTES || cores.peek().is_none()) {
+                let changes = std::mem::take(&mut changes);
                 let chunk =
                     self.write_chunk(self.path.clone(), changes, ChunkKind::Changes).await?;
                 written += chunk.file_bytes;
+                bytes = 0;
             }
         }
         Ok(Some(written))

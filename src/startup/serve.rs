@@ -445,8 +445,9 @@ async fn open_store(
     let cores = shared.settings.cores.len() as u16;
     let (data, cipher) = (&shared.settings.data, disk.cipher.clone());
     let core = shared.settings.cores.len() - 1;
+    let metrics = shared.metrics.handle(core);
     let saved_instances =
-        SavedInstances::new(data, cipher, &shard_client, shared.metrics.handle(core), cores);
+        SavedInstances::new(data, cipher, &shard_client, &shared.tables, metrics, cores);
     let cx = monitor_health(control(&api).clone(), node_checks(shared, replica, &shard_client));
     let history_cx = cx.clone();
     let it = shared.settings.cluster.as_ref();

@@ -100,6 +100,7 @@ pub struct Tables {
     pub(crate) unconfirmed_lists: Arc<AtomicUsize>,
     pub(crate) unconfirmed_configs: Arc<AtomicUsize>,
     changed_cores: SharedCoreSet,
+    unsaved_cores: SharedCoreSet,
     interests: Box<ConfigInterests>,
     recent_changes: RecentChanges,
     /// The Unix time by which the clients that had to leave this node have subscribed again.
@@ -140,6 +141,7 @@ impl Tables {
             unconfirmed_lists: Arc::default(),
             unconfirmed_configs: Arc::default(),
             changed_cores: SharedCoreSet::default(),
+            unsaved_cores: SharedCoreSet::default(),
             interests: Box::default(),
             recent_changes: RecentChanges::default(),
             resubscribed_unix_ms: AtomicU64::new(0),
@@ -169,6 +171,11 @@ impl Tables {
     /// caller that removes a core must take its changes.
     pub fn changed_cores(&self) -> &SharedCoreSet {
         &self.changed_cores
+    }
+
+    /// Like [`Self::changed_cores`], for the `instances` file.
+    pub fn unsaved_cores(&self) -> &SharedCoreSet {
+        &self.unsaved_cores
     }
 
     pub(crate) fn interests(&self) -> &ConfigInterests {

@@ -581,6 +581,10 @@ impl ServiceTable {
         Some(self.distro.as_mut()?.take_changes(now, &self.services, served))
     }
 
+    pub fn has_unsaved_changes(&self) -> bool {
+        self.unsaved.has_changes()
+    }
+
     pub fn take_unsaved_changes(&mut self, env: &OwnerEnv) -> Reply {
         self.unsaved.take_changes(&self.services, &env.hasher)
     }

@@ -40,6 +40,11 @@ impl UnsavedPublications {
         }
     }
 
+    /// Whether the file lacks anything, also if only a snapshot can save it.
+    pub(super) fn has_changes(&self) -> bool {
+        self.changes.as_ref().is_none_or(|changes| !changes.is_empty())
+    }
+
     /// Dequeues a page of unsaved changes, each encoded with its publication's current state.
     pub(super) fn take_changes(&mut self, services: &Services, hasher: &RandomState) -> Reply {
         let Some(changes) = &mut self.changes else { return Reply::Done };
