@@ -2,7 +2,7 @@
 
 use crate::cluster::availability::connect;
 use nacre_client::{Client, ServiceName, instance, sorted_addrs};
-use nacre_testkit::http::get_text;
+use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::Server;
 use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
@@ -112,6 +112,65 @@ fn nodes_with_different_core_counts_converge_over_per_core_links() {
     let payload_bytes = SERVICES * PAYLOAD_BYTES;
     assert!(distro_bytes_received(&nodes.nodes[0], "core_link") - before > payload_bytes);
     assert!(distro_bytes_received(&nodes.nodes[0], "control") - control_bytes < payload_bytes / 4);
+}
+
+#[test]
+fn provider_that_moves_to_another_node_causes_no_push() {
+    let mut nodes = Nodes::start_with(3, &["nacre.shards=2"]);
+    let [moving, subscriber, staying] = [0, 1, 2].map(|node| nodes.client(node));
+    register_in_all_services(&moving, "127.0.1.1");
+    register_in_all_services(&staying, "127.0.1.2");
+    await_instance_lists(&nodes, &["127.0.1.1", "127.0.1.2"]);
+
+    let assert_next_pushes = |expected: [&str; 2]| {
+        for _ in 0..SERVICES {
+            let (_, list) = subscriber.wait_for_push(WAIT, |_| true).expect("a push");
+            assert_eq!(sorted_addrs(&list), expected);
+        }
+    };
+    for number in 0..SERVICES {
+        subscriber.subscribe(&service(number), "").expect("subscribe");
+    }
+    assert_next_pushes(["127.0.1.1:80", "127.0.1.2:80"]);
+
+    nodes.nodes[0].kill();
+    let moved = nodes.client(2);
+    register_in_all_services(&moved, "127.0.1.1");
+    until("the subscriber's node has seen the move", || {
+        metric_sum(&nodes.nodes[1], "nacre_push_unchanged_lists_total", &[]) >= SERVICES
+    });
+
+    register_in_all_services(&staying, "127.0.1.3");
+    assert_next_pushes(["127.0.1.1:80", "127.0.1.3:80"]);
+}
+
+#[test]
+fn heartbeats_are_forwarded_on_core_links_from_version_10() {
+    for (version, connection) in [(9, "control"), (10, "core_link")] {
+        let max_version = format!("nacre.cluster.max-version={version}");
+        let nodes = Nodes::start_with(3, &["nacre.shards=2", &max_version]);
+        let node = &nodes.nodes[0];
+        let forwarded = |label| metric_sum(node, "nacre_forwarded_calls_total", &[label]);
+        let call = |method, path, number: usize| {
+            let query = format!("serviceName=DEFAULT_GROUP@@s{number}&ip=127.0.1.{number}&port=80");
+            send_ok(node.http_port(), method, &format!("/nacos/v1/ns/instance{path}?{query}"))
+        };
+        until("the links are open", || link_counts(node, 2) == [[2, 2], [2, 2]]);
+
+        for number in 0..SERVICES {
+            call("POST", "", number);
+        }
+        until("heartbeats are forwarded", || {
+            (0..SERVICES)
+                .for_each(|number| assert_eq!(call("PUT", "/beat", number).code(), 10_200));
+            forwarded(connection) > 2 * SERVICES
+        });
+
+        assert_eq!(forwarded("core_link") > 0, version == 10);
+        for unknown in SERVICES..2 * SERVICES {
+            assert_eq!(call("PUT", "/beat", unknown).code(), 20_404);
+        }
+    }
 }
 
 #[test]
