@@ -326,7 +326,8 @@ keys! {
         "Idle time after which the server checks that a client is alive.";
     BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
         "Longest time that a core defers gRPC input while it receives mostly keepalives, \
-         at least 1,500 per second. 0 disables batching.";
+         at least 1,500 per second, or while its connections need several io_uring rings. \
+         0 disables batching.";
     INCOMING_CPU = "nacre.connection.incoming-cpu", [], ValueType::Flag, "false",
         "Serve each connection on the core that receives its packets (SO_INCOMING_CPU). Only for \
          hosts with one receive queue per core.";
