@@ -27,17 +27,25 @@ IDLE_SECONDS = 5
 
 
 @contextmanager
-def holding(server: Server, arguments: list[str], out: Path) -> Iterator[None]:
-    """Holds a fleet whose processes have all registered and subscribed."""
+def started_fleet(
+    server: Server, arguments: list[str], out: Path
+) -> Iterator[subprocess.Popen[str]]:
+    """Starts the generator, and waits until all processes have registered and subscribed."""
     ready = out / "ready"
     ready.unlink(missing_ok=True)
-    options = [*UNCHANGING, f"--hold={RUN_SECONDS_MAX}s", f"--ready-file={ready}"]
 
-    with server.generator([*arguments, *options], out) as generator:
+    with server.generator([*arguments, f"--ready-file={ready}"], out) as generator:
         while not ready.exists():
             if generator.poll() is not None:
                 raise RunError("the fleet did not start; see generator.log")
-            time.sleep(0.2)
+            time.sleep(0.05)
+        yield generator
+
+
+@contextmanager
+def holding(server: Server, arguments: list[str], out: Path) -> Iterator[None]:
+    """Holds a fleet whose processes have all registered and subscribed."""
+    with started_fleet(server, [*arguments, *UNCHANGING, f"--hold={RUN_SECONDS_MAX}s"], out):
         yield
 
 

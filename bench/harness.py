@@ -4,7 +4,6 @@ import base64
 import getpass
 import itertools
 import json
-import math
 import os
 import re
 import secrets
@@ -51,17 +50,6 @@ QUIET_FLEET = "fleet --keepalive 0s --change-every 0s --settle 0s --hold 60m --c
 FIRST_PUSH_SECONDS = 1
 # nacre returns free memory to the kernel within this time.
 SETTLE_SECONDS = 10
-# For each request of `Server.http_requests`: the method, the path below /nacos/v1, and a pattern
-# for its response.
-HTTP_REQUESTS = {
-    "heartbeat": (
-        "PUT",
-        "/ns/instance/beat?serviceName=DEFAULT_GROUP@@listed&ip=127.0.0.1&port=1",
-        b'"code":10200',
-    ),
-    "list": ("GET", "/ns/instance/list?serviceName=listed", b'("ip":.*){10}'),
-    "config": ("GET", "/cs/configs?dataId=read&group=G", b"^x{1024}$"),
-}
 
 Figures = dict[str, float]
 
@@ -72,6 +60,17 @@ class RunError(Exception):
 
 class HostError(RunError):
     """The host is not fit for a measurement, which says nothing about the server."""
+
+
+@dataclass(frozen=True)
+class HttpsPort:
+    """A port that serves only HTTPS, and the CA of its certificate."""
+
+    number: int
+    ca_file: Path
+
+
+Port = int | HttpsPort
 
 
 @dataclass(frozen=True)
@@ -92,14 +91,24 @@ class Setup:
     link_mbit_per_s: int = 0
     # Further options of the generator, for a table whose columns differ in their load.
     options: str = ""
+    # The HTTP port of the first node, for servers that run at the same time.
+    port: int = PORT
+    # A binary of nacre other than the one next to the generator.
+    binary: Path | None = None
+    # Whether nacre's HTTP port also uses TLS. The generator then cannot log in.
+    has_https: bool = False
 
     def ports(self) -> list[int]:
         """The HTTP port of each node."""
-        return [PORT + 10 * node for node in range(self.nodes)]
+        return [self.port + 10 * node for node in range(self.nodes)]
 
     def addresses(self) -> str:
         host = SERVER_ADDRESS if self.link_mbit_per_s else "127.0.0.1"
         return ",".join(f"{host}:{port}" for port in self.ports())
+
+    def http_port(self, number: int, data: Path) -> Port:
+        """A port of the node whose directory is `data`."""
+        return HttpsPort(number, data / "tls/authority.pem") if self.has_https else number
 
     def is_available(self) -> bool:
         return self.product not in PEERS or bool(os.environ.get(PEERS[self.product]))
@@ -147,6 +156,11 @@ def nacre_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str
     host = "0.0.0.0" if setup.link_mbit_per_s else "127.0.0.1"
     command = [str(binary), "--host", host, "--port", str(port), "--data", f"{data}/nacre"]
     settings = ["nacos.deployment.type=server", *security_settings(setup, data), *setup.settings]
+    if setup.has_https:
+        settings += [
+            f"server.ssl.certificate={data}/tls/server.pem",
+            f"server.ssl.certificate-private-key={data}/tls/server-key.pem",
+        ]
     if setup.nodes > 1:
         (data / "secret").write_text(CLUSTER_SECRET)
         settings += [
@@ -272,11 +286,22 @@ PRODUCTS = {
 }
 
 
-def http(port: int, path: str, method: str | None = None, /, **form: str) -> bytes:
+def url(port: Port, path: str) -> str:
+    if isinstance(port, HttpsPort):
+        return f"https://127.0.0.1:{port.number}{path}"
+    return f"http://127.0.0.1:{port}{path}"
+
+
+def http(port: Port, path: str, method: str | None = None, /, **form: str) -> bytes:
     """Without a method, posts a form, or sends a GET if there is none."""
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    handlers: list[urllib.request.BaseHandler] = [urllib.request.ProxyHandler({})]
+    if isinstance(port, HttpsPort):
+        context = ssl.create_default_context(cafile=port.ca_file)
+        handlers.append(urllib.request.HTTPSHandler(context=context))
+
+    opener = urllib.request.build_opener(*handlers)
     body = urllib.parse.urlencode(form).encode() or None
-    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", body, method=method)
+    request = urllib.request.Request(url(port, path), body, method=method)
     with opener.open(request, timeout=30) as response:
         return bytes(response.read())
 
@@ -287,7 +312,7 @@ def is_listening(port: int) -> bool:
 
 
 def wait_for(
-    process: subprocess.Popen[bytes], port: int, path: str, grpc: int = GRPC_PORT, /, **form: str
+    process: subprocess.Popen[bytes], port: Port, path: str, grpc: int = GRPC_PORT, /, **form: str
 ) -> bytes:
     """Waits until a request succeeds and the gRPC port is open, and returns the response."""
     end, reason = time.monotonic() + START_SECONDS_MAX, "the gRPC port is closed"
@@ -302,26 +327,30 @@ def wait_for(
     raise RunError(f"the server did not become ready: {reason}; see server.log")
 
 
-def log_in(process: subprocess.Popen[bytes], user: str) -> str:
+def log_in(
+    process: subprocess.Popen[bytes], user: str, port: Port = PORT, grpc: int = GRPC_PORT
+) -> str:
     """Nacos accepts a new user only after its next cache refresh."""
     form = {"username": user, "password": PASSWORD}
-    response = wait_for(process, PORT, "/nacos/v1/auth/users/login", **form)
+    response = wait_for(process, port, "/nacos/v1/auth/users/login", grpc, **form)
     return str(json.loads(response)["accessToken"])
 
 
-def create_user(process: subprocess.Popen[bytes], permissions: int) -> None:
+def create_user(
+    process: subprocess.Popen[bytes], permissions: int, port: Port = PORT, grpc: int = GRPC_PORT
+) -> None:
     """Creates the clients' user. Only the last of its permissions covers their requests."""
-    http(PORT, "/nacos/v1/auth/users/admin", password=PASSWORD)
-    token = log_in(process, "nacos")
-    http(PORT, "/nacos/v1/auth/users", username=USER, password=PASSWORD, accessToken=token)
-    http(PORT, "/nacos/v1/auth/roles", role=USER, username=USER, accessToken=token)
+    http(port, "/nacos/v1/auth/users/admin", password=PASSWORD)
+    token = log_in(process, "nacos", port, grpc)
+    http(port, "/nacos/v1/auth/users", username=USER, password=PASSWORD, accessToken=token)
+    http(port, "/nacos/v1/auth/roles", role=USER, username=USER, accessToken=token)
     others = [f"public:DEFAULT_GROUP:naming/other-{number}" for number in range(1, permissions)]
     for resource in [*others, "*:*:*"]:
         form = {"role": USER, "resource": resource, "action": "rw", "accessToken": token}
-        http(PORT, "/nacos/v1/auth/permissions", **form)
+        http(port, "/nacos/v1/auth/permissions", **form)
     # Nacos applies new permissions at its next cache refresh.
-    query = f"pageNo=1&pageSize=1&accessToken={log_in(process, USER)}"
-    wait_for(process, PORT, f"/nacos/v1/ns/service/list?{query}")
+    query = f"pageNo=1&pageSize=1&accessToken={log_in(process, USER, port, grpc)}"
+    wait_for(process, port, f"/nacos/v1/ns/service/list?{query}", grpc)
 
 
 def build_java_subscriber() -> None:
@@ -381,6 +410,18 @@ class Server:
     def pids(self) -> list[int]:
         return [process.pid for process in self.processes]
 
+    @property
+    def http_port(self) -> Port:
+        return self.setup.http_port(self.setup.port, self.data)
+
+    def credentials(self, user: str) -> dict[str, str]:
+        """The parameters that authenticate an HTTP request, if the server requires any."""
+        if not self.setup.permissions:
+            return {}
+
+        grpc = self.setup.port + GRPC_OFFSET
+        return {"accessToken": log_in(self.processes[0], user, self.http_port, grpc)}
+
     def memory_bytes(self, field: str) -> int:
         return sum(self.node_memory_bytes(field))
 
@@ -422,9 +463,6 @@ class Server:
                 figures = self.aging(int(count))
             case ["deployment", *options]:
                 figures = self.deployment(options, out)
-            case ["http", request, "--duration", duration, "--warmup", warmup]:
-                self.http_requests(request, warmup)
-                figures = self.http_requests(request, duration)
             case words:
                 figures = self.generate(words, out)
         if "server_resident_bytes" in figures:
@@ -448,7 +486,8 @@ class Server:
                 # that only from a cluster.
                 nodes += f",{nodes}"
             options += [f"--target={self.setup.product}={nodes}"]
-            options += [f"--threads={len(cpus)}"]
+            if not any(it.startswith("--threads") for it in arguments):
+                options += [f"--threads={len(cpus)}"]
         options += self.setup.options.split()
         # The scenario `company` creates its own users, as the administrator.
         user = "nacos" if arguments[0] == "company" else USER
@@ -551,35 +590,6 @@ class Server:
             staying.wait(RUN_SECONDS_MAX)
         return read_result(out) | {"removal_s": removal_seconds}
 
-    def http_requests(self, request: str, duration: str) -> Figures:
-        """Sends one of `HTTP_REQUESTS` with wrk, on 64 HTTP/1.1 connections."""
-        http(PORT, "/nacos/v1/cs/configs", dataId="read", group="G", content="x" * 1024)
-        # Instances without heartbeats must outlast the run.
-        lasting = {f"preserved.{it}.timeout": "900000" for it in ["heart.beat", "ip.delete"]}
-        for port in range(1, 11):
-            form = {"ip": "127.0.0.1", "port": str(port), "metadata": json.dumps(lasting)}
-            http(PORT, "/nacos/v1/ns/instance", serviceName="listed", **form)
-        # Nacos applies both with a delay.
-        time.sleep(1)
-
-        method, path, expected = HTTP_REQUESTS[request]
-        script = self.data / "method.lua"
-        script.write_text(f'wrk.method = "{method}"')
-        command = [*taskset(self.setup.generator_cpus()), "wrk", "--threads=1", "--connections=64"]
-        command += [f"--duration={math.ceil(float(duration.removesuffix('s')))}s", "--timeout=30s"]
-        command += [f"--script={script}", f"http://127.0.0.1:{PORT}/nacos/v1{path}"]
-        before = self.cpu_seconds()
-        report = subprocess.check_output(command, text=True, timeout=RUN_SECONDS_MAX)
-        seconds = self.cpu_seconds() - before
-
-        found = re.search(r"([1-9]\d*) requests in", report)
-        if not found or re.search("Non-2xx|Socket errors", report):
-            raise RunError(f"an HTTP request failed: {' '.join(report.split())[-200:]}")
-        # wrk checks only the status, which is 200 also for an unknown instance.
-        if not re.search(expected, http(PORT, f"/nacos/v1{path}", method)):
-            raise RunError(f"the response to {request} is wrong")
-        return {"server_cpu_us_per_request": seconds * 1e6 / int(found[1])}
-
     def polls(self, count: int) -> Figures:
         """The memory of `count` long polls, after as many others have filled the server's pools."""
         body = "Listening-Configs=polled%02G%02%01"
@@ -646,7 +656,7 @@ def running_node(
     """Starts one node, without waiting until it is ready."""
     if is_listening(port) or is_listening(port + GRPC_OFFSET):
         raise HostError(f"port {port} or {port + GRPC_OFFSET} is in use")
-    nacre = binaries / "nacre"
+    nacre = setup.binary or binaries / "nacre"
     location = Path(os.environ[PEERS[setup.product]]) if setup.product in PEERS else nacre
     data.mkdir()
     if setup.has_tls():
@@ -704,13 +714,16 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
             for port in setup.ports()
         }
         for port, node in nodes.items():
-            wait_for(node, port + ready_offset, ready_path, port + GRPC_OFFSET)
+            ready_port = setup.http_port(port + ready_offset, data / str(port))
+            wait_for(node, ready_port, ready_path, port + GRPC_OFFSET)
 
+        server = Server(setup, list(nodes.values()), data / str(setup.port), binaries)
+        grpc = setup.port + GRPC_OFFSET
         if setup.permissions and setup.product == "r-nacos":
-            log_in(nodes[PORT], USER)
+            log_in(nodes[setup.port], USER, server.http_port, grpc)
         elif setup.permissions:
-            create_user(nodes[PORT], setup.permissions)
+            create_user(nodes[setup.port], setup.permissions, server.http_port, grpc)
             # Within a second, nacre starts to check the new administrator for well-known
             # passwords. `Server.run` waits until that check has ended.
             time.sleep(1.2)
-        yield Server(setup, list(nodes.values()), data / str(PORT), binaries)
+        yield server

@@ -2,9 +2,10 @@
 
 import os
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
+import http_requests
 from harness import CPUS, Figures, Server, Setup
 
 # Under the production load, Nacos' CPU use falls for about three minutes as its JVM compiles.
@@ -211,7 +212,8 @@ class Workloads:
     def http(self) -> list[Workload]:
         labels = {"heartbeat": "heartbeat", "list": "list, 10 instances", "config": READ}
         jvm = JVM_REQUEST_WARMUP_SECONDS
-        return [self.timed(f"http {it}", [cpu(label)], jvm=jvm) for it, label in labels.items()]
+        timed = [self.timed(f"http {it}", [cpu(label)], jvm=jvm) for it, label in labels.items()]
+        return [replace(it, measure=http_requests.measure) for it in timed]
 
     def idle(self) -> Workload:
         clients = self.count(30000)
