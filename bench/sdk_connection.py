@@ -24,6 +24,20 @@ def field(number: int, value: bytes) -> bytes:
     return bytes([number << 3 | 2, *length]) + value
 
 
+def header_block(path: str, scheme: str, further: Mapping[bytes, bytes]) -> bytes:
+    """The headers of a gRPC call, as HPACK literals."""
+    headers = {
+        b":method": b"POST",
+        b":scheme": scheme.encode(),
+        b":path": path.encode(),
+        b":authority": b"bench",
+        b"content-type": b"application/grpc",
+        b"te": b"trailers",
+        **further,
+    }
+    return b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers.items())
+
+
 class SdkConnection:
     """Makes one call at a time. It acknowledges no push, and can receive 64 KiB in total."""
 
@@ -52,15 +66,7 @@ class SdkConnection:
         return response
 
     def exchange(self, path: str, kind: str, body: Mapping[str, object]) -> bytes:
-        headers = {
-            b":method": b"POST",
-            b":scheme": b"https",
-            b":path": path.encode(),
-            b":authority": b"bench",
-            b"content-type": b"application/grpc",
-            b"te": b"trailers",
-        }
-        block = b"".join(bytes([0, len(k)]) + k + bytes([len(v)]) + v for k, v in headers.items())
+        block = header_block(path, "https", {})
         token = field(7, field(1, b"accessToken") + field(2, self.token.encode()))
         metadata = field(2, field(3, kind.encode()) + token)
         message = metadata + field(3, field(2, json.dumps(body).encode()))
