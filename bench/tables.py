@@ -38,6 +38,9 @@ class Workload:
     jvm_warmup: str = ""
     # A measurement that does more than run the generator with the arguments.
     measure: Callable[[Server, list[str], Path], Figures] | None = None
+    # Derives this workload's server from the column's. Every workload of the table then needs a
+    # new server.
+    adapt_setup: Callable[[Setup], Setup] = lambda setup: setup
 
     def run(self, server: Server, arguments: str, out: Path) -> Figures:
         if self.measure:
