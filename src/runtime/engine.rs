@@ -120,6 +120,13 @@ pub struct TurnProgress {
 }
 
 impl TurnProgress {
+    /// Scales a batch that is sized for a full turn to one that has ended early with input pending,
+    /// so that shorter turns leave the input its share of the core.
+    pub fn scale_batch(&self, full: usize) -> usize {
+        let scaled = full * self.events / limits::EVENTS_PER_TURN_MAX;
+        if self.has_more { scaled.clamp(full / limits::BATCH_DIVISOR_MAX, full) } else { full }
+    }
+
     fn is_budget_spent(&self, handler: &impl Handler) -> bool {
         self.events >= limits::EVENTS_PER_TURN_MAX || self.events > 0 && handler.is_out_of_time()
     }
@@ -205,6 +212,7 @@ impl Engine {
     pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> TurnProgress {
         let mut progress = either!(self, engine => engine.run_turn(now_ms, handler));
 
+        self.sends().close_batch = progress.scale_batch(limits::CLOSES_PER_BATCH_MAX);
         self.pass_events += progress.events;
         progress.is_backlogged =
             progress.has_more && self.pass_events >= limits::EVENTS_PER_TURN_MAX;

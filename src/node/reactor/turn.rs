@@ -137,12 +137,12 @@ impl Reactor {
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
 
-        let all_input_seen = progress.has_completed_pass
-            && !progress.is_backlogged
+        let is_behind = !progress.has_completed_pass || progress.is_backlogged;
+        let all_input_seen = !is_behind
             && messages + self.port.queue_len() < CORE_MESSAGES_PER_TURN_MAX
             && calls + self.core_state.shard_client.queue_len() < CALLS_PER_TURN_MAX;
         // Slow down accepts while input or handshakes are backlogged; either keeps the core awake.
-        self.engine.set_accept_rate(match progress.is_backlogged {
+        self.engine.set_accept_rate(match is_behind {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             true => AcceptRate::Paced,
             false => AcceptRate::Full,
@@ -153,7 +153,7 @@ impl Reactor {
             self.core_state.run_shard_timers(sends);
         }
         self.core_state.run_protocol_timers(sends);
-        self.send_shard_output(all_input_seen);
+        self.send_shard_output(all_input_seen, progress);
         self.stop_if_requested();
         self.flush_outgoing();
         self.reporter.is_stale |= messages > 0;
@@ -270,11 +270,11 @@ impl Reactor {
     ///   which other requests would queue behind.
     ///
     /// Pushes are submitted in batches, so the first is in flight while the last is written.
-    fn send_shard_output(&mut self, all_input_seen: bool) {
+    fn send_shard_output(&mut self, all_input_seen: bool, progress: TurnProgress) {
         let is_backlogged = self.engine.sends().unsent_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
             _ if is_backlogged => BACKLOGGED_PUSHES_PER_TURN,
-            false => PUSHES_WITH_PENDING_INPUT,
+            false => progress.scale_batch(PUSHES_WITH_PENDING_INPUT),
             true => self.push_budget.max(PUSHES_IN_LARGE_FAN_OUT),
         };
 

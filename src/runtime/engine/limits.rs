@@ -46,6 +46,9 @@ pub const COMPLETION_BATCH: usize = 16;
 /// Completions handled per event-loop iteration, so that sockets cannot starve cross-core messages.
 pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 
+/// A turn that ends early reduces its batches of closes and pushes by at most this factor.
+pub const BATCH_DIVISOR_MAX: usize = 8;
+
 /// Sockets closed in one batch; an event-loop iteration has one, or two if no input is pending.
 /// A close costs the kernel several times as much as noticing the disconnect, so after a mass
 /// disconnect the closes wait, and the other clients' requests do not. At least one batch of

@@ -30,6 +30,8 @@ pub struct SendQueues {
     pub(super) closing: Vec<Socket>,
     /// Sockets in [`State::Closing`] that wait for their close, oldest first. Each keeps its slot.
     close_queue: VecDeque<Socket>,
+    /// The size of the next batch of closes.
+    pub(super) close_batch: usize,
     pub(super) quick_acks: Vec<Socket>,
     pub(super) ended: Vec<(Socket, CloseCause)>,
     /// Closing sockets with their deadlines, earliest first.
@@ -48,6 +50,7 @@ impl SendQueues {
             dirty: Vec::new(),
             closing: Vec::new(),
             close_queue: VecDeque::new(),
+            close_batch: CLOSES_PER_BATCH_MAX,
             quick_acks: Vec::new(),
             ended: Vec::new(),
             lingering: VecDeque::new(),
@@ -184,7 +187,7 @@ impl SendQueues {
 
     /// Removes the next batch from the close queue. The caller must close each of its sockets.
     pub(super) fn take_close_batch(&mut self) -> Vec<Socket> {
-        let count = self.close_queue.len().min(CLOSES_PER_BATCH_MAX);
+        let count = self.close_queue.len().min(self.close_batch);
         let batch = self.close_queue.drain(..count).collect();
 
         if self.close_queue.is_empty() {
