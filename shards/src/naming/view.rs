@@ -8,7 +8,7 @@ use crate::key::ServiceKey;
 use crate::limits::VIEW_BYTES_MAX;
 use crate::naming::check::is_blank;
 use crate::naming::digits::Decimal;
-use crate::naming::host::{EscapedName, Host};
+use crate::naming::host::{DEFAULT_CLUSTER, EscapedName, Host};
 use crate::naming::linked::{SOURCES_MAX, SourceSelection};
 use crate::wheel::BUCKET_MS;
 use ahash::RandomState;
@@ -307,7 +307,12 @@ fn hosts_json_len(hosts: &[&ListedHost], protection: Protection) -> usize {
 
 fn count_available_clusters(hosts: &[ListedHost]) -> u32 {
     let mut clusters = Vec::new();
+    let mut has_default = false;
     for ListedHost { host, .. } in hosts.iter().filter(|it| it.host.is_available()) {
+        // Most instances are in the default cluster, which needs no comparison of names.
+        if host.cluster() == DEFAULT_CLUSTER && std::mem::replace(&mut has_default, true) {
+            continue;
+        }
         if clusters.len() < COUNTED_CLUSTERS_MAX && !clusters.contains(&host.cluster()) {
             clusters.push(host.cluster());
         }
@@ -371,16 +376,25 @@ fn envelope_json_len(
         + digits(revision)
 }
 
+fn may_have_duplicates(hosts: &[SourcedHost<'_>], hasher: &RandomState) -> bool {
+    if hosts.len() <= LINEAR_SEARCH_MAX {
+        return (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
+    }
+
+    // Without a table lookup in this loop, the cache misses of several instances overlap.
+    let hash = |(_, host): &SourcedHost<'_>| hasher.hash_one((host.ip(), host.port()));
+    let mut hashes: Vec<_> = hosts.iter().map(hash).collect();
+    hashes.sort_unstable();
+    hashes.windows(2).any(|pair| pair[0] == pair[1])
+}
+
 /// Removes duplicate hosts, keeping the first occurrence of each.
 fn distinct_hosts<'a>(
     mut hosts: Vec<SourcedHost<'a>>,
     hasher: &RandomState,
 ) -> Vec<SourcedHost<'a>> {
-    if hosts.len() <= LINEAR_SEARCH_MAX {
-        let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
-        if !repeated {
-            return hosts;
-        }
+    if !may_have_duplicates(&hosts, hasher) {
+        return hosts;
     }
 
     // Hashing metadata is slow, so compare an address's first instance directly with its others.
