@@ -297,6 +297,9 @@ pub const SUBSCRIBERS_WAITING_MAX: usize = QUEUE_REQUESTS_PAIR_MIN / 2;
 /// them up, each in well under a millisecond.
 pub const CLEANED_PER_TICK_MAX: usize = 1_024;
 
+/// Publications after which one step of a purge of a departed node's instances ends.
+pub const PURGE_VISITS_MAX: usize = 4_096;
+
 /// Between writes of the `instances` file, a core records changes for up to a quarter of its
 /// publications, but at least this many. If there are more, the next write is a full snapshot.
 pub const UNSAVED_CHANGES_MIN: usize = 4_096;

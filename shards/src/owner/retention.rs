@@ -13,8 +13,8 @@ use crate::distro::retention::{self, ExpiryDecision, Reach, Retained, decide, is
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
-    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, REPLACEMENT_SCAN_MAX,
-    SECOND_RECONNECT_GRACE_MS, SECOND_RECONNECT_MS,
+    CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, PURGE_VISITS_MAX,
+    REPLACEMENT_SCAN_MAX, SECOND_RECONNECT_GRACE_MS, SECOND_RECONNECT_MS,
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
@@ -445,9 +445,17 @@ impl Retention {
         scope: PurgeScope,
     ) -> Reply {
         let (mut over_limit, mut kept) = (0, 0);
-        let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
-        for slot in from..end.min(cx.services.slot_count()) {
+        let mut visited = 0;
+        let mut end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
+        let slots = from..end.min(cx.services.slot_count());
+        for slot in slots {
+            if visited >= PURGE_VISITS_MAX {
+                end = slot;
+                break;
+            }
+
             let Some(service) = cx.services.at_slot(slot) else { continue };
+            visited += service.publishers.len();
             let mut purged = Vec::new();
             let all = service.publishers.versioned();
             for (client, version, publication) in
