@@ -97,6 +97,11 @@ pub const STOP_SAVE_MS_MIN: u64 = 10_000;
 
 pub const METRICS_INTERVAL_MS: u64 = 100;
 
+/// A node with many cores updates each core's metrics less often, by this time per core, and up to
+/// the maximum. An update can cost a wake-up, which a lightly loaded core has few of.
+pub const METRICS_INTERVAL_MS_PER_CORE: u64 = 6;
+pub const METRICS_INTERVAL_MS_MAX: u64 = 400;
+
 /// Added to [`METRICS_INTERVAL_MS`] while the core is idle. The sum exceeds the period of the
 /// core's tasks, one second, so the update shares their wake-up.
 pub const IDLE_METRICS_DELAY_MS: u64 = 1_100;

@@ -1,7 +1,10 @@
-//! Copies one core's counters to the metrics, about ten times a second.
+//! Copies one core's counters to the metrics, up to ten times a second.
 
 use super::core_state::CoreState;
-use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS};
+use super::limits::{
+    IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS, METRICS_INTERVAL_MS_MAX,
+    METRICS_INTERVAL_MS_PER_CORE,
+};
 use super::replica::ReplicaHandle;
 use super::trim::{CoreLoad, MemoryTrimmer};
 use crate::telemetry::counter::{Counter, Gauge, MetricSources};
@@ -54,7 +57,8 @@ impl MetricsReporter {
         };
         self.trimmer.trim_if_due(now_ms, load, sends);
 
-        self.next_ms = now_ms + METRICS_INTERVAL_MS;
+        let interval_ms = u64::from(core_state.node.cores) * METRICS_INTERVAL_MS_PER_CORE;
+        self.next_ms = now_ms + interval_ms.clamp(METRICS_INTERVAL_MS, METRICS_INTERVAL_MS_MAX);
         self.was_idle = !load.was_active;
         (self.is_stale, self.activity) = (false, socket_activity(sends));
         let metrics = &core_state.metrics;
