@@ -381,6 +381,11 @@ def read_result(out: Path) -> Figures:
     return dict(result["figures"])
 
 
+def process_cpu_seconds(pid: int) -> float:
+    # A process' CPU-time clock, as clock_getcpuclockid(3) computes it.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 def metric(name: str, port: int = PORT, label: str = "") -> float:
     """The sum of the series of one of nacre's metrics that have `label`, on one node."""
     text = http(port, "/nacos/actuator/prometheus").decode()
@@ -433,8 +438,7 @@ class Server:
         return [int(kib) * 1024 for kib in found]
 
     def cpu_seconds(self) -> float:
-        # A process' CPU-time clock, as clock_getcpuclockid(3) computes it.
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
+        return sum(process_cpu_seconds(pid) for pid in self.pids)
 
     def wait_until_idle(self) -> None:
         """Lets the server finish earlier work, such as removing the previous run's clients."""

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness import Figures, RunError, Server, http
+from harness import Figures, RunError, Server, http, process_cpu_seconds
 
 # The server may forget a turn after this time.
 WINDOW_SECONDS_MAX = 60
@@ -58,20 +58,21 @@ def measuring_shards(server: Server, out: Path) -> Iterator[Figures]:
 
     figures: Figures = {}
     before = [shard_cpu_ms(pid) for pid in server.pids]
-    process_before = server.cpu_seconds()
+    process_before = [process_cpu_seconds(pid) for pid in server.pids]
     start = time.monotonic()
     yield figures
 
     seconds = time.monotonic() - start
-    process_seconds = server.cpu_seconds() - process_before
+    process_after = [process_cpu_seconds(pid) for pid in server.pids]
     after = [shard_cpu_ms(pid) for pid in server.pids]
     turns_ms = [longest_turns_ms(port) for port in server.setup.ports()]
     if seconds > WINDOW_SECONDS_MAX:
         raise RunError(f"the load took {seconds:.0f} s, so its longest turn may have expired")
 
     cpu_ms = [[new - old for old, new in zip(*it, strict=True)] for it in zip(before, after)]
+    process_ms = [(new - old) * 1e3 for old, new in zip(process_before, process_after)]
     write_shards(cpu_ms, turns_ms, out / "shards.tsv")
-    figures["busiest_share"] = max(max(it) / sum(it) for it in cpu_ms)
+    figures["busiest_share"] = max(max(it) / total for it, total in zip(cpu_ms, process_ms))
     figures["longest_turn_ms"] = max(map(max, turns_ms))
-    figures["cpu_ms_per_s"] = process_seconds * 1e3 / seconds
+    figures["cpu_ms_per_s"] = sum(process_ms) / seconds
     figures["window_s"] = seconds
