@@ -312,7 +312,8 @@ impl<M: PushModule> Subscriptions<M> {
 
     fn charge_window(&mut self, cx: &mut Context, index: u32, bytes: usize, now_ms: u64) {
         let limits = cx.env.settings.push_window;
-        let is_full = self.window.charge_push(index, bytes, now_ms, &limits);
+        let topic = self.records[index].topic;
+        let is_full = self.window.charge_push(index, topic, bytes, now_ms, &limits);
         M::delivery_counters(&mut cx.env.counters).window_stalls += u64::from(is_full);
         self.expire_charges(cx, now_ms);
     }

@@ -5,8 +5,9 @@
 //! client confirms the payload, or until the charge expires, so that clients that do not read delay
 //! the others only briefly. Changes are coalesced while subscribers wait for the window.
 //!
-//! The cores share one window, as they share the network. A core with nothing in flight may always
-//! send one push, so a core that waits is woken by a confirmation or an expiry of its own.
+//! The cores share one window, as they share the network. Whatever the others have in flight, a
+//! core may have two pushes. So a core that waits is woken by a confirmation or an expiry of its
+//! own, and a topic whose clients do not read leaves room for another.
 //!
 //! The expiry follows the latency of confirmations, like TCP's retransmission timeout. A fixed one
 //! would be a minimum rate, which overruns a slower link that all clients share.
@@ -33,6 +34,7 @@ pub enum PacedPush {
 #[derive(Debug)]
 struct UnconfirmedPush {
     subscription: u32,
+    topic: u32,
     bytes: usize,
     charged_ms: u64,
 }
@@ -70,8 +72,12 @@ impl PushWindow {
 
     /// Takes account of what all cores have charged and released.
     pub fn update_capacity(&mut self, limits: &PushWindowLimits) {
-        self.is_full =
-            self.has_unconfirmed() && self.node_bytes.load(Relaxed) >= limits.in_flight_bytes;
+        let counted_bytes = match self.charges.len() {
+            0 => 0,
+            1 => self.charges[0].bytes,
+            _ => self.node_bytes.load(Relaxed),
+        };
+        self.is_full = counted_bytes >= limits.in_flight_bytes;
     }
 
     pub fn enqueue(&mut self, paced: PacedPush) {
@@ -85,9 +91,18 @@ impl PushWindow {
     pub fn dequeue(&mut self) -> Option<PacedPush> {
         self.prefers_topic = !self.prefers_topic;
         if self.subscriptions.is_empty() || (self.prefers_topic && !self.topics.is_empty()) {
+            self.yield_slowest_topic();
             return self.topics.pop_front().map(PacedPush::Topic);
         }
         self.subscriptions.pop_front().map(PacedPush::Subscription)
+    }
+
+    /// Lets the next topic overtake the one with the oldest unconfirmed push. Otherwise clients that
+    /// do not read would take over all the capacity that the others release.
+    fn yield_slowest_topic(&mut self) {
+        if self.charges.front().is_some_and(|oldest| self.topics.front() == Some(&oldest.topic)) {
+            self.topics.rotate_left(1);
+        }
     }
 
     pub fn queued_topics(&self) -> impl Iterator<Item = &u32> {
@@ -115,11 +130,12 @@ impl PushWindow {
     pub fn charge_push(
         &mut self,
         subscription: u32,
+        topic: u32,
         bytes: usize,
         now_ms: u64,
         limits: &PushWindowLimits,
     ) -> bool {
-        self.charges.push_back(UnconfirmedPush { subscription, bytes, charged_ms: now_ms });
+        self.charges.push_back(UnconfirmedPush { subscription, topic, bytes, charged_ms: now_ms });
         self.node_bytes.fetch_add(bytes, Relaxed);
         self.drain_bytes += bytes;
         self.update_capacity(limits);
@@ -168,6 +184,7 @@ impl PushWindow {
             let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.ack_latency_ms(now_ms));
             let expires_ms = oldest.charged_ms + expiry_ms;
             if expires_ms <= now_ms {
+                self.yield_slowest_topic();
                 self.release_charge(0, limits);
             } else if (now_ms + 1..=expires_ms).contains(&self.timer_ms) {
                 return None;

@@ -150,14 +150,14 @@ fn listener_that_reports_a_current_md5_frees_its_share_of_the_push_window() {
 }
 
 #[test]
-fn cores_share_one_window_and_each_may_send_one_push() {
+fn cores_share_one_window_and_each_may_send_two_pushes() {
     const PUSH_BYTES: usize = 1 << 20;
     let limits = PushWindowLimits { drain_bytes: usize::MAX, ..PUSH_WINDOW };
     let fill = |window: &mut super::PushWindow| {
         window.update_capacity(&limits);
         let mut pushes = 0;
         while window.can_send_push(&limits) {
-            window.charge_push(pushes, PUSH_BYTES, 0, &limits);
+            window.charge_push(pushes, 0, PUSH_BYTES, 0, &limits);
             pushes += 1;
         }
         pushes
@@ -165,8 +165,31 @@ fn cores_share_one_window_and_each_may_send_one_push() {
     let node_bytes = std::sync::Arc::default();
     let mut cores = [(); 3].map(|()| super::PushWindow::new(&node_bytes));
 
-    assert_eq!(cores.each_mut().map(fill), [16, 1, 1]);
+    assert_eq!(cores.each_mut().map(fill), [16, 2, 2]);
 
     cores[0].clear();
-    assert_eq!(fill(&mut cores[1]), 14);
+    assert_eq!(fill(&mut cores[1]), 12);
+}
+
+#[test]
+fn subscribers_that_do_not_read_delay_another_service_by_one_expiry() {
+    let mut bench = fixture_with_window_for(2);
+    let readers = 20..40;
+    for slot in 0..readers.end {
+        add_subscriber(&mut bench, slot, usize::from(readers.contains(&slot)));
+    }
+    bench.notify_service_changed(&service(0), 2);
+    assert_eq!(pushes(&bench.drain()).len(), 2);
+    bench.notify_service_changed(&service(1), 2);
+
+    let mut sent = pushes(&bench.advance(u64::from(PUSH_WINDOW.expiry_ms) + 32));
+    let mut confirmed = 0;
+    while let Some((id, conn, _)) = sent.pop() {
+        if readers.contains(&conn.slot) {
+            confirmed += 1;
+            bench.ack(conn, id, true);
+            sent.extend(pushes(&bench.drain()));
+        }
+    }
+    assert_eq!(confirmed, readers.len());
 }
