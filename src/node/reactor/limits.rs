@@ -77,8 +77,8 @@ pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 /// two completions (sent, acknowledged), so this rate lets the backlog shrink.
 pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
-/// Maximum pushes that are sent as fast as the turns' time allows. Larger fan-outs are sent in small
-/// batches with reads in between, so that they do not delay other clients' requests.
+/// Maximum pushes that are sent as fast as the turns' time allows. Larger fan-outs are sent in
+/// small batches with reads in between, so that they do not delay other clients' requests.
 pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 
 /// Pushes per event-loop iteration when more than [`PUSH_BURST_MAX`] are pending. With their

@@ -41,6 +41,10 @@ mod source {
     pub const LISTENER: u64 = 2;
 }
 
+fn token(Socket { slot, generation }: Socket) -> EventData {
+    EventData::new_u64(u64::from(generation) << 32 | u64::from(slot))
+}
+
 pub(super) struct Engine {
     epoll: OwnedFd,
     pub sends: SendQueues,
@@ -127,29 +131,23 @@ impl Engine {
         self.flush();
         let mut progress = TurnProgress::default();
         self.notify_completed_sends(&mut progress, handler);
-        for socket in std::mem::take(&mut self.unread) {
-            self.receive_from_socket(socket, handler);
-            progress.events += 1;
+
+        // A pass handles the events of one poll, and the input that the previous pass has left.
+        if self.events.is_empty() {
+            self.fetch_events(Some(NO_WAIT));
+            let readable = |socket| epoll::Event { flags: EventFlags::IN, data: token(socket) };
+            self.events.extend(self.unread.drain(..).map(readable));
         }
-        loop {
-            if self.events.is_empty() && !self.fetch_events(Some(NO_WAIT)) {
-                break;
-            }
-            while let Some(event) = self.events.pop_front() {
-                self.handle_event(event, &mut progress, handler);
-                if progress.is_budget_spent(handler) {
-                    progress.has_more = true;
-                    progress.has_completed_pass =
-                        self.events.is_empty() && self.fetched.len() < EVENTS_PER_POLL;
-                    return progress;
-                }
-            }
-            self.sends.notify_closed(handler);
-            if self.fetched.len() < EVENTS_PER_POLL {
+        while let Some(event) = self.events.pop_front() {
+            self.handle_event(event, &mut progress, handler);
+            if progress.is_budget_spent(handler) {
                 break;
             }
         }
-        progress.has_more |= !self.unread.is_empty();
+        self.sends.notify_closed(handler);
+
+        let was_poll_full = self.fetched.len() >= EVENTS_PER_POLL;
+        progress.has_more = was_poll_full || !self.events.is_empty() || !self.unread.is_empty();
         progress.has_completed_pass = !progress.has_more;
         progress
     }
@@ -175,15 +173,14 @@ impl Engine {
         }));
     }
 
-    /// Fetches events from the kernel. Returns true if there were any.
-    fn fetch_events(&mut self, timeout: Option<Timespec>) -> bool {
+    /// Fetches events from the kernel.
+    fn fetch_events(&mut self, timeout: Option<Timespec>) {
         self.fetched.clear();
         self.sends.counters.enters += 1;
         // An interrupt by a signal counts as no event: the caller tries again.
         let _ = epoll::wait(&self.epoll, spare_capacity(&mut self.fetched), timeout.as_ref());
         self.sends.counters.completions += self.fetched.len() as u64;
         self.events.extend(&self.fetched);
-        !self.events.is_empty()
     }
 
     fn handle_event(

@@ -97,8 +97,8 @@ impl PushWindow {
         self.subscriptions.pop_front().map(PacedPush::Subscription)
     }
 
-    /// Lets the next topic overtake the one with the oldest unconfirmed push. Otherwise clients that
-    /// do not read would take over all the capacity that the others release.
+    /// Lets the next topic overtake the one with the oldest unconfirmed push. Otherwise clients
+    /// that do not read would take over all the capacity that the others release.
     fn yield_slowest_topic(&mut self) {
         if self.charges.front().is_some_and(|oldest| self.topics.front() == Some(&oldest.topic)) {
             self.topics.rotate_left(1);

@@ -1,8 +1,8 @@
 //! Accepts pending connections, and stores each in the most recently freed socket slot.
 
 use super::{Engine, SOCKET_EVENTS, source};
+use crate::engine::Handler;
 use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
-use crate::engine::{Handler, Socket};
 use crate::process::open_files;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
@@ -82,9 +82,7 @@ impl Engine {
             (self.descriptors.len() - 1) as u32
         });
         let socket = self.sends.table.open(slot);
-        let Socket { generation, .. } = socket;
-        let data = EventData::new_u64(u64::from(generation) << 32 | u64::from(slot));
-        if epoll::add(&self.epoll, &fd, data, SOCKET_EVENTS).is_err() {
+        if epoll::add(&self.epoll, &fd, super::token(socket), SOCKET_EVENTS).is_err() {
             // The per-user limit of epoll watches is reached.
             self.sends.counters.accept_errors += 1;
             self.sends.table.free(socket);

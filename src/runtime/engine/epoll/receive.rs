@@ -11,7 +11,7 @@ use rustix::net::{RecvFlags, recv, sockopt};
 const RECEIVE_BURST_MAX: usize = 4;
 
 impl Engine {
-    /// Reads a socket up to `RECEIVE_BURST_MAX` times, and leaves the rest for the next turn.
+    /// Reads a socket up to `RECEIVE_BURST_MAX` times, and leaves the rest for the next pass.
     pub(super) fn receive_from_socket(&mut self, socket: Socket, handler: &mut impl Handler) {
         for _ in 0..RECEIVE_BURST_MAX {
             let Some(entry) = self.sends.table.get(socket) else { return };
@@ -28,6 +28,9 @@ impl Engine {
                     // After the handler has released the connection, input is read and discarded.
                     if is_open {
                         handler.on_data(&mut self.sends, socket, &self.receive_buffer[..length]);
+                    }
+                    if length == self.receive_buffer.len() && handler.is_out_of_time() {
+                        break;
                     }
                 }
                 Err(Errno::AGAIN) => return,

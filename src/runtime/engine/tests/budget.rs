@@ -12,9 +12,6 @@ fn short_turns_complete_a_pass_while_input_keeps_arriving(kind: IoApi) {
         clients.insert(socket, stream);
     }
 
-    let send_again =
-        move |_: &mut SendQueues, socket, _: &[u8]| (&clients[&socket]).write_all(b"x").unwrap();
-    bed.recorder.responder = Some(Box::new(send_again));
     bed.recorder.is_out_of_time = true;
 
     let deadline = now() + TIMEOUT;
@@ -24,6 +21,12 @@ fn short_turns_complete_a_pass_while_input_keeps_arriving(kind: IoApi) {
         assert!(now() < deadline, "the pass never ends");
         if turn.has_completed_pass {
             break;
+        }
+
+        for (socket, log) in &mut bed.recorder.logs {
+            if log.bytes.pop().is_some() {
+                (&clients[socket]).write_all(b"x").unwrap();
+            }
         }
     }
     assert!(bed.recorder.logs.values().all(|log| log.chunks > 0), "the pass has skipped input");
