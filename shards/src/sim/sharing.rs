@@ -9,7 +9,7 @@
 //! | S4 | Responses and pushes carry the requested name |
 //! | S5 | A different list has a higher revision |
 //! | S6 | Subscribers, listeners, long polls and fuzzy watches miss no change |
-//! | S7 | All subscribers share one encoded list, and only linked names have additional state |
+//! | S7 | Subscribers of a revision share one encoding; only linked names have additional state |
 
 mod model;
 mod node;
@@ -385,7 +385,10 @@ impl World {
             let layers = self.model.name_and_sources(Kind::Config, *name);
             let has_config = layers.iter().any(|it| self.model.formal.contains_key(it));
             assert_eq!(client.exists, [!ports.is_empty(), has_config], "S6: watch {client:?}");
-            assert_eq!(client.list.as_ptr(), self.clients[&self.conns[*name]].list.as_ptr(), "S7");
+
+            // An unchanged list is not pushed, so subscribers may have different revisions of it.
+            let other = &self.clients[&self.conns[*name]].list;
+            assert!(client.list != *other || client.list.as_ptr() == other.as_ptr(), "S7");
         }
         let linked =
             (0..NAMES).filter(|name| self.model.name_and_sources(Kind::Service, *name).len() > 1);
