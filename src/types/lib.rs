@@ -1,7 +1,12 @@
-//! Types shared by the `runtime` and `shards` crates, so that neither depends on the other.
+//! Types shared by crates that do not depend on each other, such as `runtime` and `shards`.
 //!
 //! [`Core`] is the index of a core, and [`Now`] the time of one turn of its event loop. Both are
 //! `Copy`. Use [`Now::tick_ms`] for durations, because [`Now::unix_ms`] can decrease.
+//! [`ResourceName`] is the owned name of a service or a config.
+
+mod name;
+
+pub use name::ResourceName;
 
 /// Index of a core of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
