@@ -13,19 +13,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from company import started_fleet
-from harness import (
-    PORT,
-    RUN_SECONDS_MAX,
-    Figures,
-    RunError,
-    Server,
-    Setup,
-    metric,
-    read_result,
-    running,
-    stop_node,
-)
+from company import during, running_company, started_load
+from harness import PORT, Figures, RunError, Server, Setup, metric, running, stop_node
 from http_requests import LASTING_METADATA
 from naming_client import ClientPool, in_batches, instance_address, paced, run_load
 from shard_usage import measuring_shards
@@ -173,45 +162,31 @@ def rolling(server: Server, arguments: list[str], out: Path) -> Figures:
     # The old instances, and one bystander.
     initial = int(arguments[arguments.index("--instances") + 1]) + 1
 
-    with server.generator(arguments, out) as generator:
-        while metric("grpc_server_requests_seconds_count", label='"InstanceRequest"') <= initial:
-            if generator.poll() is not None:
-                raise RunError("the deployment did not start; see generator.log")
-            time.sleep(0.2)
+    def has_started() -> bool:
+        return metric("grpc_server_requests_seconds_count", label='"InstanceRequest"') > initial
 
-        with measuring_shards(server, out) as figures:
-            time.sleep(ROLLING_SECONDS)
-        if generator.poll() is not None:
-            raise RunError("the deployment ended during the measurement; see generator.log")
-        generator.wait(RUN_SECONDS_MAX)
-
-    return read_result(out) | figures
+    load = started_load(server, arguments, out, has_started, 0.2)
+    with during(load, out) as result, measuring_shards(server, out) as figures:
+        time.sleep(ROLLING_SECONDS)
+    return result | figures
 
 
-def running_company(server: Server, arguments: list[str], out: Path) -> Figures:
+def company_shards(server: Server, arguments: list[str], out: Path) -> Figures:
     # The fleet outlasts the window, so that its disconnects do not count.
-    times = [f"--warmup={COMPANY_WARMUP_SECONDS}s", f"--hold={COMPANY_SECONDS + 1}s"]
-
-    with started_fleet(server, [*arguments, *times], out) as generator:
-        # The window begins between two deployments, which are a second apart.
-        time.sleep(COMPANY_WARMUP_SECONDS - 0.25)
-        with measuring_shards(server, out) as figures:
-            time.sleep(COMPANY_SECONDS)
-        if generator.poll() is not None:
-            raise RunError("the fleet ended during the measurement; see generator.log")
-        generator.wait(RUN_SECONDS_MAX)
-
-    return read_result(out) | figures
+    fleet = running_company(server, arguments, out, COMPANY_WARMUP_SECONDS, COMPANY_SECONDS + 1)
+    with fleet as result, measuring_shards(server, out) as figures:
+        time.sleep(COMPANY_SECONDS)
+    return result | figures
 
 
 def company(server: Server, arguments: list[str], out: Path) -> Figures:
     """Measures the server, and then replaces it with one that has a single shard."""
-    figures = running_company(server, arguments, out)
+    figures = company_shards(server, arguments, out)
     stop_node(server.processes[0], PORT)
 
     setup = replace(server.setup, settings=sharded(1).settings)
     with running(setup, server.binaries, out / "one-shard.log") as single:
-        baseline = running_company(single, arguments, out / "one-shard")
+        baseline = company_shards(single, arguments, out / "one-shard")
 
     return figures | {"cpu_ratio": figures["cpu_ms_per_s"] / baseline["cpu_ms_per_s"]}
 

@@ -3,8 +3,8 @@
 import re
 import subprocess
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -25,21 +25,53 @@ from harness import (
 UNCHANGING = ["--deploy-rate=0", "--publish-rate=0", "--warmup=0s", "--settle=0s"]
 IDLE_SECONDS = 5
 
+Load = AbstractContextManager[subprocess.Popen[str]]
+
 
 @contextmanager
-def started_fleet(
-    server: Server, arguments: list[str], out: Path
+def started_load(
+    server: Server, arguments: list[str], out: Path, has_started: Callable[[], bool], poll_s: float
 ) -> Iterator[subprocess.Popen[str]]:
+    with server.generator(arguments, out) as generator:
+        while not has_started():
+            if generator.poll() is not None:
+                raise RunError("the load did not start; see generator.log")
+            time.sleep(poll_s)
+        yield generator
+
+
+def started_fleet(server: Server, arguments: list[str], out: Path) -> Load:
     """Starts the generator, and waits until all processes have registered and subscribed."""
     ready = out / "ready"
     ready.unlink(missing_ok=True)
+    return started_load(server, [*arguments, f"--ready-file={ready}"], out, ready.exists, 0.05)
 
-    with server.generator([*arguments, f"--ready-file={ready}"], out) as generator:
-        while not ready.exists():
-            if generator.poll() is not None:
-                raise RunError("the fleet did not start; see generator.log")
-            time.sleep(0.05)
-        yield generator
+
+@contextmanager
+def during(load: Load, out: Path) -> Iterator[Figures]:
+    """Runs the block within a load. Then waits for the load's end, and fills in its figures."""
+    figures: Figures = {}
+    with load as generator:
+        yield figures
+
+        if generator.poll() is not None:
+            raise RunError("the load ended during the measurement; see generator.log")
+        generator.wait(RUN_SECONDS_MAX)
+
+    figures.update(read_result(out))
+
+
+@contextmanager
+def running_company(
+    server: Server, arguments: list[str], out: Path, warmup_s: float, hold_s: float
+) -> Iterator[Figures]:
+    """Like `during`, for a block that begins after the warm-up and takes less than `hold_s`."""
+    times = [f"--warmup={warmup_s:g}s", f"--hold={hold_s:g}s"]
+
+    with during(started_fleet(server, [*arguments, *times], out), out) as figures:
+        # The block begins between two deployments, which are a second apart.
+        time.sleep(warmup_s - 0.25)
+        yield figures
 
 
 @contextmanager
