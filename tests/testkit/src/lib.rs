@@ -10,6 +10,7 @@ pub mod database;
 pub mod failure;
 pub mod grpc;
 pub mod grpc_server;
+pub mod guard;
 pub mod hosts_file;
 pub mod http;
 pub mod http2_peer;

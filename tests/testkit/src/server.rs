@@ -4,6 +4,7 @@
 
 use crate::agent::send_signal;
 use crate::failure;
+use crate::guard::local_only;
 use crate::http::get_text;
 use crate::paths;
 use crate::tool::{self, ToolOutput};
@@ -290,9 +291,9 @@ fn spawn_process(
         .append(true)
         .open(home.path().join("log"))
         .expect("open the server's log");
-    let mut command = Command::new(binary);
+    let mut command = local_only(binary);
     if let Some((_, bytes)) = environment.iter().find(|(name, _)| name == DATA_LIMIT) {
-        command = Command::new("prlimit");
+        command = local_only("prlimit");
         command.arg(format!("--data={bytes}")).arg(binary);
     }
     if arguments.iter().any(|argument| argument == "--cores") {

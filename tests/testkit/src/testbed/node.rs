@@ -5,6 +5,7 @@ use super::disk::{Disk, remove_directory};
 use super::endpoint::{Endpoint, HTTP_PORT};
 use super::network::{Network, advertised_ip};
 use super::wait_for;
+use crate::guard::local_only;
 use crate::server::{STOP_DELAY_VARIABLE, binary};
 use crate::tool;
 use rustix::process::{Pid, Signal, kill_process};
@@ -101,7 +102,7 @@ impl Node {
             "nacos.deployment.type=server".to_owned(),
             "nacre.log=warn,nacre=info,nacre::audit=off".to_owned(),
         ];
-        let mut command = Command::new(&self.binary);
+        let mut command = local_only(&self.binary);
         command.args(["--host", &ip.to_string(), "--port", &HTTP_PORT.to_string()]);
         command.arg("--data").arg(&self.data);
         command.args(defaults.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));

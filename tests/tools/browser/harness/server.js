@@ -64,12 +64,20 @@ class Process {
   }
 }
 
+/** Puts a command under the guard that tests/testkit/README.md describes. */
+function localOnly(command) {
+  const interfaces = fs.readFileSync("/proc/self/net/dev", "utf8").match(/\S+(?=:)/g);
+  if (interfaces.every((name) => name === "lo")) return command;
+  return [join(TOOLS, "local_only"), ...command];
+}
+
 function createNode(binary, home, host, settings) {
   const defines = Object.entries(settings).flatMap(([key, value]) => ["-D", `${key}=${value}`]);
   const args = ["--host", host, "--port", PORT, "--data", "data", ...defines];
   const url = `http://${host}:${PORT}/nacos`;
   const probe = `${url}/v1/console/health/readiness`;
-  const node = new Process(binary, args.map(String), home, probe);
+  const [command, ...rest] = localOnly([binary, ...args.map(String)]);
+  const node = new Process(command, rest, home, probe);
   return Object.assign(node, { host, url });
 }
 
