@@ -14,8 +14,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from company import during, running_company, started_load
-from harness import PORT, Figures, RunError, Server, Setup, metric, running, stop_node
+from harness import PORT, Figures, Server, Setup, metric, running
 from http_requests import LASTING_METADATA
+from launcher import RunError
 from naming_client import ClientPool, in_batches, instance_address, paced, run_load
 from shard_usage import measuring_shards
 from tables import Row, Table, Workload, Workloads
@@ -182,7 +183,7 @@ def company_shards(server: Server, arguments: list[str], out: Path) -> Figures:
 def company(server: Server, arguments: list[str], out: Path) -> Figures:
     """Measures the server, and then replaces it with one that has a single shard."""
     figures = company_shards(server, arguments, out)
-    stop_node(server.processes[0], PORT)
+    server.nodes[0].kill()
 
     setup = replace(server.setup, settings=sharded(1).settings)
     with running(setup, server.binaries, out / "one-shard.log") as single:

@@ -8,19 +8,8 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from harness import (
-    GRPC_OFFSET,
-    PRODUCTS,
-    RUN_SECONDS_MAX,
-    SETTLE_SECONDS,
-    Figures,
-    RunError,
-    Server,
-    metric,
-    read_result,
-    stop_node,
-    wait_for,
-)
+from harness import RUN_SECONDS_MAX, SETTLE_SECONDS, Figures, Server, metric, read_result
+from launcher import RunError, start_nodes
 
 UNCHANGING = ["--deploy-rate=0", "--publish-rate=0", "--warmup=0s", "--settle=0s"]
 IDLE_SECONDS = 5
@@ -81,59 +70,41 @@ def holding(server: Server, arguments: list[str], out: Path) -> Iterator[None]:
         yield
 
 
-@contextmanager
-def restarted(server: Server, out: Path) -> Iterator[Server]:
-    """Restarts the last node, and waits until it is ready.
-
-    The node stops cleanly, so it also has to load a complete `instances` file.
-    """
-    *others, previous = server.processes
-    port = server.setup.ports()[-1]
-    previous.terminate()
-    previous.wait(RUN_SECONDS_MAX)
-    stop_node(previous, port)
-
-    with open(out / "restarted.log", "w") as log:
-        process = subprocess.Popen(previous.args, cwd=server.data, stdout=log, stderr=log)
-
-    try:
-        _, _, ready_path = PRODUCTS[server.setup.product]
-        wait_for(process, port, ready_path, port + GRPC_OFFSET)
-        yield replace(server, processes=[*others, process])
-    finally:
-        stop_node(process, port)
-
-
 def logins(server: Server, arguments: list[str], out: Path) -> Figures:
     """A login storm on a node that knows the passwords, and on one that has just started."""
     known = server.generate(arguments, out)
 
-    with restarted(server, out) as started:
-        cold = started.generate([*arguments, "--logins=storm"], out / "cold")
+    [node] = server.nodes
+    node.stop()
+    start_nodes(node)
+    cold = server.generate([*arguments, "--logins=storm"], out / "cold")
 
     return known | {f"cold_{name}": value for name, value in cold.items()}
 
 
 def member_restart(server: Server, arguments: list[str], out: Path) -> Figures:
     """Restarts a member that has no clients, so that it must fetch every instance."""
-    port = server.setup.ports()[-1]
+    *others, member = server.nodes
     peer_setup = replace(server.setup, nodes=server.setup.nodes - 1)
-    peers = replace(server, setup=peer_setup, processes=server.processes[:-1])
+    peers = replace(server, setup=peer_setup, nodes=others)
 
     with holding(peers, arguments, out):
         time.sleep(SETTLE_SECONDS)
         instances = metric("nacre_instances")
-        steady_bytes = server.node_memory_bytes("VmRSS")[-1]
+        steady_bytes = member.memory_bytes("VmRSS")
         cpu_before = peers.cpu_seconds()
 
-        with restarted(server, out) as cluster:
-            cpu_seconds = cluster.cpu_seconds() - cpu_before
-            # The metrics follow within a second.
-            time.sleep(1)
-            if (found := metric("nacre_instances", port)) < instances:
-                raise RunError(f"the member is ready with {found:.0f} of {instances:.0f} instances")
-            received = metric("nacre_distro_bytes_total", port, 'direction="received"')
-            peak_bytes = cluster.node_memory_bytes("VmHWM")[-1]
+        # The member stops cleanly, so it also has to load a complete `instances` file.
+        member.stop()
+        start_nodes(member)
+        cpu_seconds = server.cpu_seconds() - cpu_before
+
+        # The metrics follow within a second.
+        time.sleep(1)
+        if (found := metric("nacre_instances", member.port)) < instances:
+            raise RunError(f"the member is ready with {found:.0f} of {instances:.0f} instances")
+        received = metric("nacre_distro_bytes_total", member.port, 'direction="received"')
+        peak_bytes = member.memory_bytes("VmHWM")
 
     return {
         "received_bytes": received,

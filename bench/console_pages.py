@@ -7,7 +7,8 @@ from pathlib import Path
 from statistics import median
 
 from company import holding
-from harness import PASSWORD, PORT, ROOT, RUN_SECONDS_MAX, Figures, RunError, Server, http, log_in
+from harness import PASSWORD, PORT, ROOT, RUN_SECONDS_MAX, Figures, Server, http, log_in
+from launcher import RunError
 from tables import Row
 
 # The label and the read permissions of each user. The company has only one group, so the narrowest
@@ -28,7 +29,7 @@ ROWS = [
 
 def create_users(server: Server) -> dict[str, str]:
     """Returns the token of each user."""
-    token = log_in(server.processes[0], "nacos")
+    token = log_in(server.nodes[0].process, "nacos")
 
     def post(kind: str, **form: str) -> None:
         http(PORT, f"/nacos/v1/auth/{kind}", accessToken=token, **form)
@@ -40,7 +41,7 @@ def create_users(server: Server) -> dict[str, str]:
         for resource in resources:
             post("permissions", role=user, resource=resource, action="r")
 
-    return {user: log_in(server.processes[0], user) for user in USERS}
+    return {user: log_in(server.nodes[0].process, user) for user in USERS}
 
 
 def measure(server: Server, arguments: list[str], out: Path) -> Figures:

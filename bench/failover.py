@@ -12,7 +12,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from harness import Figures, RunError, Server, Setup
+from harness import Figures, Server, Setup
+from launcher import RunError
 from naming_client import ClientPool, NamingClient, in_batches, instance_address, paced, run_load
 from tables import JVM_REQUEST_WARMUP_SECONDS, Row, Table, Workload, Workloads
 
@@ -135,7 +136,7 @@ class Fleet:
 
 
 async def kill_and_watch(server: Server, fleet: Fleet) -> Figures:
-    survivors = replace(server, processes=server.processes[1:])
+    survivors = replace(server, nodes=server.nodes[1:])
     checker = fleet.checker
     cpu_before = survivors.cpu_seconds()
 
@@ -145,9 +146,8 @@ async def kill_and_watch(server: Server, fleet: Fleet) -> Figures:
 
     killed_at = time.monotonic()
     checker.reset(killed_at)
-    server.processes[0].kill()
     # The node must not see its clients close, or it would deregister their instances.
-    server.processes[0].wait()
+    server.nodes[0].kill()
 
     moved_at, early_cpu, cpu = await asyncio.gather(
         fleet.move_providers(), cpu_within(EARLY_SECONDS), cpu_within(WATCH_SECONDS)

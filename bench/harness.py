@@ -1,4 +1,4 @@
-"""Starts the servers of bench/figures, and runs the load against them."""
+"""Configures the servers of bench/figures, and runs the load against them."""
 
 import base64
 import getpass
@@ -23,6 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TextIO
 
+from launcher import GRPC_OFFSET, ForeignNode, Node, RunError, form_cluster, is_listening
 from link import SERVER_ADDRESS, limited_link
 
 # The variable with the location of each other server.
@@ -32,7 +33,6 @@ JAVA_SDK_VERSION = "2.5.1"
 JAVA_SUBSCRIBER = ROOT / f"target/bench-java-{JAVA_SDK_VERSION}"
 CPUS = sorted(os.sched_getaffinity(0))
 PORT = int(os.environ.get("PORT", "18848"))
-GRPC_OFFSET = 1000
 GRPC_PORT = PORT + GRPC_OFFSET
 DATABASE_PORT = PORT + 100
 START_SECONDS_MAX = 300
@@ -52,14 +52,6 @@ FIRST_PUSH_SECONDS = 1
 SETTLE_SECONDS = 10
 
 Figures = dict[str, float]
-
-
-class RunError(Exception):
-    """A server did not start, or a run gave no valid result."""
-
-
-class HostError(RunError):
-    """The host is not fit for a measurement, which says nothing about the server."""
 
 
 @dataclass(frozen=True)
@@ -152,23 +144,19 @@ def replace_with_rsa(directory: Path) -> None:
     shutil.copy(directory / "server.pem", directory / "authority.pem")
 
 
-def nacre_command(binary: Path, setup: Setup, data: Path, port: int) -> list[str]:
-    host = "0.0.0.0" if setup.link_mbit_per_s else "127.0.0.1"
-    command = [str(binary), "--host", host, "--port", str(port), "--data", f"{data}/nacre"]
-    settings = ["nacos.deployment.type=server", *security_settings(setup, data), *setup.settings]
+def nacre_node(binary: Path, setup: Setup, data: Path, port: int) -> Node:
+    node = Node(binary, data / "nacre", port=port)
+    node.settings = [*security_settings(setup, data), *setup.settings]
+
+    if setup.link_mbit_per_s:
+        node.listen_host = "0.0.0.0"
     if setup.has_https:
-        settings += [
+        node.ca_file = data / "tls/authority.pem"
+        node.settings += [
             f"server.ssl.certificate={data}/tls/server.pem",
             f"server.ssl.certificate-private-key={data}/tls/server-key.pem",
         ]
-    if setup.nodes > 1:
-        (data / "secret").write_text(CLUSTER_SECRET)
-        settings += [
-            f"nacos.member.list={setup.addresses()}",
-            "nacre.cluster.bootstrap=all",
-            f"nacre.cluster.secret.file={data}/secret",
-        ]
-    return command + [f"-D{setting}" for setting in settings]
+    return node
 
 
 def nacos_command(home: Path, setup: Setup, data: Path, port: int) -> list[str]:
@@ -275,15 +263,20 @@ def echo_command(nacre: Path, setup: Setup, _: Path, port: int) -> list[str]:
     return [binary, address, "--cores", str(CPUS[0]), *setup.settings]
 
 
-# The command of each server, and the port offset and path of its readiness check, if it has one.
-PRODUCTS = {
-    "nacre": (nacre_command, 0, "/nacos/v1/console/health/readiness"),
-    "previous": (nacre_command, 0, "/nacos/v1/console/health/readiness"),
+# The command of each other server, and the port offset and path of its readiness check, if any.
+FOREIGN_PRODUCTS = {
     "Nacos": (nacos_command, 0, "/nacos/v1/console/health/readiness"),
     "r-nacos": (rnacos_command, 0, "/health"),
     "etcd": (etcd_command, GRPC_OFFSET, "/health"),
     "echo": (echo_command, GRPC_OFFSET, ""),
 }
+
+
+def foreign_node(location: Path, setup: Setup, data: Path, port: int) -> Node:
+    command, ready_offset, ready_path = FOREIGN_PRODUCTS[setup.product]
+    program, *arguments = command(location, setup, data, port)
+    ready_url = url(port + ready_offset, ready_path) if ready_path else ""
+    return ForeignNode(Path(program), data, port=port, arguments=arguments, readiness_url=ready_url)
 
 
 def url(port: Port, path: str) -> str:
@@ -304,11 +297,6 @@ def http(port: Port, path: str, method: str | None = None, /, **form: str) -> by
     request = urllib.request.Request(url(port, path), body, method=method)
     with opener.open(request, timeout=30) as response:
         return bytes(response.read())
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def wait_for(
@@ -381,11 +369,6 @@ def read_result(out: Path) -> Figures:
     return dict(result["figures"])
 
 
-def process_cpu_seconds(pid: int) -> float:
-    # A process' CPU-time clock, as clock_getcpuclockid(3) computes it.
-    return time.clock_gettime(~pid << 3 | 2)
-
-
 def metric(name: str, port: int = PORT, label: str = "") -> float:
     """The sum of the series of one of nacre's metrics that have `label`, on one node."""
     text = http(port, "/nacos/actuator/prometheus").decode()
@@ -404,16 +387,16 @@ def wait_for_instances(count: int, generator: subprocess.Popen[str]) -> None:
 
 @dataclass(frozen=True)
 class Server:
-    """A running server or cluster. CPU time and memory are sums over its nodes."""
+    """Runs loads against a node or a cluster. CPU time and memory are sums over the nodes."""
 
     setup: Setup
-    processes: list[subprocess.Popen[bytes]]
+    nodes: list[Node]
     data: Path
     binaries: Path
 
     @property
     def pids(self) -> list[int]:
-        return [process.pid for process in self.processes]
+        return [node.process.pid for node in self.nodes]
 
     @property
     def http_port(self) -> Port:
@@ -425,20 +408,16 @@ class Server:
             return {}
 
         grpc = self.setup.port + GRPC_OFFSET
-        return {"accessToken": log_in(self.processes[0], user, self.http_port, grpc)}
+        return {"accessToken": log_in(self.nodes[0].process, user, self.http_port, grpc)}
 
     def memory_bytes(self, field: str) -> int:
         return sum(self.node_memory_bytes(field))
 
     def node_memory_bytes(self, field: str) -> list[int]:
-        status = "".join(Path(f"/proc/{pid}/status").read_text() for pid in self.pids)
-        found = re.findall(rf"{field}:\s*(\d+) kB", status)
-        if len(found) < len(self.pids):
-            raise RunError("the server has exited; see server.log")
-        return [int(kib) * 1024 for kib in found]
+        return [node.memory_bytes(field) for node in self.nodes]
 
     def cpu_seconds(self) -> float:
-        return sum(process_cpu_seconds(pid) for pid in self.pids)
+        return sum(node.cpu_seconds() for node in self.nodes)
 
     def wait_until_idle(self) -> None:
         """Lets the server finish earlier work, such as removing the previous run's clients."""
@@ -641,45 +620,21 @@ class Server:
         return figures
 
 
-def stop_node(process: subprocess.Popen[bytes], port: int) -> None:
-    process.kill()
-    process.wait()
-    if process.stdin:
-        process.stdin.close()
-
-    # The kernel releases the sockets of an io_uring after its process has ended.
-    end = time.monotonic() + 5
-    while (is_listening(port) or is_listening(port + GRPC_OFFSET)) and time.monotonic() < end:
-        time.sleep(0.02)
-
-
-@contextmanager
-def running_node(
-    setup: Setup, binaries: Path, data: Path, port: int, output: TextIO
-) -> Iterator[subprocess.Popen[bytes]]:
-    """Starts one node, without waiting until it is ready."""
-    if is_listening(port) or is_listening(port + GRPC_OFFSET):
-        raise HostError(f"port {port} or {port + GRPC_OFFSET} is in use")
+def create_node(setup: Setup, binaries: Path, data: Path, port: int, log: Path) -> Node:
     nacre = setup.binary or binaries / "nacre"
     location = Path(os.environ[PEERS[setup.product]]) if setup.product in PEERS else nacre
     data.mkdir()
     if setup.has_tls():
-        subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=output)
+        subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=subprocess.DEVNULL)
     if setup.is_rsa:
         replace_with_rsa(data / "tls")
 
-    command = PRODUCTS[setup.product][0](location.absolute(), setup, data, port)
-    arguments = taskset(CPUS[: setup.cores]) + command
-    # The echo exits at the end of its input.
-    process = subprocess.Popen(
-        arguments, cwd=data, stdin=subprocess.PIPE, stdout=output, stderr=output
-    )
-    try:
-        if setup.product == "Nacos":
-            move_jit(process, setup.generator_cpus())
-        yield process
-    finally:
-        stop_node(process, port)
+    create = foreign_node if setup.product in FOREIGN_PRODUCTS else nacre_node
+    node = create(location.absolute(), setup, data, port)
+    node.working_directory = data
+    node.log = log
+    node.cpus = ",".join(map(str, CPUS[: setup.cores]))
+    return node
 
 
 @contextmanager
@@ -707,26 +662,30 @@ def running_database(data: Path, output: TextIO) -> Iterator[None]:
 @contextmanager
 def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
     """Runs a server or a cluster on its cores, with new data directories."""
-    _, ready_offset, ready_path = PRODUCTS[setup.product]
     with ExitStack() as stack:
         data = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         output = stack.enter_context(open(log, "a"))
         if setup.has_database():
             stack.enter_context(running_database(data / "database", output))
-        nodes = {
-            port: stack.enter_context(running_node(setup, binaries, data / str(port), port, output))
-            for port in setup.ports()
-        }
-        for port, node in nodes.items():
-            ready_port = setup.http_port(port + ready_offset, data / str(port))
-            wait_for(node, ready_port, ready_path, port + GRPC_OFFSET)
 
-        server = Server(setup, list(nodes.values()), data / str(setup.port), binaries)
+        nodes = [create_node(setup, binaries, data / str(it), it, log) for it in setup.ports()]
+        if setup.nodes > 1 and setup.product not in FOREIGN_PRODUCTS:
+            form_cluster(nodes, data)
+
+        for node in nodes:
+            stack.callback(node.kill)
+            node.start()
+            if setup.product == "Nacos":
+                move_jit(node.process, setup.generator_cpus())
+        for node in nodes:
+            node.wait_until_ready()
+
+        server = Server(setup, nodes, data / str(setup.port), binaries)
         grpc = setup.port + GRPC_OFFSET
         if setup.permissions and setup.product == "r-nacos":
-            log_in(nodes[setup.port], USER, server.http_port, grpc)
+            log_in(nodes[0].process, USER, server.http_port, grpc)
         elif setup.permissions:
-            create_user(nodes[setup.port], setup.permissions, server.http_port, grpc)
+            create_user(nodes[0].process, setup.permissions, server.http_port, grpc)
             # Within a second, nacre starts to check the new administrator for well-known
             # passwords. `Server.run` waits until that check has ended.
             time.sleep(1.2)

@@ -7,7 +7,8 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness import RUN_SECONDS_MAX, USER, Figures, RunError, Server, http, taskset, url
+from harness import RUN_SECONDS_MAX, USER, Figures, Server, http, taskset, url
+from launcher import RunError
 
 # For each request: the method, the path below /nacos/v1, and a pattern for its response.
 HTTP_REQUESTS = {

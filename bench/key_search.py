@@ -7,7 +7,8 @@ from statistics import median
 from urllib.parse import urlencode
 
 from company import holding
-from harness import PORT, Figures, RunError, Server, Setup, http, read_result
+from harness import PORT, Figures, Server, Setup, http, read_result
+from launcher import RunError
 from tables import Row, Table, Workload
 
 TYPICAL_KEY = "spring.data.redis.host"

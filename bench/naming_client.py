@@ -12,7 +12,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from ipaddress import IPv4Address
 from typing import TypeVar, cast
 
-from harness import GRPC_OFFSET, HTTP2_PREFACE, RUN_SECONDS_MAX, RunError, Server
+from harness import HTTP2_PREFACE, RUN_SECONDS_MAX, Server
+from launcher import GRPC_OFFSET, RunError
 from sdk_connection import (
     ACK,
     DATA,

@@ -6,7 +6,8 @@ import ssl
 import struct
 from collections.abc import Mapping
 
-from harness import HTTP2_PREFACE, RunError
+from harness import HTTP2_PREFACE
+from launcher import RunError
 
 DATA, HEADERS, SETTINGS = 0, 1, 4
 END_STREAM, ACK, END_HEADERS = 1, 1, 4

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from harness import Figures, RunError, Server, http, process_cpu_seconds
+from harness import Figures, Server, http
+from launcher import RunError, process_cpu_seconds
 
 # The server may forget a turn after this time.
 WINDOW_SECONDS_MAX = 60

@@ -8,15 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from company import restarted
 from company_tables import CompanyWorkloads
 from harness import (
     PASSWORD,
     PORT,
-    RUN_SECONDS_MAX,
     SETTLE_SECONDS,
     Figures,
-    RunError,
     Server,
     Setup,
     http,
@@ -24,6 +21,7 @@ from harness import (
     metric,
     wait_for,
 )
+from launcher import RunError, start_nodes
 from tables import MIB, PUBLISH, REGISTER, Row, Table, Workload
 
 ROUTE = "/nacos/v3/console/nacre/timeline"
@@ -58,49 +56,47 @@ def create_reader(token: str) -> None:
         http(PORT, f"/nacos/v1/auth/{path}", accessToken=token, **form)
 
 
-def queries(server: Server, arguments: list[str], out: Path) -> Figures:
+def queries(server: Server, arguments: list[str], _out: Path) -> Figures:
     """Replaces the node's timeline by a generated one, and queries that."""
-    [process] = server.processes
-    create_reader(log_in(process, "nacos"))
-    tokens = {user: log_in(process, user) for user in ["nacos", "reader"]}
-    process.terminate()
-    process.wait(RUN_SECONDS_MAX)
+    [node] = server.nodes
+    create_reader(log_in(node.process, "nacos"))
+    tokens = {user: log_in(node.process, user) for user in ["nacos", "reader"]}
+    node.stop()
 
     directory = next(server.data.glob("**/timeline"))
     shutil.rmtree(directory)
     subprocess.run([server.binaries / "fill_timeline", directory, *arguments], check=True)
-    out.mkdir(parents=True, exist_ok=True)
 
-    with restarted(server, out) as node:
-        time.sleep(SETTLE_SECONDS)
-        figures = {"disk": metric("nacre_timeline_bytes"), "before": node.memory_bytes("RssAnon")}
-        now_ms = int(time.time() * 1000)
-        for label, (user, template) in QUERIES.items():
-            target = template.format(day=now_ms - DAY_MS, week=now_ms - 7 * DAY_MS)
-            start = time.monotonic()
-            fetch(f"{target}&accessToken={tokens[user]}")
-            figures[label] = time.monotonic() - start
+    start_nodes(node)
+    time.sleep(SETTLE_SECONDS)
+    figures = {"disk": metric("nacre_timeline_bytes"), "before": node.memory_bytes("RssAnon")}
+    now_ms = int(time.time() * 1000)
+    for label, (user, template) in QUERIES.items():
+        target = template.format(day=now_ms - DAY_MS, week=now_ms - 7 * DAY_MS)
+        start = time.monotonic()
+        fetch(f"{target}&accessToken={tokens[user]}")
+        figures[label] = time.monotonic() - start
 
-        time.sleep(SETTLE_SECONDS)
-        return figures | {"after": node.memory_bytes("RssAnon")}
+    time.sleep(SETTLE_SECONDS)
+    return figures | {"after": node.memory_bytes("RssAnon")}
 
 
-def crash(server: Server, arguments: list[str], out: Path) -> Figures:
+def crash(server: Server, arguments: list[str], _out: Path) -> Figures:
     """Publishes for some seconds, kills the node, and finds the last event that it has stored."""
-    token = log_in(server.processes[0], "nacos")
+    [node] = server.nodes
+    token = log_in(node.process, "nacos")
     end = time.time() + float(arguments[0])
     while (now := time.time()) < end:
         http(
             PORT, "/nacos/v1/cs/configs", dataId="a", group="G", content=str(now), accessToken=token
         )
         time.sleep(0.02)
-    server.processes[0].kill()
-    out.mkdir(parents=True, exist_ok=True)
+    node.kill()
 
-    with restarted(server, out) as node:
-        target = f"?kind=config&accessToken={token}"
-        wait_for(node.processes[0], PORT, ROUTE + target)
-        rows = fetch(target)["rows"]
+    start_nodes(node)
+    target = f"?kind=config&accessToken={token}"
+    wait_for(node.process, PORT, ROUTE + target)
+    rows = fetch(target)["rows"]
     if not rows:
         raise RunError("the node has stored no event")
     return {"lost_s": now - rows[0]["time"] / 1000}

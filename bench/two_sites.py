@@ -12,21 +12,18 @@ import os
 import secrets
 import select
 import signal
-import ssl
 import struct
 import subprocess
 import sys
 import time
-import urllib.error
-import urllib.parse
-import urllib.request
 from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-PORT, GRPC_PORT = 8848, 9848
+from launcher import Network, Node, RunError, form_cluster, start_nodes
+
 # In each direction.
 DELAY_SECONDS = 0.1
 # Only ends a run that would hang.
@@ -34,13 +31,7 @@ WAIT_SECONDS = 180
 CPUS = sorted(os.sched_getaffinity(0))
 PASSWORD = secrets.token_hex(12)
 
-LIBC = ctypes.CDLL(None, use_errno=True)
-CLONE_NEWNET = 0x40000000
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000
-
-
-class RunError(Exception):
-    """A command failed, or a condition did not hold."""
 
 
 def until(what: str, holds: Callable[[], object]) -> None:
@@ -51,77 +42,6 @@ def until(what: str, holds: Callable[[], object]) -> None:
         time.sleep(0.2)
 
 
-def check_errno(result: int) -> None:
-    if result != 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-
-
-@contextmanager
-def in_network(namespace: int | None) -> Iterator[None]:
-    """Moves this thread, with the sockets and processes that it creates. `None` is a new one."""
-    with open("/proc/thread-self/ns/net") as previous:
-        if namespace is None:
-            check_errno(LIBC.unshare(CLONE_NEWNET))
-        else:
-            check_errno(LIBC.setns(namespace, CLONE_NEWNET))
-
-        try:
-            yield
-        finally:
-            check_errno(LIBC.setns(previous.fileno(), CLONE_NEWNET))
-
-
-class Node:
-    """A server with one shard, because all six share one machine."""
-
-    def __init__(self, site: "Site", number: int) -> None:
-        self.site = site
-        self.name = f"{site.name}-{number}"
-        self.address = f"{site.subnet}.{number}"
-        self.url = f"https://{self.address}:{PORT}"
-        self.data = site.home / f"data-{number}"
-        self.cpu = CPUS[number % len(CPUS)]
-        self.process: subprocess.Popen[bytes]
-
-    def start(self) -> None:
-        command = [self.site.binary, "--host", self.address, "--data", str(self.data)]
-        command += ["--cores", str(self.cpu)]
-        command += [f"-D{setting}" for setting in self.site.settings]
-        with open(self.site.home / f"{self.name}.log", "a") as log:
-            self.process = self.site.spawn(command, stdout=log, stderr=log)
-
-    def stop(self) -> None:
-        self.process.terminate()
-        if (code := self.process.wait(WAIT_SECONDS)) != 0:
-            raise RunError(f"{self.name} exited with {code}")
-
-    def request(self, method: str, path: str, timeout: float = 30, **query: object) -> str:
-        """Sends a request as the administrator. Raises `OSError` unless it succeeds."""
-        url = f"{self.url}{path}?{urllib.parse.urlencode(query)}"
-        headers = {"accessToken": self.site.access_token}
-        request = urllib.request.Request(url, method=method, headers=headers)
-        try:
-            with in_network(self.site.network):
-                with self.site.opener.open(request, timeout=timeout) as response:
-                    return str(response.read().decode())
-        except urllib.error.HTTPError as error:
-            text = error.read().decode()
-            raise OSError(f"{self.name}: {method} {path}: {error.code} {text}") from None
-
-    def is_ready(self) -> bool:
-        if self.process.poll() is not None:
-            raise RunError(f"{self.name} exited with {self.process.returncode}")
-
-        try:
-            return bool(self.request("GET", "/nacos/v3/console/health/readiness"))
-        except OSError:
-            return False
-
-    def metric(self, series: str) -> float:
-        lines = self.request("GET", "/metrics").splitlines()
-        return next(float(line.split()[-1]) for line in lines if line.startswith(f"{series} "))
-
-
 class Site:
     """The nodes have the addresses 1 to 3 of `subnet`, and applications the address 10."""
 
@@ -129,39 +49,57 @@ class Site:
         self.name, self.subnet, self.binary, self.stack = name, subnet, binary, stack
         self.home = home / name
         self.home.mkdir()
-        self.nodes = [Node(self, number) for number in (1, 2, 3)]
+        self.network = Network()
+        self.ca = self.home / "tls/authority.pem"
         self.application_address = f"{subnet}.10"
         self.access_token = ""
 
-        with in_network(None):
-            self.network = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+        self.nodes = [self.create_node(number) for number in (1, 2, 3)]
+        form_cluster(self.nodes, self.home)
+
+        with self.network.entered():
             self.tunnel = self.create_tunnel()
 
-        self.run("tls tls " + " ".join(f"--name {node.address}" for node in self.nodes))
-        self.ca = self.home / "tls/authority.pem"
-        context = ssl.create_default_context(cafile=self.ca)
-        https = urllib.request.HTTPSHandler(context=context)
-        self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
-
-        self.settings = [
-            "nacos.deployment.type=server",
-            "nacos.member.list=" + ",".join(f"{node.address}:{PORT}" for node in self.nodes),
-            "nacre.cluster.bootstrap=all",
-            f"nacre.cluster.secret={secrets.token_hex(24)}",
+        self.run("tls tls " + " ".join(f"--name {node.host}" for node in self.nodes))
+        self.add_settings(
             "nacos.core.auth.enabled=true",
             "nacos.remote.server.rpc.tls.enableTls=true",
             "nacos.remote.server.rpc.tls.certChainFile=tls/server.pem",
             "nacos.remote.server.rpc.tls.certPrivateKey=tls/server-key.pem",
             "server.ssl.certificate=tls/server.pem",
             "server.ssl.certificate-private-key=tls/server-key.pem",
-        ]
+        )
+
+    def create_node(self, number: int) -> Node:
+        """A node with one shard, because all six share one machine."""
+        node = Node(
+            Path(self.binary),
+            self.home / f"data/{self.name}-{number}",
+            host=f"{self.subnet}.{number}",
+            settings=[f"nacre.cores={CPUS[number % len(CPUS)]}"],
+            working_directory=self.home,
+            log=self.home / f"{self.name}-{number}.log",
+            network=self.network,
+            ca_file=self.ca,
+        )
+        self.stack.callback(node.kill)
+        return node
+
+    def add_settings(self, *settings: str) -> None:
+        for node in self.nodes:
+            node.settings += settings
+
+    def set_access_token(self, token: str) -> None:
+        self.access_token = token
+        for node in self.nodes:
+            node.token = token
 
     def create_tunnel(self) -> int:
         """Creates the only device of the current namespace, and returns its other end."""
         tunnel = os.open("/dev/net/tun", os.O_RDWR)
         fcntl.ioctl(tunnel, TUNSETIFF, struct.pack("16sH22x", b"wan", IFF_TUN | IFF_NO_PI))
 
-        addresses = [node.address for node in self.nodes] + [self.application_address]
+        addresses = [node.host for node in self.nodes] + [self.application_address]
         commands = ["link set lo up", "link set wan txqueuelen 10000 up"]
         commands += [f"address add {address}/16 dev wan" for address in addresses]
         subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
@@ -169,7 +107,7 @@ class Site:
 
     def spawn(self, command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
         """Starts a process in this site. It is killed at the end of the run."""
-        with in_network(self.network):
+        with self.network.entered():
             process = subprocess.Popen(command, cwd=self.home, **options)
 
         self.stack.callback(process.wait)
@@ -184,7 +122,7 @@ class Site:
         else:
             environment |= {"NACRE_USER": "nacos", "NACRE_PASSWORD": PASSWORD}
 
-        with in_network(self.network):
+        with self.network.entered():
             return subprocess.run(
                 [self.binary, *line.split()],
                 cwd=self.home,
@@ -205,17 +143,14 @@ class Site:
         return ",".join(node.url for node in self.nodes)
 
     def start(self) -> None:
-        for node in self.nodes:
-            node.start()
-        for node in self.nodes:
-            until(f"{node.name} is ready", node.is_ready)
+        start_nodes(*self.nodes)
 
     def bootstrap(self) -> None:
         """Starts an empty cluster, and creates its administrator and the namespace `prod`."""
-        self.access_token = ""
+        self.set_access_token("")
         self.start()
         self.run(f"user admin --data {self.nodes[0].data}", PASSWORD)
-        self.access_token = self.run("login").strip()
+        self.set_access_token(self.run("login").strip())
         self.run("namespace create prod")
 
     def export_to(self, other: "Site") -> None:

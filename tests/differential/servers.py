@@ -4,10 +4,9 @@ import base64
 import json
 import os
 import secrets
-import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +16,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "bench"))
 
 import harness  # noqa: E402
+from launcher import Node, form_cluster, running_nodes  # noqa: E402
 
 NACOS_PORT = harness.PORT - 50
 # The JVM only has to respond correctly, so it gets the cheapest compiler and collector.
@@ -30,8 +30,6 @@ SETTINGS = (
     "nacos.naming.clean.expired-metadata.expired-time=3600000",
 )
 
-Process = subprocess.Popen[bytes]
-
 
 class Server(NamedTuple):
     ports: list[int]  # the HTTP port of each node
@@ -43,42 +41,37 @@ class NacosSetup(harness.Setup):
         return True
 
 
-def start(stack: ExitStack, command: list[str], directory: Path) -> Process:
-    log = stack.enter_context(open(directory / "output.log", "w"))
-    process = stack.enter_context(subprocess.Popen(command, cwd=directory, stdout=log, stderr=log))
-    stack.callback(process.kill)
-    return process
-
-
-def start_nacos(stack: ExitStack, directory: Path) -> dict[int, Process]:
-    log = stack.enter_context(open(directory / "database.log", "w"))
-    stack.enter_context(harness.running_database(directory / "database", log))
-
+def create_nacos(directory: Path) -> Node:
     os.environ.setdefault("JAVA_OPTS", JAVA_OPTIONS)
     home, data = Path(os.environ["NACOS_HOME"]).absolute(), directory / "nacos"
-    command = harness.nacos_command(home, NacosSetup("Nacos"), data, NACOS_PORT)
+    node = harness.foreign_node(home, NacosSetup("Nacos"), data, NACOS_PORT)
+    node.working_directory = data
+    node.log = data / "output.log"
+
     with open(data / "conf/application.properties", "a") as file:
         file.writelines(f"\n{setting}" for setting in SETTINGS)
-    return {NACOS_PORT: start(stack, command, data)}
+    return node
 
 
-def start_nacre(stack: ExitStack, directory: Path) -> dict[int, Process]:
+def create_nacre(directory: Path) -> list[Node]:
     binary = Path(os.environ.get("NACRE_BIN", ROOT / "target/debug/nacre")).absolute()
-    setup = harness.Setup(nodes=3, settings=SETTINGS)
-    nodes = {}
-    for port in setup.ports():
+    nodes = []
+    for port in harness.Setup(nodes=3).ports():
         data = directory / f"nacre-{port}"
-        data.mkdir()
-        nodes[port] = start(stack, harness.nacre_command(binary, setup, data, port), data)
+        log = data.with_suffix(".log")
+        nodes.append(Node(binary, data, port=port, settings=list(SETTINGS), log=log))
+
+    form_cluster(nodes, directory)
     return nodes
 
 
-def create_users(nodes: dict[int, Process]) -> Server:
+def create_users(members: list[Node]) -> Server:
     """Returns once every node applies the users' permissions."""
+    nodes = {node.port: node for node in members}
 
     def wait_for(port: int, path: str, **form: str) -> bytes:
-        grpc_port = port + harness.GRPC_OFFSET
-        return harness.wait_for(nodes[port], port, f"/nacos/v1{path}", grpc_port, **form)
+        node = nodes[port]
+        return harness.wait_for(node.process, port, f"/nacos/v1{path}", node.grpc_port, **form)
 
     def log_in(user: str) -> str:
         response = wait_for(first, "/auth/users/login", username=user, password=harness.PASSWORD)
@@ -88,8 +81,6 @@ def create_users(nodes: dict[int, Process]) -> Server:
         harness.http(first, f"/nacos/v1/auth/{path}", accessToken=tokens[ADMIN], **form)
 
     first = min(nodes)
-    for port in nodes:
-        wait_for(port, "/console/health/readiness")
     harness.http(first, "/nacos/v1/auth/users/admin", password=harness.PASSWORD)
     tokens = {ADMIN: log_in(ADMIN)}
 
@@ -109,6 +100,11 @@ def create_users(nodes: dict[int, Process]) -> Server:
 @contextmanager
 def running(directory: Path) -> Iterator[tuple[Server, Server]]:
     """Runs Nacos and nacre, with their data and logs in `directory`."""
-    with ExitStack() as stack:
-        nacos, nacre = start_nacos(stack, directory), start_nacre(stack, directory)
-        yield create_users(nacos), create_users(nacre)
+    nacos = create_nacos(directory)
+    nacre = create_nacre(directory)
+    with (
+        open(directory / "database.log", "w") as log,
+        harness.running_database(directory / "database", log),
+        running_nodes(nacos, *nacre),
+    ):
+        yield create_users([nacos]), create_users(nacre)

@@ -3,17 +3,19 @@
 import json
 import os
 import queue
-import secrets
 import subprocess
+import sys
 import threading
 import time
-import urllib.parse
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "bench"))
+
+from launcher import Network, Node, form_cluster, start_nodes  # noqa: E402
+
 BINARY = str(Path(os.environ.get("NACRE_BIN", ROOT / "target/debug/nacre")).resolve())
 SDKS = Path(os.environ.get("NACRE_SDK_OUT", ROOT / "target/sdk")).resolve()
 
@@ -23,8 +25,8 @@ MEMBERS = [f"{NETWORK}.{number}:8848" for number in (1, 2, 3)]
 GROUP = "DEFAULT_GROUP"
 WAIT_SECONDS = 120
 
-HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 PROCESSES: list[subprocess.Popen[str]] = []
+NODES: list[Node] = []
 
 
 def until(what: str, condition: Callable[[], Any]) -> Any:
@@ -62,13 +64,10 @@ class Host:
         self.ip = f"{NETWORK}.{number}"
         self.port = f"host{number}"
 
-        # The namespace lasts until this program's end closes the pipe.
-        command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
-        holder = spawn(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        holder.stdout.readline()
-        self.enter = ("nsenter", f"--net=/proc/{holder.pid}/ns/net")
+        self.network = Network()
+        self.enter = ("nsenter", f"--net={self.network.path}")
 
-        ip(f"link add {self.port} type veth peer name eth0 netns {holder.pid}")
+        ip(f"link add {self.port} type veth peer name eth0 netns {self.network.path}")
         ip(f"link set {self.port} master lan up")
         self.configure(f"address add {self.ip}/24 dev eth0", "link set eth0 up", "link set lo up")
 
@@ -88,43 +87,28 @@ class Host:
             sender.configure(f"neigh delete {receiver.ip} dev eth0")
 
 
-class Node:
-    def __init__(self, number: int) -> None:
-        self.name = f"node{number}"
-        self.host = Host(number)
-        self.address = MEMBERS[number - 1]
+def create_node(number: int, host: Host) -> Node:
+    node = Node(
+        Path(BINARY),
+        Path(f"node{number}"),
+        host=host.ip,
+        settings=["nacos.core.auth.enabled=true", "nacre.shards=2"],
+        environment={"NACRE_AUTH_ADMIN_PASSWORD": password_of("nacos")},
+        log=Path(f"node{number}.log"),
+        network=host.network,
+    )
+    NODES.append(node)
+    return node
 
-    def start(self) -> None:
-        settings = [
-            f"nacos.member.list={','.join(MEMBERS)}",
-            f"nacre.cluster.secret.file={Path.cwd()}/secret",
-            "nacre.cluster.bootstrap=all",
-            "nacos.core.auth.enabled=true",
-            "nacre.shards=2",
-        ]
-        command = [*self.host.enter, BINARY, "--host", self.host.ip, "--data", self.name]
-        command += [f"-D{setting}" for setting in settings]
-        environment = {**os.environ, "NACRE_AUTH_ADMIN_PASSWORD": password_of("nacos")}
-        with open(f"{self.name}.log", "a") as log:
-            self.process = spawn(command, env=environment, stdout=log, stderr=log)
 
-    def request(self, method: str, path: str, token: str = "", **values: object) -> str:
-        url = f"http://{self.address}/nacos/{path}?{urllib.parse.urlencode(values)}"
-        headers = {"accessToken": token} if token else {}
-        request = urllib.request.Request(url, method=method, headers=headers)
-        with HTTP.open(request, timeout=WAIT_SECONDS) as response:
-            return response.read().decode()
+def request(node: Node, method: str, path: str, token: str, /, **values: object) -> str:
+    return node.request(method, f"/nacos/{path}", WAIT_SECONDS, accessToken=token, **values)
 
-    def is_ready(self) -> bool:
-        assert self.process.poll() is None, f"{self.name} has exited"
-        try:
-            return bool(self.request("GET", "v1/console/health/readiness"))
-        except OSError:
-            return False
 
-    def log_in(self, user: str) -> str:
-        response = self.request("POST", "v1/auth/login", username=user, password=password_of(user))
-        return json.loads(response)["accessToken"]
+def log_in(node: Node, user: str) -> str:
+    login = {"username": user, "password": password_of(user)}
+    response = node.request("POST", "/nacos/v1/auth/login", WAIT_SECONDS, **login)
+    return json.loads(response)["accessToken"]
 
 
 class Cluster:
@@ -135,26 +119,24 @@ class Cluster:
             "link set lo up",
         )
         ip(f"address add {NETWORK}.254/24 dev lan")
-        self.nodes = [Node(number) for number in (1, 2, 3)]
 
-        secret = Path("secret")
-        if not secret.exists():
-            secret.touch(0o600)
-            secret.write_text(secrets.token_hex(32))
+        hosts = {number: Host(number) for number in (1, 2, 3)}
+        self.hosts = {create_node(number, host): host for number, host in hosts.items()}
+        self.nodes = list(self.hosts)
+        form_cluster(self.nodes, Path.cwd())
 
     def start(self) -> None:
-        for node in self.nodes:
-            node.start()
-        self.wait_until_ready()
+        start_nodes(*self.nodes)
 
     def wait_until_ready(self) -> None:
-        until("the cluster", lambda: all(node.is_ready() for node in self.nodes))
+        for node in self.nodes:
+            node.wait_until_ready()
 
     def stop(self) -> None:
         for node in self.nodes:
             node.process.terminate()
         for node in self.nodes:
-            assert node.process.wait(WAIT_SECONDS) == 0, f"{node.name} did not stop cleanly"
+            node.wait_until_stopped()
 
 
 class Application:

@@ -12,7 +12,12 @@ from pathlib import Path
 import mesh
 from mesh import ENVOY_ADMIN, POD_ADDRESS, call, fetch, field, shell, until
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs/mesh.md").read_text()
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "bench"))
+
+from launcher import Node, start_nodes  # noqa: E402
+
+PAGE = (ROOT / "docs/mesh.md").read_text()
 MESH_CONFIG = textwrap.dedent(re.findall(r"```yaml\nmeshConfig:\n(.*?)```", PAGE, re.S)[0])
 REGISTER, REQUESTS, REGISTER_WITH_TLS = re.findall(r"```sh\n(.*?)```", PAGE, re.S)
 NACRE = "http://127.0.0.1:8848/nacos/v1"
@@ -158,11 +163,10 @@ def main() -> None:
     ]
 
     try:
-        mesh.start(nacre, "--host 127.0.0.1 --data data -D nacos.deployment.type=server")
+        start_nodes(Node(Path(nacre), Path("data"), log=Path("nacre.log")))
         mesh.start_api_server()
         for kind in mesh.API_VERSIONS:
             mesh.create_crd(kind)
-        until("nacre is ready", lambda: fetch(f"{NACRE}/console/health/readiness"))
         mesh.start_istiod(istiod, MESH_CONFIG)
         mesh.start_sidecar()
 
