@@ -9,6 +9,7 @@ mod cli;
 mod command;
 mod failure_logs;
 mod fuzz;
+mod guard;
 mod http2;
 mod moving;
 mod verify;
