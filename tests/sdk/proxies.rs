@@ -4,17 +4,20 @@ mod proxy;
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use crate::sdk::properties_large::check_large_messages;
-use nacre_testkit::certificates::Certificates;
+use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{self, Client};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, tool_command};
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::testbed::assert_throughout;
 use nacre_testkit::tool::{data_dir, run_ok, run_tool_with};
 use nacre_testkit::wait::{StopOnDrop, until};
 use proxy::{PROXY_SOURCE, Proxy};
+use rustix::net::sockopt::set_socket_linger;
 use serde_json::{Value, json};
 use std::fs::{self, File};
+use std::io::Write;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -286,6 +289,37 @@ fn assert_stable_with_own_addresses(cluster: &SecureCluster) {
     let ids = cluster.connection_ids();
     assert!(ids.iter().all(|id| id.contains("_127.0.0.1_")), "{ids:?}");
     assert_throughout(Duration::from_secs(20), || assert_eq!(cluster.connection_ids(), ids));
+}
+
+/// HAProxy ends a health check with a reset, but in the tests below only rarely during a handshake.
+#[test]
+fn reset_during_a_handshake_is_not_logged_as_a_failure() {
+    const HANDSHAKE_RECORD_START: [u8; 3] = [22, 3, 1];
+
+    let certificates = Certificates::generate();
+    let mut arguments = certificates.http_arguments();
+    arguments.push("-Dnacre.shards=1".to_owned());
+    let server = Server::spawn_on(free_port(), &as_strs(&arguments));
+
+    // The only shard handles earlier input before it completes a request on a new connection.
+    let responds = || {
+        let client = Client::with_tls(&server, Path::new(&certificates.path("authority")));
+        client.request("GET", "/nacos/actuator/health").try_send().is_ok()
+    };
+    until("the node is ready", || server.log().contains("nacre serves"));
+
+    let mut check = TcpStream::connect(server.address()).unwrap();
+    check.write_all(&HANDSHAKE_RECORD_START).unwrap();
+    assert!(responds());
+
+    set_socket_linger(&check, Some(Duration::ZERO)).unwrap();
+    drop(check);
+    assert!(responds());
+
+    // A real failure must be the first one in the log.
+    let _ = http::request(&server, "GET", "/").try_send();
+    until("a failure is logged", || server.log().contains("TLS handshake failed"));
+    assert!(server.log().contains("plain HTTP total=1"), "{}", server.log_tail());
 }
 
 #[test]
