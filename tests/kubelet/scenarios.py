@@ -6,7 +6,6 @@ import os
 import re
 import subprocess
 import sys
-import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -16,7 +15,6 @@ from manifests import NODE
 from namespace import ROOT, CommandError, Namespace, http, run, until
 
 RESOURCES = {"requests": {"cpu": "50m", "memory": "128Mi"}}
-DNS_CACHE_SECONDS = 30
 PREVIOUS_VALUES = {"image": {"tag": "previous"}, "resources": RESOURCES, "storage": {"size": "1Gi"}}
 NEW_IMAGE = {"image": {"tag": "current"}}
 VALUES = PREVIOUS_VALUES | NEW_IMAGE | {"envFrom": [{"secretRef": {"name": "nacre-admin"}}]}
@@ -194,13 +192,17 @@ def no_volumes(namespace):
         status = json.loads(namespace.nacre("status", "--json", pod=pod["metadata"]["name"]))
         return len(status["members"]) == 3
 
+    def is_in_dns(pod):
+        name = f"{pod['metadata']['name']}.nacos-headless.{namespace.name}.svc.cluster.local"
+        return run("dig", "+short", f"@{NODE}", name).split() == [pod["status"]["podIP"]]
+
     with mariadb(namespace.state / "mariadb", namespace.password):
         namespace.apply(*manifests.nacos_with_mysql(namespace.name, namespace.password))
 
         for restarts in range(6):
             if restarts:
-                # A limit in guides/nacos-image.md: DNS must have the current address of some pod.
-                time.sleep(DNS_CACHE_SECONDS)
+                # A limit in guides/nacos-image.md: DNS must not be stale from the previous restart.
+                until("DNS records", lambda: all(map(is_in_dns, namespace.pods("app=nacos"))))
                 namespace.kubectl("rollout", "restart", "statefulset/nacos")
             namespace.wait_rolled_out("statefulset/nacos")
             pods = namespace.pods("app=nacos")
