@@ -15,6 +15,7 @@ use nacre_shards::auth::resource::{for_ai, for_service};
 use nacre_shards::auth::{Denial, Resource, Subject};
 use nacre_shards::key::PUBLIC;
 use nacre_transport::http1::form::MultipartPart;
+use nacre_types::ResourceName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -258,9 +259,9 @@ impl Context {
         else {
             return Ok(());
         };
-        let parts = [namespace, group, name].map(str::to_owned);
+        let owned = ResourceName::new(namespace, group, name);
         let consult = move |session: Rc<Session>| async move {
-            let [namespace, group, name] = &parts;
+            let ResourceName { namespace, group, name } = &owned;
             session.check_access(action, &Resource::Item { namespace, group, kind, name }).await
         };
         Ok(self.store().core().call(consult).await??)

@@ -16,6 +16,7 @@ use nacre_messages::status::NodeStatus;
 use nacre_messages::traces::TraceOrigin;
 use nacre_remote::client::Client;
 use nacre_remote::{EXIT_DENIED, Error};
+use nacre_types::ResourceName;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -267,7 +268,7 @@ impl CountedRow for ListedService {
     }
 
     fn count_request(rows: &[Self]) -> Request {
-        let name = |row: &Self| [&row.namespace, &row.group, &row.service].map(String::clone);
+        let name = |row: &Self| ResourceName::new(&row.namespace, &row.group, &row.service);
         Request::SubscriberCounts(rows.iter().map(name).collect())
     }
 
@@ -282,7 +283,7 @@ impl CountedRow for ListedConfig {
     }
 
     fn count_request(rows: &[Self]) -> Request {
-        let name = |row: &Self| [&row.namespace, &row.group, &row.data_id].map(String::clone);
+        let name = |row: &Self| ResourceName::new(&row.namespace, &row.group, &row.data_id);
         Request::ListenerCounts(rows.iter().map(name).collect())
     }
 

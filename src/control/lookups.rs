@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use nacre_node::reactor::shard_client::{unexpected_reply, unexpected_result};
-use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::durable::namespace::Namespace;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::message::call::{Call, RawName};
@@ -25,7 +24,7 @@ pub async fn load_namespaces(cx: &Context) -> Result<NamespaceList, CallError> {
 /// Returns a service's own instances, and the sources that its links select.
 pub async fn service_sources(
     cx: &Context,
-    name: Parts<'_>,
+    name: [&str; 3],
 ) -> Result<Box<ServiceSources>, CallError> {
     let [namespace, group, service] = name.map(str::to_owned);
     match cx

@@ -17,9 +17,6 @@ use nacre_shards::message::result::{CallError, CallResult};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Namespace, group and name.
-pub type ResourceName = (String, String, String);
-
 /// The IP address, port and cluster of an instance.
 pub type InstanceKey = (String, i32, String);
 

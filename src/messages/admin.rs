@@ -1,6 +1,7 @@
 //! The requests of the administration commands, on a node's socket and on
 //! `/v3/console/nacre/commands`.
 
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -16,9 +17,9 @@ pub enum Request {
     Clients(ListRequest),
     Configs(ListRequest),
     /// Counts the node's subscribers of each service, given as namespace, group and name.
-    SubscriberCounts(Vec<[String; 3]>),
+    SubscriberCounts(#[cfg_attr(test, schemars(with = "Vec<[String; 3]>"))] Vec<ResourceName>),
     /// Counts the node's listeners of each config, given as namespace, group and data ID.
-    ListenerCounts(Vec<[String; 3]>),
+    ListenerCounts(#[cfg_attr(test, schemars(with = "Vec<[String; 3]>"))] Vec<ResourceName>),
     Users,
     User(UserChange),
     Member(MemberChange),
@@ -119,4 +120,18 @@ pub struct Confirmation {
     /// The user that was changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_an_array_of_namespace_group_and_name() {
+        let request = Request::ListenerCounts(vec![ResourceName::new("prod", "G", "app.yaml")]);
+        let json = r#"{"listener-counts":[["prod","G","app.yaml"]]}"#;
+
+        assert_eq!(serde_json::to_string(&request).unwrap(), json);
+        assert_eq!(serde_json::from_str::<Request>(json).unwrap(), request);
+    }
 }

@@ -1,7 +1,8 @@
 //! Selects records.
 
-use crate::record::{Category, Kind, Name, RecordView, Scope, host_of};
+use crate::record::{Category, Kind, RecordView, Scope, host_of};
 use nacre_messages::timeline::TimelineRequest;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// The kind of a row that consists of registrations and removals.
@@ -23,7 +24,7 @@ pub struct Filter {
     /// Selects the config changes that one of these sorted, hashed hosts may have received.
     pub listeners: Option<Vec<u32>>,
     /// Selects only these services or configs.
-    pub names: Vec<Name>,
+    pub names: Vec<ResourceName>,
 }
 
 /// One bit for each kind, so that a node never returns a kind that the requester does not know.
@@ -124,7 +125,7 @@ impl Filter {
         let is_global = namespace.is_empty() && record.scope != Scope::Administrator;
         has_name
             && (self.names.is_empty()
-                || self.names.iter().any(|it| it.each_ref().map(String::as_bytes) == record.name))
+                || self.names.iter().any(|it| it.parts().map(str::as_bytes) == record.name))
             && (self.group.is_empty() || self.group.as_bytes() == group)
             && (self.namespaces.is_empty()
                 || is_global

@@ -1,8 +1,9 @@
 //! Groups records into rows: first a process's services, then a service's processes, and then the
 //! steps of a deployment.
 
-use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Name, Record};
+use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record};
 use ahash::{AHashMap, AHashSet};
+use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The longest pause between the records of one process, such as Dubbo's registrations.
@@ -86,8 +87,8 @@ pub fn group(records: &[Record]) -> Vec<Group<'_>> {
 
 /// Processes belong to one application if they share most services: a release may add some.
 fn split_by_application(steps: Vec<Step<'_>>) -> impl Iterator<Item = Vec<Step<'_>>> {
-    let mut applications: Vec<(BTreeSet<&Name>, Vec<Step<'_>>)> = Vec::new();
-    let mut by_service = AHashMap::<&Name, Vec<usize>>::new();
+    let mut applications: Vec<(BTreeSet<&ResourceName>, Vec<Step<'_>>)> = Vec::new();
+    let mut by_service = AHashMap::<&ResourceName, Vec<usize>>::new();
 
     for step in steps {
         let names = names_of(&step);
@@ -177,8 +178,16 @@ fn join_names<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Step<'a>> {
     for record in records {
         let Record { kind, scope, name, address, user, details, .. } = record;
         let texts = [&details.cause, &details.operation, &details.object, &details.text];
-        let key =
-            (kind, scope, &name[0], address, user, texts, details.change_id, details.providers);
+        let key = (
+            kind,
+            scope,
+            &name.namespace,
+            address,
+            user,
+            texts,
+            details.change_id,
+            details.providers,
+        );
         let is_of_process = !address.is_empty() || details.providers != 0;
         let pause_ms = if is_of_process { PROCESS_PAUSE_MS } else { 0 };
 
@@ -223,7 +232,7 @@ fn join_bursts(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
     bursts
 }
 
-fn names_of<'a>(step: &[&'a Record]) -> BTreeSet<&'a Name> {
+fn names_of<'a>(step: &[&'a Record]) -> BTreeSet<&'a ResourceName> {
     step.iter().map(|it| &it.name).collect()
 }
 

@@ -4,9 +4,10 @@
 //! the leader. Only the leader turns losses into [`Outages`], which all nodes store.
 
 use crate::grouping::PROCESS_PAUSE_MS;
-use crate::record::{Kind, Name, Record, Scope};
+use crate::record::{Kind, Record, Scope};
 use crate::row::{first_subscribers, to_name};
 use nacre_messages::timeline::OpenOutage;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +30,7 @@ pub struct Outages {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Outage {
-    pub service: Name,
+    pub service: ResourceName,
     pub since_ms: u64,
     providers: u32,
     subscribers: Subscribers,
@@ -50,7 +51,7 @@ impl Subscribers {
 
 impl Outage {
     pub fn name(&self) -> [&str; 3] {
-        self.service.each_ref().map(String::as_str)
+        self.service.parts()
     }
 
     fn to_record(&self, kind: Kind, time: u64, available: u32) -> Record {
@@ -78,15 +79,15 @@ impl Outages {
     /// Returns one row for the selected services that lost the same providers, latest first.
     pub fn to_rows(&self, is_selected: &dyn Fn([&str; 3]) -> bool) -> Vec<OpenOutage> {
         let mut all = Vec::from_iter(self.services.iter().filter(|it| is_selected(it.name())));
-        all.sort_by_key(|it| (&it.service[0], it.providers, it.since_ms));
+        all.sort_by_key(|it| (&it.service.namespace, it.providers, it.since_ms));
         let groups = all.chunk_by(|one, next| {
-            (&one.service[0], one.providers) == (&next.service[0], next.providers)
+            (&one.service.namespace, one.providers) == (&next.service.namespace, next.providers)
                 && one.providers != 0
                 && next.since_ms - one.since_ms <= PROCESS_PAUSE_MS
         });
 
         let mut rows = Vec::from_iter(groups.map(|group| OpenOutage {
-            namespace_id: group[0].service[0].clone(),
+            namespace_id: group[0].service.namespace.clone(),
             services: group.iter().map(|it| to_name(&it.service)).collect(),
             since: group[0].since_ms,
             subscriber_count: group.iter().map(|it| it.subscribers.count).fold(0, u64::max),
@@ -118,18 +119,18 @@ pub struct Observation {
 
 #[derive(Debug, Default)]
 pub struct OutageTracker {
-    losses: BTreeMap<Name, Loss>,
+    losses: BTreeMap<ResourceName, Loss>,
     /// Since when each open outage has had no subscriber.
-    unused_since_ms: BTreeMap<Name, u64>,
+    unused_since_ms: BTreeMap<ResourceName, u64>,
     /// When operators have declared that services are gone for good.
-    dismissed_ms: BTreeMap<Name, u64>,
+    dismissed_ms: BTreeMap<ResourceName, u64>,
     /// The number of losses that were not tracked because of [`OUTAGES_MAX`].
     pub omitted: u64,
 }
 
 impl OutageTracker {
     /// Adds new losses. At the limit, they replace the oldest, which have found no subscriber.
-    pub fn add_losses(&mut self, losses: Vec<(Name, Loss)>) {
+    pub fn add_losses(&mut self, losses: Vec<(ResourceName, Loss)>) {
         self.losses.extend(losses);
 
         let excess = self.losses.len().saturating_sub(OUTAGES_MAX);
@@ -147,7 +148,7 @@ impl OutageTracker {
     }
 
     /// Retires an outage of the service that has begun by `time`, at its next evaluation.
-    pub fn dismiss(&mut self, name: Name, time: u64) {
+    pub fn dismiss(&mut self, name: ResourceName, time: u64) {
         if self.dismissed_ms.len() >= OUTAGES_MAX {
             self.dismissed_ms.pop_first();
         }
@@ -155,19 +156,19 @@ impl OutageTracker {
     }
 
     /// On a follower: forgets the losses that have ended, or that the leader has recorded.
-    pub fn follow(&mut self, recovered: &[Name], outages: &Outages) {
+    pub fn follow(&mut self, recovered: &[ResourceName], outages: &Outages) {
         for name in recovered.iter().chain(outages.services.iter().map(|it| &it.service)) {
             self.losses.remove(name);
         }
         self.unused_since_ms.clear();
     }
 
-    pub fn has_loss(&self, name: &Name) -> bool {
+    pub fn has_loss(&self, name: &ResourceName) -> bool {
         self.losses.contains_key(name)
     }
 
     /// The services whose state the leader must check from time to time.
-    pub fn suspects(&self, outages: &Outages) -> BTreeSet<Name> {
+    pub fn suspects(&self, outages: &Outages) -> BTreeSet<ResourceName> {
         self.losses.keys().chain(outages.services.iter().map(|it| &it.service)).cloned().collect()
     }
 
@@ -175,7 +176,7 @@ impl OutageTracker {
     pub fn evaluate(
         &mut self,
         outages: &mut Outages,
-        observations: Vec<(Name, Observation)>,
+        observations: Vec<(ResourceName, Observation)>,
         now_ms: u64,
     ) -> Vec<Record> {
         let mut open =

@@ -1,5 +1,6 @@
 //! A stored event, and its encoding (`docs/wire/formats.md`).
 
+use nacre_types::ResourceName;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 
@@ -100,9 +101,6 @@ impl Scope {
 /// A record's time and ID, which order the events of all nodes.
 pub type Position = (u64, u64);
 
-/// Namespace, group and name.
-pub type Name = [String; 3];
-
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Record {
     /// In Unix milliseconds.
@@ -113,7 +111,7 @@ pub struct Record {
     /// Whether every node stores a copy.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_shared: bool,
-    pub name: Name,
+    pub name: ResourceName,
     /// The instance or node, as `host:port`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub address: String,
@@ -193,7 +191,7 @@ impl Record {
             kind,
             scope,
             is_shared: false,
-            name: name.map(str::to_owned),
+            name: name.into(),
             address: String::new(),
             source: String::new(),
             user: String::new(),
@@ -214,7 +212,7 @@ impl Record {
 
     /// Sets the ID that every node derives for this event. `version` tells similar events apart.
     pub fn derive_id(&mut self, version: u64) {
-        let [namespace, group, name] = &self.name;
+        let ResourceName { namespace, group, name } = &self.name;
         let parts = [self.kind.name(), namespace, group, name, &self.details.text];
         self.set_id((version << 32) | u64::from(crc32c::crc32c(parts.join("\0").as_bytes())));
     }
@@ -229,7 +227,8 @@ impl Record {
         out.extend(self.id.to_le_bytes());
         out.extend([self.kind as u8, self.is_shared.into(), self.scope as u8]);
 
-        for text in self.name.iter().chain([&self.address, &self.source, &self.user]) {
+        let ResourceName { namespace, group, name } = &self.name;
+        for text in [namespace, group, name, &self.address, &self.source, &self.user] {
             let text = &text[..text.floor_char_boundary(TEXT_BYTES_MAX)];
             prost::encode_length_delimiter(text.len(), out).expect("a vector grows");
             out.extend(text.as_bytes());

@@ -2,15 +2,16 @@
 
 use crate::filter::DEPLOYMENT;
 use crate::grouping::{Group, Step};
-use crate::record::{Category, Kind, Name, Scope};
+use crate::record::{Category, Kind, Scope};
 use nacre_messages::timeline::{DeploymentStep, TimelineEvent, TimelineName};
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 
 const NAMES_MAX: usize = 100;
 const STEPS_MAX: usize = 200;
 const SUBSCRIBERS_MAX: usize = 20;
 
-pub fn to_name([_, group, name]: &Name) -> TimelineName {
+pub fn to_name(ResourceName { group, name, .. }: &ResourceName) -> TimelineName {
     TimelineName { group_name: group.clone(), name: name.clone() }
 }
 
@@ -43,7 +44,7 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         kind: first.kind.name().to_owned(),
         cause: details.cause,
         operation: details.operation,
-        namespace_id: first.name[0].clone(),
+        namespace_id: first.name.namespace.clone(),
         services,
         service_count,
         configs,

@@ -104,7 +104,9 @@ impl Store {
     pub fn append(&mut self, records: &mut dyn Iterator<Item = Record>) -> io::Result<()> {
         let mut blocks: [Vec<u8>; Stream::ALL.len()] = Default::default();
         // A shortened name could match another permission.
-        for record in records.filter(|it| it.name.iter().all(|it| it.len() <= TEXT_BYTES_MAX)) {
+        for record in
+            records.filter(|it| it.name.parts().iter().all(|it| it.len() <= TEXT_BYTES_MAX))
+        {
             let stream = self.selector.select(&record);
             let block = &mut blocks[stream as usize];
             record.encode(block);

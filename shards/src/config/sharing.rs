@@ -18,7 +18,7 @@ use crate::naming::sources::{SourceCopies, SourceCopy};
 use arc_swap::{ArcSwap, Guard};
 use coverage::OriginExport;
 use record::{Kind, Mode};
-use rules::{Parts, RuleSet};
+use rules::RuleSet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,7 +37,7 @@ pub struct Sharing {
     pub(crate) has_unloaded_mirror: bool,
 }
 
-pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
+pub(crate) fn service_key([namespace, group, name]: [&str; 3]) -> ServiceKey {
     ServiceKey::from_valid(namespace, group, name)
 }
 

@@ -15,6 +15,7 @@ use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::{ConfigKey, NameError, SLOTS, ServiceKey};
 use nacre_shards::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use nacre_shards::message::inspection::{ClientRow, Inspection, RowFilter, ServiceRow};
+use nacre_types::ResourceName;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -93,13 +94,13 @@ pub async fn list_services(
     .await
 }
 
-pub async fn count_subscribers(handler: &AdminHandler, names: &[[String; 3]]) -> CommandResult {
-    let keys = names.iter().map(|[namespace, group, name]| ServiceKey::new(namespace, group, name));
+pub async fn count_subscribers(handler: &AdminHandler, names: &[ResourceName]) -> CommandResult {
+    let keys = names.iter().map(|it| ServiceKey::new(&it.namespace, &it.group, &it.name));
     count(handler, keys, |services| Inspection::SubscriberCounts { services }).await
 }
 
-pub async fn count_listeners(handler: &AdminHandler, names: &[[String; 3]]) -> CommandResult {
-    let names = names.iter().map(|name| config_name(name.each_ref().map(String::as_str)));
+pub async fn count_listeners(handler: &AdminHandler, names: &[ResourceName]) -> CommandResult {
+    let names = names.iter().map(|name| config_name(name.parts()));
     count(handler, names.map(ConfigKey::new), |configs| Inspection::ListenerCounts { configs })
         .await
 }

@@ -18,6 +18,7 @@ use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::gray::LABEL_RULE_TYPE;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::validate;
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 
 /// The console's largest page.
@@ -78,7 +79,7 @@ pub async fn counts_for_filter(
 pub async fn get_audience(api: &Api, input: &Input<'_>) -> HandlerResult<Json<ConfigAudience>> {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
-    let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
+    let name = ResourceName::new(name.namespace, name.group, name.data_id);
 
     let mut rule = None;
     if let Some(expression) = input.get("grayRuleExp") {

@@ -27,6 +27,7 @@ use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::{Call, CaseSensitivity, RawName};
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::validate::read::check_ready;
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -94,17 +95,15 @@ pub async fn find_in_all_namespaces(
     Ok(Json::new(&result))
 }
 
-/// The cursor of a search: namespace, group and dataId. None of them contains a slash.
-type SearchCursor = [String; 3];
-
-fn parse_cursor(text: &str) -> Result<SearchCursor, CallError> {
-    let parts: Vec<String> = text.splitn(3, '/').map(str::to_owned).collect();
-    let invalid = |_| {
-        CallError::invalid(format!(
+/// Parses the cursor of a search: namespace, group and dataId. None of them contains a slash.
+fn parse_cursor(text: &str) -> Result<ResourceName, CallError> {
+    let parts: Vec<&str> = text.splitn(3, '/').collect();
+    let [namespace, group, data_id] = parts[..] else {
+        return Err(CallError::invalid(format!(
             "invalid cursor 'from': expected the 'next' value of a previous response, got {text}"
-        ))
+        )));
     };
-    parts.try_into().map_err(invalid)
+    Ok(ResourceName::new(namespace, group, data_id))
 }
 
 /// Finds readable services matching `text`. More than `rows_max` results means truncation.
@@ -156,14 +155,14 @@ async fn find_services(
 }
 
 impl ConfigSearch {
-    fn search_page(&self, from: Option<SearchCursor>) -> Result<SearchResult, CallError> {
+    fn search_page(&self, from: Option<ResourceName>) -> Result<SearchResult, CallError> {
         let names = self.tables.config_names();
         let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
             Some(namespace) => names.namespace_range(namespace),
             None => 0..names.len(),
         };
-        let start = from.map_or(all.start, |[namespace, group, data_id]| {
+        let start = from.map_or(all.start, |ResourceName { namespace, group, name: data_id }| {
             names.data_id_range(&namespace, &group, &data_id).start.clamp(all.start, all.end)
         });
         // Neither results, counts nor the cursor may reveal configs that the user may not read.
@@ -276,7 +275,7 @@ mod tests {
 
     #[test]
     fn search_cursor_requires_namespace_group_and_data_id() {
-        assert_eq!(parse_cursor("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
+        assert_eq!(parse_cursor("public/g/a.b").unwrap().parts(), ["public", "g", "a.b"]);
         assert!(parse_cursor("public").is_err());
     }
 }

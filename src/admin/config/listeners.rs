@@ -9,7 +9,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_api::http_api::{Api, pages};
-use nacre_control::query::{NodeQuery, ResourceName};
+use nacre_control::query::NodeQuery;
 use nacre_messages::delivery::DeliveryStatus;
 use nacre_node::memory;
 use nacre_node::reactor::scan::{self, PagedQuery};
@@ -20,15 +20,15 @@ use nacre_shards::key::{ConfigKey, ConfigName, PUBLIC};
 use nacre_shards::message::result::CallError;
 use nacre_shards::response::config::group_key;
 use nacre_shards::validate;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
-    let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
-    let (listeners, is_partial) =
-        collect_listeners(api, input, ListenerQuery::To(name.into())).await?;
+    let name = ResourceName::new(name.namespace, name.group, name.data_id);
+    let (listeners, is_partial) = collect_listeners(api, input, ListenerQuery::To(name)).await?;
     listeners_response(input, "config", listeners, is_partial)
 }
 
@@ -118,7 +118,7 @@ async fn local_listeners(
 ) -> Result<Map<String, Value>, CallError> {
     let mut all = Map::new();
     match filter {
-        ListenerQuery::To((namespace, group, data_id)) => {
+        ListenerQuery::To(ResourceName { namespace, group, name: data_id }) => {
             let key = ConfigKey::new(ConfigName { data_id, group, namespace })?;
             for config in api.tables.served_names(key) {
                 let query = scan::Listeners { config };

@@ -32,6 +32,7 @@ use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole};
 use nacre_shards::message::inspection::{ClientRow, RowFilter, Viewer};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Edit;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -388,16 +389,17 @@ pub async fn set_instances_enabled(
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();
     let client = find_readable_details(api, input).await?.client;
-    let mut services: BTreeMap<[String; 3], Vec<InstanceAddr>> = BTreeMap::new();
+    let mut services: BTreeMap<ResourceName, Vec<InstanceAddr>> = BTreeMap::new();
     for usage in client.publishes {
         let ServiceRef { namespace_id, group_name, service_name } = usage.service;
         let Some(it) = usage.address else { continue };
         let cluster = it.cluster_name.unwrap_or_default().into();
         let address = InstanceAddr { ip: it.ip.into(), port: it.port, cluster };
-        services.entry([namespace_id, group_name, service_name]).or_default().push(address);
+        let name = ResourceName { namespace: namespace_id, group: group_name, name: service_name };
+        services.entry(name).or_default().push(address);
     }
     let (mut changed, mut denied) = (Vec::new(), Vec::new());
-    for ([namespace, group, service], addresses) in services {
+    for (ResourceName { namespace, group, name: service }, addresses) in services {
         let resource = Resource::Item {
             namespace: &namespace,
             group: &group,

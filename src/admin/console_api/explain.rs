@@ -18,7 +18,6 @@ use nacre_messages::sites::MirrorStatus;
 use nacre_messages::verdict::Verdict;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
-use nacre_shards::config::sharing::rules::Parts;
 use nacre_shards::message::inspection::diagnosis::Watcher;
 use nacre_shards::message::result::CallError;
 use nacre_shards::problems::Kind;
@@ -34,7 +33,7 @@ fn client_param(input: &Input<'_>) -> Result<Option<String>, CallError> {
     Ok(address?.map(|address| address.to_canonical().to_string()))
 }
 
-fn watching_client(watcher: &Watcher, [namespace, group, _]: Parts<'_>) -> WatchingClient {
+fn watching_client(watcher: &Watcher, [namespace, group, _]: [&str; 3]) -> WatchingClient {
     let client = &watcher.client;
     WatchingClient {
         client_id: client.id().unwrap_or_default(),
@@ -58,7 +57,7 @@ struct Subject<'a> {
     api: &'a Api,
     input: &'a Input<'a>,
     kind: ResourceKind,
-    name: Parts<'a>,
+    name: [&'a str; 3],
 }
 
 impl Subject<'_> {
@@ -111,7 +110,7 @@ impl Subject<'_> {
         let is_on_call = ReadAccess::new(self.api, self.input).is_on_call();
 
         let names = std::iter::once(self.name).chain(rules.sources(kind, self.name));
-        let describe = |[namespace, group, name]: Parts<'_>| {
+        let describe = |[namespace, group, name]: [&str; 3]| {
             let mut status = local_status(control(self.api), namespace)?;
             status.pending.retain(|it| !is_service && it.group_name == group && it.data_id == name);
             if !is_on_call {

@@ -9,7 +9,7 @@ use crate::naming_clients::find::fetch_ids_and_activity;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
-use nacre_control::query::{InstanceKey, NodeQuery, ResourceName};
+use nacre_control::query::{InstanceKey, NodeQuery};
 use nacre_messages::services::{InstanceHealth, InstanceHealthPage};
 use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -19,6 +19,7 @@ use nacre_shards::message::call::{Call, ExistenceCheck, Page};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::inspection::health::HealthSource;
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 
@@ -66,7 +67,7 @@ pub async fn get_health_page(
         (count, serde_json::from_slice(&hosts).map_err(|_| unexpected_reply())?, None)
     };
 
-    let service = (key.namespace().into(), key.group().into(), key.service().into());
+    let service = ResourceName::new(key.namespace(), key.group(), key.service());
     let places = hosts.iter().map(|it| (it.ip.clone(), it.port, it.cluster_name.clone())).collect();
     let (replies, silent) =
         gather(api, &InstanceHealthQuery { service, places }).await?.into_parts();
@@ -126,7 +127,7 @@ async fn local_health(
     service: &ResourceName,
     addresses: &[InstanceKey],
 ) -> Result<HealthDetails, CallError> {
-    let (namespace, group, name) = service;
+    let ResourceName { namespace, group, name } = service;
     let service = ServiceKey::new(namespace, group, name)?;
     let core = api.core_query.core_map().owner(&service).0;
     let to_address = |(ip, port, cluster): &InstanceKey| InstanceAddr {

@@ -5,10 +5,11 @@ use crate::controllers::gather;
 use crate::delivery;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
-use nacre_control::query::{NodeQuery, ResourceName};
+use nacre_control::query::NodeQuery;
 use nacre_messages::delivery::{DeliveryReport, DeliveryStatus, NodeVersion, PollStatus};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +26,7 @@ pub async fn delivery_status(
     name: [&str; 3],
     with_polls: bool,
 ) -> Result<Encoded<DeliveryStatus>, CallError> {
-    let name: ResourceName = name.map(str::to_owned).into();
+    let name = ResourceName::from(name);
     let query = DeliveryStatusQuery { of: kind, name: name.clone() };
     let (reports, missing) = gather(api, &query).await?.into_parts();
 
@@ -69,7 +70,7 @@ async fn query_local_delivery(
     kind: WatchKind,
     name: &ResourceName,
 ) -> Result<NodeReport, CallError> {
-    let (namespace, group, name) = name;
+    let ResourceName { namespace, group, name } = name;
     match kind {
         WatchKind::Config => {
             let name = ConfigName { data_id: name, group, namespace };

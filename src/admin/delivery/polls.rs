@@ -2,12 +2,13 @@
 
 use crate::controllers::gather;
 use nacre_api::http_api::Api;
-use nacre_control::query::{NodeQuery, ResourceName};
+use nacre_control::query::NodeQuery;
 use nacre_messages::delivery::OutdatedPolls;
 use nacre_node::reactor::scan;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::inspection::PollReceipt;
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -48,7 +49,7 @@ impl NodeQuery for PollReceiptsQuery {
 
 async fn collect_local_receipts(
     api: &Api,
-    (namespace, group, data_id): &ResourceName,
+    ResourceName { namespace, group, name: data_id }: &ResourceName,
 ) -> Result<Vec<WireReceipt>, CallError> {
     let config = ConfigKey::new(ConfigName { data_id, group, namespace })?;
     let mut all = Vec::new();

@@ -8,7 +8,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::service_names::may_read;
 use nacre_api::http_api::{Api, Outcome, pages};
-use nacre_control::query::{NodeQuery, ResourceName, query_node};
+use nacre_control::query::{NodeQuery, query_node};
 use nacre_node::reactor::scan;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::config::sharing::record::Kind;
@@ -16,6 +16,7 @@ use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::key::{Core, ServiceKey};
 use nacre_shards::message::inspection::clients::{Cursor, ServiceFilter, SubscriberRow};
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -39,7 +40,7 @@ pub struct SubscriberQuery {
 impl SubscriberQuery {
     /// Selects the service, and the names that link to it.
     fn filters(&self, rules: &RuleSet) -> Result<Vec<ServiceFilter>, CallError> {
-        let (namespace, group, service) = &self.name;
+        let ResourceName { namespace, group, name: service } = &self.name;
         let own = match self.is_like {
             true => ServiceFilter::Like {
                 namespace: namespace.as_str().into(),
@@ -136,7 +137,7 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
         is_like: input.version == Version::V1 && may_read(api, input, (key.namespace(), "", "")),
         // The console lists individual connections.
         are_merged: !is_console,
-        name: (key.namespace().to_owned(), key.group().to_owned(), key.service().to_owned()),
+        name: ResourceName::new(key.namespace(), key.group(), key.service()),
     };
     let from = (page_no - 1).saturating_mul(page_size) as u64;
     let size = page_size as usize;

@@ -12,7 +12,7 @@ use nacre_node::hooks::encryption;
 use nacre_node::{jobs, memory};
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
-use nacre_shards::config::sharing::rules::{Parts, RuleSet};
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
@@ -22,37 +22,51 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::naming::host::{EscapedName, Host};
 use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
+use nacre_types::ResourceName;
 
 const INSTANCES_MAX: usize = 1_000;
 
-fn to_source([namespace, group, _]: Parts<'_>) -> Source {
+fn to_source([namespace, group, _]: [&str; 3]) -> Source {
     Source { namespace_id: namespace.to_owned(), group_name: group.to_owned() }
 }
 
-fn has_config(tables: &Tables, name: Parts<'_>) -> bool {
+fn has_config(tables: &Tables, name: [&str; 3]) -> bool {
     tables.get(config_name(name)).is_some_and(|entry| entry.formal.is_some())
 }
 
-/// Returns a namespace's linked services or configs, sorted, as `[name, first source]` pairs.
-fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3]; 2]> {
+/// A service or config that a link supplies.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct LinkedResource {
+    name: ResourceName,
+    first_source: ResourceName,
+}
+
+/// Returns a namespace's linked services or configs, sorted by name.
+fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<LinkedResource> {
     let sharing = tables.sharing().load_full();
-    let owned = |names: [Parts<'_>; 2]| names.map(|name| name.map(str::to_owned));
-    let mut names: Vec<_> = match kind {
+    let mut names = Vec::new();
+    let mut add = |name: [&str; 3], source: [&str; 3]| {
+        names.push(LinkedResource { name: name.into(), first_source: source.into() });
+    };
+
+    match kind {
         Kind::Service => {
-            let keys = sharing.linked_services(namespace, &|_| true).into_iter();
-            keys.filter_map(|key| Some(owned([key.parts(), sharing.active_source(&key)?.parts()])))
-                .collect()
+            for key in sharing.linked_services(namespace, &|_| true) {
+                if let Some(source) = sharing.active_source(&key) {
+                    add(key.parts(), source.parts());
+                }
+            }
         }
         Kind::Config => {
-            let keys = tables.linked_configs(&sharing.rules, namespace).into_iter();
-            keys.filter_map(|key| {
-                let source =
-                    sharing.rules.sources(kind, key.parts()).find(|it| has_config(tables, *it))?;
-                Some(owned([key.parts(), source]))
-            })
-            .collect()
+            for key in tables.linked_configs(&sharing.rules, namespace) {
+                let mut sources = sharing.rules.sources(kind, key.parts());
+                if let Some(source) = sources.find(|it| has_config(tables, *it)) {
+                    add(key.parts(), source);
+                }
+            }
         }
-    };
+    }
+
     names.sort();
     names
 }
@@ -73,7 +87,9 @@ pub async fn list_linked_names(
     let find = move || {
         let mut names = linked_names(&tables, kind, &namespace);
         let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
-        names.retain(|[[namespace, group, name], [source, ..]]| {
+        names.retain(|linked| {
+            let ResourceName { namespace, group, name } = &linked.name;
+            let source = &linked.first_source.namespace;
             let resource = Resource::Item { namespace, group, kind, name };
             [group, name].iter().any(|part| CaseSensitivity::Insensitive.contains(part, &search))
                 && [namespace, source].iter().all(|it| access.may_read_in(it))
@@ -83,17 +99,17 @@ pub async fn list_linked_names(
     };
     let (count, page) = jobs::run("search", find).await?;
     let (rules, mut rows) = (api.tables.sharing().rules(), ListEncoder::new(api));
-    for names in page {
-        let [name, source] = names.each_ref().map(|name| name.each_ref().map(String::as_str));
+    for linked in page {
+        let name = linked.name.parts();
         let active = match kind {
             Kind::Service => service_sources(control(api), name).await?.selection.uses_sources(),
             Kind::Config => !has_config(&api.tables, name),
         };
         let row = LinkedName {
-            group_name: name[1].to_owned(),
-            name: name[2].to_owned(),
+            group_name: linked.name.group.clone(),
+            name: linked.name.name.clone(),
             link: rules.find_link(kind, name).map(|link| link.header.name.clone()),
-            source: to_source(source),
+            source: to_source(linked.first_source.parts()),
             active,
         };
         rows.push(&row).await?;
@@ -167,7 +183,7 @@ pub fn get_config_sources(
     let name = validate::config::check_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
-    let formal = |name: Parts<'_>| api.tables.get(config_name(name))?.formal.clone();
+    let formal = |name: [&str; 3]| api.tables.get(config_name(name))?.formal.clone();
     let sources: Vec<_> =
         api.tables.config_sources(&rules, parts).map(|it| (it, formal(it))).collect();
     let first = sources.iter().find_map(|(source, variant)| Some((*source, variant.as_ref()?)));

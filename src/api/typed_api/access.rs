@@ -13,6 +13,7 @@ use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::message::call::RawName;
 use nacre_shards::problems::{Client, Kind};
 use nacre_shards::validate::call::validated_key;
+use nacre_types::ResourceName;
 use std::cell::OnceCell;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -33,8 +34,12 @@ pub struct Caller<'a> {
 #[derive(Default)]
 pub struct StreamGrant(OnceCell<GrantDetails>);
 
-/// The user, the action, and the kind, namespace, group and name of the resource.
-type GrantDetails = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
+struct GrantDetails {
+    claims: Rc<Claims>,
+    action: Action,
+    kind: ResourceKind,
+    name: ResourceName,
+}
 
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
@@ -43,7 +48,8 @@ impl Caller<'_> {
         let authenticator = &self.api.authenticator;
         loop {
             let epoch = authenticator.identities().load().epoch();
-            if let Some((claims, action, kind, [namespace, group, name])) = grant.get() {
+            if let Some(GrantDetails { claims, action, kind, name }) = grant.get() {
+                let ResourceName { namespace, group, name } = name;
                 authenticator.check_not_revoked(&claims.user)?;
                 let resource = Resource::Item { namespace, group, kind: *kind, name };
                 authenticator.check_permission(&claims.user, *action, &resource)?;
@@ -54,7 +60,9 @@ impl Caller<'_> {
 
     /// Fails when the token that first authorized the call expires; never completes otherwise.
     pub async fn fail_at_token_expiry<T>(&self) -> RpcResult<T> {
-        let Some((claims, ..)) = self.grant.and_then(|StreamGrant(grant)| grant.get()) else {
+        let Some(GrantDetails { claims, .. }) =
+            self.grant.and_then(|StreamGrant(grant)| grant.get())
+        else {
             return std::future::pending().await;
         };
         loop {
@@ -155,15 +163,16 @@ impl Caller<'_> {
             authenticator.check_permission(&claims.user, action, resource)?;
             // An observed stream counts as connected through the subject that its grant keeps.
             if claims.user.observer.is_some()
-                && let Some((first, ..)) = self.grant.and_then(|StreamGrant(grant)| grant.get())
+                && let Some(first) = self.grant.and_then(|StreamGrant(grant)| grant.get())
             {
-                authenticator.check_permission(&first.user, action, resource)?;
+                authenticator.check_permission(&first.claims.user, action, resource)?;
             }
             if let (Some(StreamGrant(grant)), &Resource::Item { namespace, group, kind, name }) =
                 (self.grant, resource)
             {
                 grant.get_or_init(|| {
-                    (claims.clone(), action, kind, [namespace, group, name].map(Box::from))
+                    let name = ResourceName::new(namespace, group, name);
+                    GrantDetails { claims: claims.clone(), action, kind, name }
                 });
             }
         }

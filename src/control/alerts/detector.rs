@@ -4,6 +4,7 @@ use nacre_node::hooks::ServiceAlertSettings;
 use nacre_node::hooks::webhook::event::ServiceAlert;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::fuzzy::MatchableName as _;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,7 @@ impl Serialize for Name {
 
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let [namespace, group, name] = <[String; 3]>::deserialize(deserializer)?;
+        let ResourceName { namespace, group, name } = ResourceName::deserialize(deserializer)?;
         let key = ServiceKey::new(&namespace, &group, &name);
         key.map(Self).map_err(|_| de::Error::custom("the service name is too long"))
     }

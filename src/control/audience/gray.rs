@@ -11,6 +11,7 @@ use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::inspection::audience::{DraftRule, GrayListener};
 use nacre_shards::message::result::CallError;
 use nacre_shards::validate::read::check_ready;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// The most addresses that a group lists. Its counts include all listeners.
@@ -22,8 +23,7 @@ const EXPRESSION_BYTES_MAX: usize = 16 * 1024;
 /// Groups a node's listeners of a config by gray release.
 #[derive(Serialize, Deserialize)]
 pub struct AudienceQuery {
-    /// The namespace, group and data ID.
-    pub name: [String; 3],
+    pub name: ResourceName,
     /// The type, version and expression of a rule to try.
     pub rule: Option<[String; 3]>,
 }
@@ -51,7 +51,7 @@ impl NodeQuery for AudienceQuery {
 
     async fn run_locally(&self, cx: &Context) -> Result<Self::Reply, CallError> {
         check_ready(&cx.tables)?;
-        let [namespace, group, data_id] = &self.name;
+        let ResourceName { namespace, group, name: data_id } = &self.name;
         let key = ConfigKey::new(ConfigName { data_id, group, namespace })?;
         let draft = self.parse_rule()?;
 

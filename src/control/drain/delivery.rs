@@ -1,6 +1,6 @@
 //! Finds the consumers of drained services on all nodes, and waits for their acknowledgements.
 
-use super::query::{DeliveryQuery, Name};
+use super::query::DeliveryQuery;
 use super::stored::label;
 use crate::caller::Caller;
 use crate::context::Context;
@@ -18,6 +18,7 @@ use nacre_shards::message::inspection::drain::{DrainAddress, ListState, NAMED_MA
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_transport::http1::pause;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -47,7 +48,7 @@ struct WatchedList {
     /// The index of the service in the query.
     service: usize,
     /// The service's own name, or one that links to it.
-    name: Name,
+    name: ResourceName,
     /// The node's first known revision without the instances.
     revision: Option<u64>,
     subscribers: usize,
@@ -76,7 +77,7 @@ async fn local_delivery(cx: &Context, query: &DeliveryQuery) -> Result<NodeDeliv
     let rules = cx.tables.sharing().rules();
     let mut node = NodeDelivery::default();
 
-    for (service, [namespace, group, name]) in query.services.iter().enumerate() {
+    for (service, ResourceName { namespace, group, name }) in query.services.iter().enumerate() {
         let drained = ServiceKey::new(namespace, group, name)?;
         let own = drained.parts();
         for name in rules.dependents(Kind::Service, own).into_iter().chain([own]) {
@@ -89,7 +90,7 @@ async fn local_delivery(cx: &Context, query: &DeliveryQuery) -> Result<NodeDeliv
             node.lost_subscribers.extend(state.has_lost_subscribers.then_some(service));
 
             if state.is_watched {
-                let name = name.map(str::to_owned);
+                let name = ResourceName::from(name);
                 let revision = earlier.get(&(service, &name)).copied().unwrap_or(state.revision);
                 let revision = (!state.has_address).then_some(revision);
                 let mut list = WatchedList { service, name, revision, ..WatchedList::default() };
@@ -165,9 +166,9 @@ async fn survey(cx: &Context, query: &DeliveryQuery) -> Result<Survey, CallError
 }
 
 /// The roles with which other sites may mirror a service.
-fn site_roles(cx: &Context, [namespace, group, name]: &Name) -> Vec<String> {
+fn site_roles(cx: &Context, service: &ResourceName) -> Vec<String> {
     let rules = cx.tables.sharing().rules();
-    let exports = rules.matching_exports(Kind::Service, [namespace, group, name]);
+    let exports = rules.matching_exports(Kind::Service, service.parts());
     exports.flat_map(|export| export.roles()).map(str::to_owned).collect()
 }
 
@@ -278,7 +279,7 @@ fn name_consumers(
         add(consumer("site", role, None), caller.is_on_call());
     }
     for list in replies.into_iter().flat_map(|(_, node)| node.lists) {
-        let [namespace, group, name] = &list.name;
+        let ResourceName { namespace, group, name } = &list.name;
         let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
         for it in list.unconfirmed {
             add(it, caller.may_read(&resource));

@@ -1,6 +1,6 @@
 //! The namespaces, configs and services that exist, and the near matches among them.
 
-use super::near::{CASE, Matcher, Name};
+use super::near::{CASE, Matcher};
 use crate::context::Context;
 use crate::lookups;
 use nacre_messages::problems::NearMatch;
@@ -11,6 +11,7 @@ use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::inspection::{RowFilter, ServiceRow};
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::fuzzy::MatchableName as _;
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -74,7 +75,7 @@ pub async fn for_each_service(
 /// Returns the near matches of each wanted config.
 pub async fn match_configs(
     cx: &Context,
-    wanted: Vec<[String; 3]>,
+    wanted: Vec<ResourceName>,
 ) -> Result<Vec<Vec<NearMatch>>, CallError> {
     let tables = cx.tables.clone();
     run_matcher(ResourceKind::Config, wanted, move |matcher| {
@@ -89,7 +90,7 @@ pub async fn match_configs(
 
 /// Returns the near matches of each wanted service among `existing`.
 pub async fn match_services(
-    wanted: Vec<[String; 3]>,
+    wanted: Vec<ResourceName>,
     existing: Vec<ServiceKey>,
 ) -> Result<Vec<Vec<NearMatch>>, CallError> {
     run_matcher(ResourceKind::Naming, wanted, move |matcher| {
@@ -100,15 +101,14 @@ pub async fn match_services(
 
 async fn run_matcher(
     kind: ResourceKind,
-    wanted: Vec<[String; 3]>,
+    wanted: Vec<ResourceName>,
     compare_all: impl FnOnce(&mut Matcher<'_>) + Send + 'static,
 ) -> Result<Vec<Vec<NearMatch>>, CallError> {
     if wanted.is_empty() {
         return Ok(Vec::new());
     }
     let job = move || {
-        let wanted: Vec<Name<'_>> =
-            wanted.iter().map(|name| name.each_ref().map(String::as_str)).collect();
+        let wanted: Vec<_> = wanted.iter().map(ResourceName::parts).collect();
         let mut matcher = Matcher::new(kind, &wanted);
         compare_all(&mut matcher);
         matcher.into_matches()

@@ -1,4 +1,4 @@
-//! Finds the existing names that a client probably means.
+//! Finds the existing names that a client probably means. Each is a namespace, group and name.
 
 use super::spelling::SpellingIndex;
 use ahash::RandomState;
@@ -6,9 +6,6 @@ use nacre_messages::problems::NearMatch;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::problems::names::{dubbo_interface, stem};
 use std::collections::HashMap;
-
-/// Namespace, group and name.
-pub type Name<'a> = [&'a str; 3];
 
 pub const EXTENSION: &str = "extension";
 pub const CASE: &str = "case";
@@ -29,14 +26,14 @@ const SPELLED_CHARS_MIN: usize = 5;
 /// Compares names that have matches with those that exist, which are passed one by one.
 pub struct Matcher<'a> {
     kind: ResourceKind,
-    wanted: &'a [Name<'a>],
+    wanted: &'a [[&'a str; 3]],
     by_core: HashMap<String, Vec<usize>, RandomState>,
     by_spelling: SpellingIndex,
     matches: Vec<Vec<NearMatch>>,
 }
 
 impl<'a> Matcher<'a> {
-    pub fn new(kind: ResourceKind, wanted: &'a [Name<'a>]) -> Self {
+    pub fn new(kind: ResourceKind, wanted: &'a [[&'a str; 3]]) -> Self {
         let mut by_core = HashMap::<_, Vec<_>, _>::default();
         for (index, name) in wanted.iter().enumerate() {
             by_core.entry(core(kind, name[2])).or_default().push(index);
@@ -49,7 +46,7 @@ impl<'a> Matcher<'a> {
         Self { kind, wanted, by_core, by_spelling, matches: vec![Vec::new(); wanted.len()] }
     }
 
-    pub fn compare(&mut self, existing: Name<'_>) {
+    pub fn compare(&mut self, existing: [&str; 3]) {
         let [namespace, group, name] = existing;
         let same_core = self.by_core.get(&core(self.kind, name));
         let similar = spelled_part(self.kind, name)
@@ -102,7 +99,7 @@ fn core(kind: ResourceKind, name: &str) -> String {
 }
 
 /// The one respect in which two names differ, if it is a likely mistake.
-fn difference(kind: ResourceKind, wanted: Name<'_>, existing: Name<'_>) -> Option<&'static str> {
+fn difference(kind: ResourceKind, wanted: [&str; 3], existing: [&str; 3]) -> Option<&'static str> {
     let (name, other) = (wanted[2], existing[2]);
     match [0, 1, 2].map(|part| wanted[part] == existing[part]) {
         [false, true, true] => Some(NAMESPACE),

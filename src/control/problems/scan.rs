@@ -24,6 +24,7 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::problems::names::{Relation, dubbo_interface, stem};
 use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, PER_KIND_MAX, Problem, Target};
 use nacre_transport::outbound::authority;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -51,13 +52,13 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn identity(&self) -> (Kind, IpAddr, Option<[String; 3]>) {
+    fn identity(&self) -> (Kind, IpAddr, Option<ResourceName>) {
         (self.problem.kind, self.problem.client.address, self.problem.target.as_ref().map(name_of))
     }
 }
 
-fn name_of(target: &Target) -> [String; 3] {
-    [&target.namespace, &target.group, &target.name].map(|part| part.to_string())
+fn name_of(target: &Target) -> ResourceName {
+    ResourceName::new(&target.namespace, &target.group, &target.name)
 }
 
 /// Whether a link supplies a service with an instance that clients can use.
@@ -214,7 +215,7 @@ impl<'a> Scan<'a> {
         for problem in self.cx.tables.problems().recent(Kind::MissingConfig, self.now_ms) {
             let Some(problem) = self.check_namespace(problem, false) else { continue };
             let name = problem.target.as_ref().map(name_of).unwrap_or_default();
-            let parts = name.each_ref().map(String::as_str);
+            let parts = name.parts();
             let is_listener = |it: &Suspect| it.problem.client.address == problem.client.address;
             if self.cx.tables.resolve(config_name(parts), |_| true).is_some()
                 || suspects.get(&name).is_some_and(|all| all.iter().any(is_listener))
@@ -253,7 +254,7 @@ impl<'a> Scan<'a> {
 
     async fn listeners_of_missing_configs(
         &mut self,
-    ) -> Result<BTreeMap<[String; 3], Vec<Suspect>>, CallError> {
+    ) -> Result<BTreeMap<ResourceName, Vec<Suspect>>, CallError> {
         let (mut suspects, mut count) = (BTreeMap::<_, Vec<_>>::new(), 0);
 
         for polls in [false, true] {
@@ -301,7 +302,8 @@ impl<'a> Scan<'a> {
 
         let mut reads = BTreeMap::<ServiceKey, Vec<Problem>>::new();
         for problem in self.cx.tables.problems().recent(Kind::NoProviders, self.now_ms) {
-            let [namespace, group, name] = problem.target.as_ref().map(name_of).unwrap_or_default();
+            let ResourceName { namespace, group, name } =
+                problem.target.as_ref().map(name_of).unwrap_or_default();
             let key = ServiceKey::new(&namespace, &group, &name).ok();
             let key = key.filter(|it| !available.contains(it));
             let key = key.filter(|it| !has_available_source(&rules, &available, it));

@@ -22,6 +22,7 @@ use nacre_shards::message::inspection::clients::Address;
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -114,7 +115,7 @@ pub struct ListenerCounts {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ServiceRow {
-    pub name: [String; 3],
+    pub name: ResourceName,
     /// The healthy instances in this node's list.
     pub listed: u32,
     /// Each healthy instance, with the client whose connection to this node registered it.
@@ -180,7 +181,7 @@ pub async fn survey_this_node(
         }
 
         if is_collector || !instances.is_empty() {
-            let name = [key.namespace(), key.group(), key.service()].map(str::to_owned);
+            let name = ResourceName::new(key.namespace(), key.group(), key.service());
             survey.services.push(ServiceRow { name, listed, instances, unidentified });
         }
     })

@@ -14,6 +14,7 @@ use nacre_shards::config::change::observation::{
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::key::ServiceKey;
 use nacre_shards::naming::shared::ServiceTables;
+use nacre_types::ResourceName;
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
@@ -79,7 +80,7 @@ fn merge(survey: &mut Survey, nodes: Vec<LocalSurvey>) {
         }
 
         for service in node.services {
-            let [namespace, group, name] = &service.name;
+            let ResourceName { namespace, group, name } = &service.name;
             let Ok(key) = ServiceKey::new(namespace, group, name) else { continue };
             *listed.entry(key.clone()).or_default() += if index == 0 { service.listed } else { 0 };
 

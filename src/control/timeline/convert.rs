@@ -12,6 +12,7 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_timeline::record::{
     CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record, Scope, TEXT_BYTES_MAX,
 };
+use nacre_types::ResourceName;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -163,7 +164,7 @@ impl Converter {
             return record;
         }
 
-        let [namespace, group, data_id] = &record.name;
+        let ResourceName { namespace, group, name: data_id } = &record.name;
         let key = ConfigKey::new(ConfigName { namespace, group, data_id }).ok();
         let all = key.and_then(|key| self.audiences.get(&key));
         let nearest = all.into_iter().flat_map(|all| all.values()).filter_map(|by_time| {

@@ -12,7 +12,8 @@ use nacre_node::telemetry::health::ReadinessState;
 use nacre_shards::message::inspection::history::LevelChange;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_timeline::outages::{Loss, OUTAGES_MAX, OutageTracker, Outages};
-use nacre_timeline::record::{Category, Kind, Name, Record};
+use nacre_timeline::record::{Category, Kind, Record};
+use nacre_types::ResourceName;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +37,7 @@ pub struct OutageWatcher {
     pub leader_term: Box<dyn Fn() -> Option<u64>>,
     tracker: RefCell<OutageTracker>,
     /// The services that have died or returned since the last evaluation.
-    changed: RefCell<BTreeSet<Name>>,
+    changed: RefCell<BTreeSet<ResourceName>>,
     /// Whether another node lacks the latest outages.
     must_send: Cell<bool>,
 }
@@ -77,7 +78,7 @@ impl OutageWatcher {
         let mut recovered = Vec::new();
 
         for level in levels.iter().filter(|it| is_recorded(&it.service)) {
-            let name = || level.service.parts().map(str::to_owned);
+            let name = || ResourceName::from(level.service.parts());
             match (level.previous.unwrap_or(0), level.available) {
                 (1.., 0) => {
                     losses.push((
@@ -93,9 +94,7 @@ impl OutageWatcher {
                 _ => {}
             }
         }
-        recovered.retain(|it| {
-            tracker.has_loss(it) || outages.find(it.each_ref().map(String::as_str)).is_some()
-        });
+        recovered.retain(|it| tracker.has_loss(it) || outages.find(it.parts()).is_some());
 
         if self.confirmed_term().is_some() {
             // The next review covers what does not fit.
@@ -227,7 +226,7 @@ impl OutageWatcher {
 
 fn log_outages(records: &[Record]) {
     let mut outages = records.iter().filter(|it| it.kind.category() == Category::Outage);
-    for Record { kind, name: [namespace, group, service], details, .. } in
+    for Record { kind, name: ResourceName { namespace, group, name: service }, details, .. } in
         outages.by_ref().take(LOGGED_MAX)
     {
         let message = match kind {

@@ -192,7 +192,7 @@ pub async fn fetch_availability(
     buckets: u64,
 ) -> Result<AvailabilityHistory, CallError> {
     let buckets = divide(&period, buckets)?;
-    let states = observe_services(cx, &[(service.parts().map(str::to_owned), false)]).await?;
+    let states = observe_services(cx, &[(service.parts().into(), false)]).await?;
     let current = states.first().filter(|_| super::convert::is_recorded(service));
     let current = current.map(|it| u64::from(it.available));
 

@@ -10,7 +10,8 @@ use nacre_shards::message::inspection::history::{HistoryQuery, HistoryReply};
 use nacre_shards::message::inspection::{Inspection, InspectionReply};
 use nacre_shards::message::result::CallError;
 use nacre_timeline::outages::{Observation, Outages, Subscribers};
-use nacre_timeline::record::{Name, Record};
+use nacre_timeline::record::Record;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// The services that a core inspects in one turn.
@@ -23,7 +24,7 @@ pub struct SyncQuery {
     pub(super) outages: Option<Outages>,
     pub(super) copies: Vec<Record>,
     /// Each service with whether it has just died.
-    pub(super) services: Vec<(Name, bool)>,
+    pub(super) services: Vec<(ResourceName, bool)>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -59,14 +60,14 @@ impl NodeQuery for SyncQuery {
 /// named, because they belong to other namespaces.
 pub(super) async fn observe_services(
     cx: &Context,
-    services: &[(Name, bool)],
+    services: &[(ResourceName, bool)],
 ) -> Result<Vec<Observation>, CallError> {
     let rules = cx.tables.sharing().rules();
     let mut keys = Vec::new();
     // For each key: the index of its service, and whether it is the service itself.
     let mut owners = Vec::new();
     for (at, (name, has_just_died)) in services.iter().enumerate() {
-        let own = name.each_ref().map(String::as_str);
+        let own = name.parts();
         for parts in rules.dependents(Kind::Service, own).into_iter().chain([own]) {
             keys.push((ServiceKey::new(parts[0], parts[1], parts[2])?, *has_just_died));
             owners.push((at, parts == own));

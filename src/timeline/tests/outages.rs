@@ -1,10 +1,11 @@
 use crate::outages::*;
-use crate::record::{Kind, Name};
+use crate::record::Kind;
+use nacre_types::ResourceName;
 
 const LOSS: Loss = Loss { since_ms: 100, previous: 3, providers: 7 };
 
-fn name(number: usize) -> Name {
-    ["prod".into(), "G".into(), number.to_string()]
+fn name(number: usize) -> ResourceName {
+    ResourceName::new("prod", "G", &number.to_string())
 }
 
 #[derive(Default)]

@@ -11,7 +11,7 @@
 
 use super::pattern::matches;
 use super::record::{Export, Link};
-use super::rules::{Parts, RuleSet, covers_source};
+use super::rules::{RuleSet, covers_source};
 use crate::config::entry::Entry;
 use crate::naming::host::Host;
 
@@ -119,8 +119,8 @@ impl RuleSet {
     /// The configs that may be served for `name`, if [`Self::shares_dubbo_config`] accepts them.
     pub fn dubbo_candidates<'a>(
         &'a self,
-        [consumer, group, data_id]: Parts<'a>,
-    ) -> impl Iterator<Item = (&'a Link, Parts<'a>)> {
+        [consumer, group, data_id]: [&'a str; 3],
+    ) -> impl Iterator<Item = (&'a Link, [&'a str; 3])> {
         let links = is_metadata_name(group, data_id).then(|| self.dubbo_links(consumer));
         links.into_iter().flatten().map(move |(link, source)| (link, [source, group, data_id]))
     }
@@ -137,7 +137,7 @@ impl RuleSet {
         describes_application(entry, &is_shared)
     }
 
-    pub(crate) fn may_export_dubbo_config(&self, [namespace, group, data_id]: Parts<'_>) -> bool {
+    pub(crate) fn may_export_dubbo_config(&self, [namespace, group, data_id]: [&str; 3]) -> bool {
         is_metadata_name(group, data_id)
             && self.exports_of(namespace).iter().any(|export| export.includes_dubbo.0)
     }

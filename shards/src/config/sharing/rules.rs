@@ -1,4 +1,6 @@
 //! The table of all exports and sharing links, which resolves a linked name to its sources.
+//!
+//! A name is borrowed as namespace, group, and service name or data ID.
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
 use crate::config::sharing::pattern::{intersects, matches, specificity};
@@ -9,9 +11,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasherDefault;
 use std::sync::Arc;
-
-/// Namespace, group, and service name or data ID.
-pub type Parts<'a> = [&'a str; 3];
 
 /// The records of each namespace, sorted by name. No list is empty.
 pub(crate) type ByNamespace<T> = HashMap<String, Vec<Arc<T>>, BuildHasherDefault<ahash::AHasher>>;
@@ -98,7 +97,7 @@ impl RuleSet {
     }
 
     /// The most specific sharing link that matches a config or service name.
-    pub fn find_link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
+    pub fn find_link(&self, kind: Kind, [namespace, group, name]: [&str; 3]) -> Option<&Link> {
         let links = self.links_of(namespace).iter().map(|link| &**link);
         links
             .filter(|link| link.header.covers_resource(kind, group, name))
@@ -111,7 +110,7 @@ impl RuleSet {
     pub fn matching_exports<'a>(
         &'a self,
         kind: Kind,
-        [namespace, group, name]: Parts<'a>,
+        [namespace, group, name]: [&'a str; 3],
     ) -> impl Iterator<Item = &'a Arc<Export>> {
         self.exports_of(namespace).iter().filter(move |export| {
             export.header.covers_resource(kind, group, name)
@@ -119,18 +118,22 @@ impl RuleSet {
         })
     }
 
-    pub fn is_exported(&self, kind: Kind, name: Parts<'_>) -> bool {
+    pub fn is_exported(&self, kind: Kind, name: [&str; 3]) -> bool {
         self.matching_exports(kind, name).next().is_some()
     }
 
     /// Whether the clients of `consumer` count in a rollout of the exported config `source`.
-    pub fn counts_in_rollouts(&self, source: Parts<'_>, consumer: &str) -> bool {
+    pub fn counts_in_rollouts(&self, source: [&str; 3], consumer: &str) -> bool {
         let mut exports = self.matching_exports(Kind::Config, source);
         exports.any(|export| export.allows(consumer) && !export.rollouts_ignore_consumers)
     }
 
     /// The exported source names to which a sharing link resolves `name`, highest priority first.
-    pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
+    pub fn sources<'a>(
+        &'a self,
+        kind: Kind,
+        name: [&'a str; 3],
+    ) -> impl Iterator<Item = [&'a str; 3]> {
         let [consumer, group, item] = name;
         let sources = self.find_link(kind, name).into_iter().flat_map(|link| &link.sources);
         sources.map(move |source| [&*source.namespace, source.group_for(group), item]).filter(
@@ -142,9 +145,9 @@ impl RuleSet {
     pub fn dependents_in<'a>(
         &'a self,
         kind: Kind,
-        source: Parts<'a>,
+        source: [&'a str; 3],
         consumer: &'a str,
-    ) -> Vec<Parts<'a>> {
+    ) -> Vec<[&'a str; 3]> {
         let mut found = Vec::new();
         for link in self.links_of(consumer) {
             let group =
@@ -161,7 +164,7 @@ impl RuleSet {
     }
 
     /// The names, in any namespace, that a sharing link resolves to the name `source`.
-    pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
+    pub fn dependents<'a>(&'a self, kind: Kind, source: [&'a str; 3]) -> Vec<[&'a str; 3]> {
         let exports = self.matching_exports(kind, source);
         let consumers: BTreeSet<_> = exports.flat_map(|export| self.consumers_of(export)).collect();
         consumers.into_iter().flat_map(|it| self.dependents_in(kind, source, it)).collect()

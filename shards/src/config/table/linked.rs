@@ -4,14 +4,14 @@ use super::{Slot, Tables};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::sharing::record::Kind;
-use crate::config::sharing::rules::{Parts, RuleSet};
+use crate::config::sharing::rules::RuleSet;
 use crate::key::{ConfigKey, ConfigName, slot_of_hash};
 use crate::naming::fuzzy::MatchableName;
 use arc_swap::Guard;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub fn config_name([namespace, group, data_id]: Parts<'_>) -> ConfigName<'_> {
+pub fn config_name([namespace, group, data_id]: [&str; 3]) -> ConfigName<'_> {
     ConfigName { data_id, group, namespace }
 }
 
@@ -40,8 +40,8 @@ impl Tables {
     pub fn config_sources<'a>(
         &'a self,
         rules: &'a RuleSet,
-        name: Parts<'a>,
-    ) -> impl Iterator<Item = Parts<'a>> {
+        name: [&'a str; 3],
+    ) -> impl Iterator<Item = [&'a str; 3]> {
         let dubbo = rules.dubbo_candidates(name).filter_map(move |(link, source)| {
             let entry = self.get(config_name(source))?;
             rules.shares_dubbo_config(link, &entry).then_some(source)
@@ -119,8 +119,8 @@ impl Tables {
     pub(crate) fn names_resolving_to(
         &self,
         rules: &RuleSet,
-        source: Parts<'_>,
-        mut names: Vec<Parts<'_>>,
+        source: [&str; 3],
+        mut names: Vec<[&str; 3]>,
     ) -> Vec<ConfigKey> {
         names.retain(|name| {
             let all = std::iter::once(*name).chain(rules.sources(Kind::Config, *name));

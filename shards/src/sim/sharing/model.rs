@@ -1,7 +1,6 @@
 //! What clients should see, restated from `docs/sharing.md` without the server's code.
 
 use crate::config::sharing::record::{Edit, Header, Kind, Link, Mode};
-use crate::config::sharing::rules::Parts;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const NAMESPACES: [&str; 3] = ["a", "b", "c"];
@@ -10,7 +9,7 @@ pub const GROUPS: [&str; 2] = ["G", "H"];
 /// Number of distinct service and config names. An instance's port / 10 is its name's index.
 pub const NAMES: usize = 12;
 
-pub fn name_parts(name: usize) -> Parts<'static> {
+pub fn name_parts(name: usize) -> [&'static str; 3] {
     [NAMESPACES[name / 4], GROUPS[name / 2 % 2], ["x", "y"][name % 2]]
 }
 
@@ -24,7 +23,7 @@ pub struct SharingModel {
     pub beta: BTreeMap<usize, String>,
 }
 
-fn covers(header: &Header, kind: Kind, [namespace, group, name]: Parts<'_>) -> bool {
+fn covers(header: &Header, kind: Kind, [namespace, group, name]: [&str; 3]) -> bool {
     (header.kind, &*header.namespace) == (kind, namespace)
         && ["*", group].contains(&&*header.group)
         && ["*", name].contains(&&*header.pattern)

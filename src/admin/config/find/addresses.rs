@@ -9,6 +9,7 @@ use nacre_shards::auth::ResourceKind;
 use nacre_shards::message::inspection::drain::DrainAddress;
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::fuzzy::MatchableName as _;
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
@@ -42,12 +43,13 @@ pub async fn find_instances(
                 && reader.may_read(ResourceKind::Naming, name)
             {
                 let instances = service.instances.into_iter().take(rows_max + 1);
-                found.extend(instances.map(|it| (name.map(str::to_owned), it.ip, it.port)));
+                found.extend(instances.map(|it| (ResourceName::from(name), it.ip, it.port)));
             }
         }
     }
 
-    let rows = found.into_iter().map(|([namespace_id, group_name, service_name], ip, port)| {
+    let rows = found.into_iter().map(|(name, ip, port)| {
+        let ResourceName { namespace: namespace_id, group: group_name, name: service_name } = name;
         InstanceMatch { service: ServiceRef { namespace_id, group_name, service_name }, ip, port }
     });
     Ok(rows.collect())

@@ -13,6 +13,7 @@ use nacre_messages::keys::{KeyList, KeyReplaceRequest, KeyReplacement, KeySearch
 use nacre_shards::auth::resource::{for_all, for_config_name};
 use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::message::result::CallError;
+use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 
 struct Scope {
@@ -20,7 +21,7 @@ struct Scope {
     namespaces: BTreeSet<String>,
     /// Empty for all groups.
     group: String,
-    from: [String; 3],
+    from: ResourceName,
 }
 
 impl Scope {
@@ -45,7 +46,7 @@ impl Scope {
         visit: &mut dyn FnMut(&Source) -> Option<usize>,
     ) -> Result<(usize, Option<String>), CallError> {
         let index = job.tables.config_names();
-        let [namespace, group, data_id] = &self.from;
+        let ResourceName { namespace, group, name: data_id } = &self.from;
         let start = if namespace.is_empty() {
             0
         } else {
@@ -86,7 +87,7 @@ pub async fn search(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeySe
     let scope = Scope {
         namespaces: input.get("namespaceId").iter().map(|id| id.trim().to_owned()).collect(),
         group: input.string("groupName"),
-        from: parse_cursor(input.get("from"))?,
+        from: parse_cursor::<3>(input.get("from"))?.into(),
     };
     scope.authorize(api, input)?;
     let prefix = input.required("key")?.to_owned();
@@ -143,7 +144,7 @@ pub async fn preview_replacement(
     let scope = Scope {
         namespaces: request.namespace_ids.into_iter().collect(),
         group: request.group_name,
-        from: parse_cursor(request.from.as_deref().filter(|it| !it.is_empty()))?,
+        from: parse_cursor::<3>(request.from.as_deref().filter(|it| !it.is_empty()))?.into(),
     };
     scope.authorize(api, input)?;
     let granted =

@@ -7,7 +7,7 @@ use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::problems::catalog;
-use nacre_control::query::{NodeQuery, ResourceName};
+use nacre_control::query::NodeQuery;
 use nacre_control::watchers;
 use nacre_messages::explain::{ConfigClient, ConfigExplanation, ConfigVersion, GrayRule};
 use nacre_messages::sharing::Source;
@@ -21,6 +21,7 @@ use nacre_shards::message::inspection::Topic;
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::validate;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
 pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ConfigExplanation>, CallError> {
@@ -49,12 +50,12 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ConfigExplanat
         }
     }
 
-    let owned = key.parts().map(str::to_owned);
+    let owned = ResourceName::from(key.parts());
     let wanted = Vec::from_iter(candidates.is_empty().then(|| owned.clone()));
     let matches = catalog::match_configs(control(api), wanted).await?.concat();
     let mut context = subject.context(client.as_deref(), matches).await?;
 
-    let query = ConfigClientsQuery { name: owned.into(), address: client.clone() };
+    let query = ConfigClientsQuery { name: owned, address: client.clone() };
     let gathered = gather(api, &query).await?;
     let mut clients = subject.clients(gathered, |it| &mut it.client, &mut context);
     let versions = clients.iter_mut().filter_map(|it| it.receives.as_mut()).chain(&mut receives);
@@ -88,7 +89,7 @@ impl NodeQuery for ConfigClientsQuery {
 /// Lists this node's listeners of a config and of the names that link to it.
 async fn local_clients(
     api: &Api,
-    (namespace, group, data_id): &ResourceName,
+    ResourceName { namespace, group, name: data_id }: &ResourceName,
     address: Option<&str>,
 ) -> Result<Vec<ConfigClient>, CallError> {
     let names = api.tables.served_names(ConfigKey::new(ConfigName { data_id, group, namespace })?);

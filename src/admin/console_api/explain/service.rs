@@ -8,7 +8,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::drain::stored;
 use nacre_control::failover::dubbo;
 use nacre_control::problems::catalog;
-use nacre_control::query::{NodeQuery, ResourceName};
+use nacre_control::query::NodeQuery;
 use nacre_control::watchers;
 use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
 use nacre_messages::sharing::Source;
@@ -27,6 +27,7 @@ use nacre_shards::naming::host::Host;
 use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::naming::view::{Filter, Protection};
 use nacre_shards::validate;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::cell::OnceCell;
 
@@ -35,7 +36,8 @@ const INSTANCES_MAX: usize = 200;
 pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplanation>, CallError> {
     let name = input.service_name()?;
     let key = validate::call::validated_key(&name, api.info.config.param_check)?;
-    let (client, owned) = (client_param(input)?, key.parts().map(str::to_owned));
+    let client = client_param(input)?;
+    let owned = ResourceName::from(key.parts());
     let subject = Subject { api, input, kind: ResourceKind::Naming, name: key.parts() };
 
     let sources = match api.call_shard(Call::Sources { name: name.clone() }).await? {
@@ -53,7 +55,7 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplana
     }
     let mut context = subject.context(client.as_deref(), matches).await?;
 
-    let query = ServiceClientsQuery { name: owned.into(), address: client.clone() };
+    let query = ServiceClientsQuery { name: owned, address: client.clone() };
     let gathered = gather(api, &query).await?;
     let clients = subject.clients(gathered, |it| &mut it.client, &mut context);
     let own_client = clients.iter().find(|it| it.client.namespace_id == key.namespace());
@@ -177,10 +179,11 @@ impl NodeQuery for ServiceClientsQuery {
 /// Lists this node's subscribers of a service and of the names that link to it.
 async fn local_clients(
     api: &Api,
-    (namespace, group, name): &ResourceName,
+    service: &ResourceName,
     address: Option<&str>,
 ) -> Result<Vec<ServiceClient>, CallError> {
-    let (own, rules) = ([&**namespace, group, name], api.tables.sharing().rules());
+    let own = service.parts();
+    let rules = api.tables.sharing().rules();
     let names = std::iter::once(own).chain(rules.dependents(Kind::Service, own));
     let mut rows = Vec::new();
 
