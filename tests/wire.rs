@@ -28,6 +28,7 @@ mod closed_connections;
 mod command;
 mod config;
 mod config_admin;
+mod config_attributes;
 mod config_batch;
 mod config_comments;
 mod config_files;

@@ -1,5 +1,6 @@
 //! Config data types, and the shared tables from which every core reads configs.
 
+pub mod attributes;
 pub mod capacity;
 pub mod change;
 pub mod class;

@@ -11,9 +11,9 @@ use crate::worker::{CoreHandle, Session};
 use crate::{Error, Result, cache, document, metrics, work};
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
-use nacre_proto::text::Pairs;
 use nacre_runtime::executor;
 use nacre_shards::auth::Identities;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::class::is_internal_group;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::names::NameIndex;
@@ -396,14 +396,18 @@ fn publish_request(
     file: &ConfigFile,
     content: String,
 ) -> ConfigPublishRequest<'static> {
-    let details =
-        [("type", file.config_type), ("config_tags", &file.tags), ("appName", &file.app_name)];
+    let attributes = ConfigAttributes {
+        config_type: Some(file.config_type),
+        tags: Some(file.tags.as_str()),
+        app_name: Some(file.app_name.as_str()),
+        ..ConfigAttributes::default()
+    };
     ConfigPublishRequest {
         data_id: Some(file.key.data_id.clone().into()),
         group: Some(file.key.group.clone().into()),
         tenant: Some(namespace.to_owned().into()),
         content: Some(content.into()),
-        addition: Pairs(details.map(|(key, value)| (key.into(), value.to_owned().into())).into()),
+        addition: attributes.into_addition_map(),
         ..ConfigPublishRequest::default()
     }
 }

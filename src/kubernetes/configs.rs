@@ -3,7 +3,7 @@
 
 use super::configurations::{md5, parse_mirror_group};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
-use nacre_proto::text::{Pairs, Text};
+use nacre_proto::text::Text;
 use nacre_shards::config::entry::Variant;
 use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigName, SLOTS};
@@ -144,18 +144,11 @@ fn update_request(
     current: Option<&Config>,
 ) -> Box<ConfigPublishRequest<'static>> {
     let mut request = new_publish_request(namespace, id, content);
-    if let Some(details) = current.map(|config| config.variant.details()) {
-        let attributes = [
-            ("type", details.config_type),
-            ("appName", details.app_name),
-            ("config_tags", details.tags),
-            ("desc", details.description),
-            ("use", details.usage),
-            ("effect", details.effect),
-            ("schema", details.schema),
-        ];
-        let attributes = attributes.map(|(name, value)| (owned_text(name), owned_text(value)));
-        request.addition = Pairs(attributes.into_iter().collect());
+    if let Some(current) = current {
+        let mut attributes = current.variant.details().attributes().map(Some);
+        // The data key belongs to the replaced content.
+        attributes.encrypted_data_key = None;
+        request.addition = attributes.into_addition_map();
     }
     request
 }

@@ -5,6 +5,7 @@ use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
 use super::side::{ApiVersion, PUBLIC, Paths, Server, array, string};
 use nacre_api::http_api::REPLAY_ADDRESS_PREFIX;
 use nacre_node::hooks::encryption;
+use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
@@ -133,19 +134,43 @@ impl Config {
         Md5::digest(&self.content)
     }
 
+    fn raw_attributes(&self) -> ConfigAttributes<&str> {
+        ConfigAttributes {
+            config_type: &self.kind,
+            encrypted_data_key: &self.encrypted_data_key,
+            app_name: &self.app_name,
+            tags: &self.tags,
+            description: &self.description,
+            usage: &self.usage,
+            effect: &self.effect,
+            schema: &self.schema,
+        }
+    }
+
     /// Returns the non-default config attributes, normalized so that they compare equal across
     /// servers. For `with_usage`, see [`Server::reports_usage`].
     pub fn attributes(&self, with_usage: bool) -> BTreeMap<&'static str, String> {
-        let tags: BTreeSet<_> = self.tags.split(',').map(str::trim).collect();
+        let ConfigAttributes {
+            config_type,
+            encrypted_data_key: _,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = self.raw_attributes();
+
+        let tags: BTreeSet<_> = tags.split(',').map(str::trim).collect();
         let tags: Vec<_> = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
         let tags = tags.join(",");
         let kind =
-            Some(normalize_type(&self.kind)).filter(|kind| *kind != TEXT).unwrap_or_default();
-        let (app, description) = (self.app_name.as_str(), self.description.as_str());
+            Some(normalize_type(config_type)).filter(|kind| *kind != TEXT).unwrap_or_default();
+
         let mut all =
-            vec![("type", kind), ("appName", app), ("tags", &tags), ("desc", description)];
+            vec![("type", kind), ("appName", app_name), ("tags", &tags), ("desc", description)];
         if with_usage {
-            all.extend([("use", &*self.usage), ("effect", &self.effect), ("schema", &self.schema)]);
+            all.extend([("use", usage), ("effect", effect), ("schema", schema)]);
         }
         let set = all.into_iter().filter(|(_, value)| !value.trim().is_empty());
         set.map(|(name, value)| (name, value.trim().to_owned())).collect()
@@ -153,16 +178,27 @@ impl Config {
 
     /// Fills unset attributes from `other`.
     pub fn inherit_attributes(&mut self, other: &Self) {
+        let ConfigAttributes {
+            config_type: _,
+            encrypted_data_key: _,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = other.raw_attributes();
+
         for (field, inherited) in [
-            (&mut self.app_name, &other.app_name),
-            (&mut self.tags, &other.tags),
-            (&mut self.description, &other.description),
-            (&mut self.usage, &other.usage),
-            (&mut self.effect, &other.effect),
-            (&mut self.schema, &other.schema),
+            (&mut self.app_name, app_name),
+            (&mut self.tags, tags),
+            (&mut self.description, description),
+            (&mut self.usage, usage),
+            (&mut self.effect, effect),
+            (&mut self.schema, schema),
         ] {
             if field.is_empty() {
-                field.clone_from(inherited);
+                inherited.clone_into(field);
             }
         }
     }
@@ -417,26 +453,19 @@ impl Server {
         replaces: Option<Md5>,
         beta: Option<&str>,
     ) -> Result<(), HttpError> {
-        let (tags, user) = match self.generation {
-            ApiVersion::V1 => ("config_tags", "src_user"),
-            ApiVersion::V3 => ("configTags", "srcUser"),
+        let (parameters, user) = match self.generation {
+            ApiVersion::V1 => (KEYS, "src_user"),
+            ApiVersion::V3 => (PARAMETERS, "srcUser"),
         };
         let is_unmarked = config.is_replay && (!self.has_import_api || config.user.is_empty());
         let author = if is_unmarked { REPLAY_USER } else { config.user.as_str() };
         let mut pairs = self.name_params(name).to_vec();
         pairs.extend((!author.is_empty()).then_some((user, author)));
         pairs.push(("content", &config.content));
-        // Send these even if empty, because servers keep the current value of an omitted parameter.
-        pairs.extend([("appName", config.app_name.as_str()), (tags, config.tags.as_str())]);
-        for (key, value) in [
-            ("type", &config.kind),
-            ("desc", &config.description),
-            ("use", &config.usage),
-            ("effect", &config.effect),
-            ("schema", &config.schema),
-            ("encryptedDataKey", &config.encrypted_data_key),
-        ] {
-            if !value.is_empty() {
+        for (key, value) in parameters.zip(config.raw_attributes()).into_fields() {
+            // Servers keep the current value of these if they are omitted.
+            let is_inherited = key == parameters.app_name || key == parameters.tags;
+            if is_inherited || !value.is_empty() {
                 pairs.push((key, value));
             }
         }

@@ -7,6 +7,7 @@ use nacre_proto::typed::naming::Instance;
 use nacre_proto::typed::site::{
     Attributes, ExportedConfig, ExportedInstance, ExportedService, Name,
 };
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::Variant;
 use nacre_shards::config::md5::Md5;
@@ -119,16 +120,19 @@ pub struct Version {
 
 impl Version {
     pub fn new(md5: Md5, details: &Details<'_>) -> Self {
-        let fields = [
-            details.config_type,
-            details.encrypted_data_key,
-            details.app_name,
-            details.tags,
-            details.description,
-            details.usage,
-            details.effect,
-            details.schema,
-        ];
+        let ConfigAttributes {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = details.attributes();
+
+        let fields =
+            [config_type, encrypted_data_key, app_name, tags, description, usage, effect, schema];
         let append = |crc, field: &str| {
             crc32c::crc32c_append(crc32c::crc32c_append(crc, field.as_bytes()), &[0])
         };
@@ -145,16 +149,25 @@ pub fn parse_md5(bytes: &[u8]) -> Option<Md5> {
 }
 
 pub fn export_config(variant: &Variant) -> ExportedConfig {
-    let details = variant.details();
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key,
+        app_name,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = variant.details().attributes().map(str::to_owned);
     let attributes = Attributes {
-        r#type: details.config_type.to_owned(),
-        encrypted_data_key: details.encrypted_data_key.to_owned(),
-        app_name: details.app_name.to_owned(),
-        tags: details.tags.to_owned(),
-        description: details.description.to_owned(),
-        usage: details.usage.to_owned(),
-        effect: details.effect.to_owned(),
-        schema: details.schema.to_owned(),
+        r#type: config_type,
+        encrypted_data_key,
+        app_name,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
     };
 
     ExportedConfig {
@@ -176,7 +189,8 @@ pub fn import_config(config: &ExportedConfig) -> Option<(Md5, Details<'_>)> {
         usage: &attributes.usage,
         effect: &attributes.effect,
         schema: &attributes.schema,
-        ..Details::default()
+        source_user: "",
+        source_ip: "",
     };
     Some((parse_md5(&config.md5)?, details))
 }

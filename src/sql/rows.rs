@@ -1,6 +1,7 @@
 //! Converts between table rows and configs.
 
 use super::session::{Row, Value};
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::details::{self, Details};
 use nacre_shards::config::entry::{Gray, Variant, VariantParams};
 use nacre_shards::config::gray::{Rule, RuleKind};
@@ -158,20 +159,14 @@ impl CommonColumns {
         (Self { mark, origin, created_ms, content, app_name, user, ip, data_key }, own)
     }
 
-    fn to_variant_draft<'a>(&'a self, details: Details<'a>) -> VariantParams<'a> {
+    fn to_variant_draft<'a>(&'a self, attributes: ConfigAttributes<&'a str>) -> VariantParams<'a> {
         VariantParams {
             content: &self.content,
             md5: self.origin.md5,
             id: self.mark.id,
             created_ms: self.created_ms,
             modified_ms: self.origin.modified_ms,
-            details: Details {
-                encrypted_data_key: &self.data_key,
-                app_name: &self.app_name,
-                source_user: &self.user,
-                source_ip: &self.ip,
-                ..details
-            },
+            details: Details::new(attributes, &self.user, &self.ip),
         }
     }
 
@@ -183,16 +178,17 @@ impl CommonColumns {
 pub fn parse_config_row(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         CommonColumns::read(row, tenants);
-    let details = Details {
+    let attributes = ConfigAttributes {
         config_type: details::resolve_type(Some(&config_type)),
         tags: &tags,
         description: &description,
         usage: &usage,
         effect: &effect,
         schema: &schema,
-        ..Details::default()
+        encrypted_data_key: &common.data_key,
+        app_name: &common.app_name,
     };
-    let variant = Variant::new(&common.to_variant_draft(details), None);
+    let variant = Variant::new(&common.to_variant_draft(attributes), None);
     common.into_row(variant)
 }
 
@@ -211,8 +207,13 @@ pub fn parse_gray(row: Row, tenants: TenantMapping) -> Result<ConfigRow<Gray>, R
         return Err(RowFingerprint { problem: Some(problem), ..common.mark });
     };
     let rule = Rule { kind, expression: &expression, priority };
-    let details = Details { config_type: details::DEFAULT_TYPE, ..Details::default() };
-    let gray = Gray::new(&name, rule, &common.to_variant_draft(details));
+    let attributes = ConfigAttributes {
+        config_type: details::DEFAULT_TYPE,
+        encrypted_data_key: &common.data_key,
+        app_name: &common.app_name,
+        ..ConfigAttributes::default()
+    };
+    let gray = Gray::new(&name, rule, &common.to_variant_draft(attributes));
     Ok(common.into_row(gray))
 }
 
@@ -256,8 +257,20 @@ pub fn encode_ext_info(
     if !comment.is_empty() {
         json.insert(COMMENT.to_owned(), comment.into());
     }
-    let Details { config_type, tags, source_user, description, usage, effect, schema, .. } =
-        *details;
+
+    // The data key and the application have columns of their own.
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key: _,
+        app_name: _,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = details.attributes();
+    let source_user = details.source_user;
+
     match gray {
         None => {
             let fields = [config_type, tags, source_user, description, usage, effect, schema];

@@ -1,6 +1,7 @@
 //! A config's string attributes (not content or MD5), packed together as they are rarely read.
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::attributes::ConfigAttributes;
 
 /// The type of a config that was published without a type, or with one unknown to Nacos.
 pub const DEFAULT_TYPE: &str = "text";
@@ -33,16 +34,82 @@ pub struct Details<'a> {
 }
 
 impl<'a> Details<'a> {
+    pub fn new(
+        attributes: ConfigAttributes<&'a str>,
+        source_user: &'a str,
+        source_ip: &'a str,
+    ) -> Self {
+        let ConfigAttributes {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = attributes;
+        Self {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+            source_user,
+            source_ip,
+        }
+    }
+
+    /// Returns everything but the author, which a later publish does not repeat.
+    pub fn attributes(&self) -> ConfigAttributes<&'a str> {
+        let Self {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+            source_user: _,
+            source_ip: _,
+        } = *self;
+        ConfigAttributes {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        }
+    }
+
+    /// Returns the fields in their stored order.
     fn fields(&self) -> [&'a str; 10] {
+        let ConfigAttributes {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = self.attributes();
         [
-            self.config_type,
-            self.encrypted_data_key,
-            self.app_name,
-            self.tags,
-            self.description,
-            self.usage,
-            self.effect,
-            self.schema,
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
             self.source_user,
             self.source_ip,
         ]
@@ -50,19 +117,12 @@ impl<'a> Details<'a> {
 
     /// Takes from `current` each user-editable attribute that `self` has not changed from `base`.
     pub fn three_way_merge(self, base: Self, current: Self) -> Self {
-        let pick = |field: fn(Self) -> &'a str| {
-            field(if field(self) == field(base) { current } else { self })
-        };
-        Self {
-            config_type: pick(|it| it.config_type),
-            app_name: pick(|it| it.app_name),
-            tags: pick(|it| it.tags),
-            description: pick(|it| it.description),
-            usage: pick(|it| it.usage),
-            effect: pick(|it| it.effect),
-            schema: pick(|it| it.schema),
-            ..self
-        }
+        let versions = self.attributes().zip(base.attributes()).zip(current.attributes());
+        let mut merged =
+            versions.map(|((own, base), current)| if own == base { current } else { own });
+        merged.encrypted_data_key = self.encrypted_data_key;
+
+        Self::new(merged, self.source_user, self.source_ip)
     }
 
     pub fn byte_len(&self) -> usize {

@@ -1,6 +1,7 @@
 //! Validates an atomic batch and builds its command. Each item is checked like a single write.
 
 use super::config::{self, Caller};
+use crate::config::attributes::KEYS;
 use crate::config::class::ConfigClass;
 use crate::config::md5::Md5;
 use crate::config::rules::ConfigSettings;
@@ -92,7 +93,7 @@ fn add_item(
     };
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
-    let tags = [formal.map(|it| it.details().tags), request.addition.get("config_tags")];
+    let tags = [formal.map(|it| it.details().tags), request.addition.get(KEYS.tags)];
     let class = |tags: Option<&str>| ConfigClass::new(name.group, name.data_id, tags.unwrap_or(""));
     if !tags.into_iter().all(|tags| class(tags).is_user()) {
         return Err(CallError::invalid("it belongs to the AI registry"));

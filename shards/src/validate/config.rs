@@ -4,6 +4,7 @@
 //! then the handler's own checks (`config.md` 3.2). Conditions on replicated state (CAS, quotas,
 //! the number of gray variants) are checked when the command is applied.
 
+use crate::config::attributes::{ConfigAttributes, KEYS};
 use crate::config::class::{ConfigClass, is_internal_group};
 use crate::config::details::{Details, resolve_type};
 use crate::config::entry::Variant;
@@ -38,17 +39,29 @@ const ONE_TAG_UNITS_MAX: usize = 64;
 
 /// Maximum lengths of `additionMap` values, in UTF-16 units. The last three match Nacos' database
 /// columns, which reject longer values. `comment` is a nacre extension.
-const ATTRIBUTE_UNITS_MAX: [(&str, usize); 9] = [
-    ("comment", 512),
-    ("desc", 128),
-    ("use", 32),
-    ("effect", 32),
-    ("type", 32),
-    ("schema", 32_768),
-    ("appName", 128),
-    ("src_user", 128),
-    ("encryptedDataKey", 1_024),
-];
+const ATTRIBUTE_UNITS_MAX: [(&str, usize); 9] = {
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key,
+        app_name,
+        tags: _,
+        description,
+        usage,
+        effect,
+        schema,
+    } = KEYS;
+    [
+        ("comment", 512),
+        (description, 128),
+        (usage, 32),
+        (effect, 32),
+        (config_type, 32),
+        (schema, 32_768),
+        (app_name, 128),
+        ("src_user", 128),
+        (encrypted_data_key, 1_024),
+    ]
+};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Caller<'a> {
@@ -199,8 +212,20 @@ fn publish_command_for(
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let current = formal.map(Variant::details).unwrap_or_default();
-    let is_inherited = |key| gray.is_none() && request.addition.get(key).is_none();
-    let text = |key| member(key).unwrap_or("");
+
+    let requested = ConfigAttributes::from_addition_map(&request.addition);
+    let mut attributes = requested.map(|value| value.filter(|it| !is_blank(it)).unwrap_or(""));
+    if named.is_some() && attributes.config_type.is_empty() {
+        attributes.config_type = current.config_type;
+    }
+    attributes.config_type = resolve_type(Some(attributes.config_type));
+    if gray.is_none() && requested.app_name.is_none() {
+        attributes.app_name = current.app_name;
+    }
+    if gray.is_none() && requested.tags.is_none() {
+        attributes.tags = current.tags;
+    }
+
     let is_author_verified = tables.changes().policies_covering(name).next().is_some();
     let claimed_author = member("src_user").filter(|_| !is_author_verified);
     let publish = Publish {
@@ -210,20 +235,9 @@ fn publish_command_for(
         gray,
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
         md5: request.content_md5.map_or_else(|| Md5::digest(content), Md5),
-        details: Details {
-            config_type: resolve_type(member("type").or(named.map(|_| current.config_type))),
-            encrypted_data_key: text("encryptedDataKey"),
-            app_name: if is_inherited("appName") { current.app_name } else { text("appName") },
-            tags: if is_inherited("config_tags") { current.tags } else { text("config_tags") },
-            description: text("desc"),
-            usage: text("use"),
-            effect: text("effect"),
-            schema: text("schema"),
-            source_user: claimed_author.unwrap_or(caller.user),
-            source_ip: caller.client_ip,
-        },
+        details: Details::new(attributes, claimed_author.unwrap_or(caller.user), caller.client_ip),
         content,
-        comment: text("comment"),
+        comment: member("comment").unwrap_or(""),
         is_author_verified,
     };
     Ok(Command::Publish(publish).encode())
@@ -486,7 +500,7 @@ fn check_tag(tag: Option<&str>) -> Result<(), ValidationError> {
 fn check_attribute_lengths<'a>(
     member: impl Fn(&'static str) -> Option<&'a str>,
 ) -> Result<(), ValidationError> {
-    if let Some(tags) = member("config_tags") {
+    if let Some(tags) = member(KEYS.tags) {
         if tags.split(',').nth(TAGS_MAX).is_some() {
             return Err(exception_error(format!("too much config_tags, over {TAGS_MAX}")));
         }

@@ -4,6 +4,7 @@ use nacre_api::changes::{ChangeSession, is_item_stale};
 use nacre_control::rollout::messages::finding;
 use nacre_messages::changes as message;
 use nacre_messages::changes::{RolloutPlan, RolloutStage, WatchedService};
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::change::observation::{Client, Observation, Subject};
 use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
 use nacre_shards::config::change::{Approval, Change, ChangeEvent, ChangeItem};
@@ -103,16 +104,26 @@ pub fn detail(session: &ChangeSession<'_>, change: &Change) -> message::Change {
 }
 
 pub fn item_version((content, details): (String, Details<'_>)) -> message::ItemVersion {
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key,
+        app_name,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = details.attributes().map(str::to_owned);
     message::ItemVersion {
         content,
-        r#type: details.config_type.to_owned(),
-        app_name: details.app_name.to_owned(),
-        config_tags: details.tags.to_owned(),
-        desc: details.description.to_owned(),
-        r#use: details.usage.to_owned(),
-        effect: details.effect.to_owned(),
-        schema: details.schema.to_owned(),
-        encrypted_data_key: details.encrypted_data_key.to_owned(),
+        r#type: config_type,
+        app_name,
+        config_tags: tags,
+        desc: description,
+        r#use: usage,
+        effect,
+        schema,
+        encrypted_data_key,
     }
 }
 

@@ -14,9 +14,9 @@ use nacre_node::audit;
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
-use nacre_proto::text::Pairs;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies;
 use nacre_shards::durable::baseline::BaselinesUnsupported;
@@ -50,23 +50,54 @@ pub fn parse_apply(entry: ApplyLogEntry) -> Result<applies::ApplyLogEntry<String
     })
 }
 
+/// Replaces all attributes of an item. It omits those that are `None`.
+pub fn with_attributes(
+    item: ItemRequest,
+    attributes: ConfigAttributes<Option<&str>>,
+) -> ItemRequest {
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key,
+        app_name,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = attributes.map(|value| value.map(str::to_owned));
+    ItemRequest {
+        r#type: config_type,
+        app_name,
+        config_tags: tags,
+        desc: description,
+        r#use: usage,
+        effect,
+        schema,
+        encrypted_data_key,
+        ..item
+    }
+}
+
 pub fn parse_item(item: ItemRequest, namespace: &str) -> BatchItem {
     let parts =
         NameParams { data_id: &item.data_id, group: &item.group_name, tenant: Some(namespace) };
     let mut request = parts.into_publish_request(item.content);
-    let members = [
-        ("type", item.r#type),
-        ("appName", item.app_name),
-        ("config_tags", item.config_tags),
-        ("desc", item.desc),
-        ("use", item.r#use),
-        ("effect", item.effect),
-        ("schema", item.schema),
-        ("encryptedDataKey", item.encrypted_data_key),
-        ("comment", item.comment),
-    ];
-    let present = members.into_iter().filter_map(|(key, it)| Some((key.into(), it?.into())));
-    request.addition = Pairs(present.collect());
+
+    let attributes = ConfigAttributes {
+        config_type: item.r#type,
+        encrypted_data_key: item.encrypted_data_key,
+        app_name: item.app_name,
+        tags: item.config_tags,
+        description: item.desc,
+        usage: item.r#use,
+        effect: item.effect,
+        schema: item.schema,
+    };
+    request.addition = attributes.into_addition_map();
+    if let Some(comment) = item.comment {
+        request.addition.0.push(("comment".into(), comment.into()));
+    }
+
     let action = match item.action {
         ItemAction::Publish => BatchAction::Publish,
         ItemAction::Delete => BatchAction::Delete,

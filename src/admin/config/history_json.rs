@@ -6,6 +6,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::route::Version;
 use nacre_node::hooks::encryption;
 use nacre_node::memory;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::Variant;
 use nacre_shards::config::md5::Md5;
@@ -236,12 +237,23 @@ fn current_ext_info(details: &Details<'_>) -> String {
 }
 
 fn ext_info_fields<'a>(details: &Details<'a>) -> [(&'static str, &'a str); 6] {
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key: _,
+        app_name: _,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = details.attributes();
+
     [
-        ("type", details.config_type),
-        ("config_tags", details.tags),
-        ("effect", details.effect),
-        ("c_desc", details.description),
-        ("c_use", details.usage),
-        ("c_schema", details.schema),
+        ("type", config_type),
+        ("config_tags", tags),
+        ("effect", effect),
+        ("c_desc", description),
+        ("c_use", usage),
+        ("c_schema", schema),
     ]
 }

@@ -8,7 +8,6 @@ use nacre_api::http_api::config::{
 use nacre_api::http_api::input::Input;
 use nacre_node::memory;
 use nacre_proto::code::Code;
-use nacre_proto::text::Pairs;
 use nacre_runtime::heap::Reservation;
 use nacre_shards::config::entry::Variant;
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -34,24 +33,17 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         let text = format!("change {id} is rolling out this config, and a publish would end that");
         return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text).into());
     }
-    let details = formal.details();
     let content =
         reserve_republish_memory(formal).map(|_reservation| formal.content().into_owned())?;
     let mut request = parts.into_publish_request(content);
     nacre_node::hooks::hash_content(&mut request).await;
     request.cas_md5 = Some(owned_text(&formal.md5.to_hex()));
-    let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
-    let members = [
-        ("type", details.config_type.to_owned()),
-        ("encryptedDataKey", details.encrypted_data_key.to_owned()),
-        ("appName", details.app_name.to_owned()),
-        ("config_tags", param_or("configTags", details.tags)),
-        ("desc", param_or("desc", details.description)),
-        ("use", details.usage.to_owned()),
-        ("effect", details.effect.to_owned()),
-        ("schema", details.schema.to_owned()),
-    ];
-    request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
+
+    let mut attributes = formal.details().attributes();
+    attributes.tags = input.form.get("configTags").unwrap_or(attributes.tags);
+    attributes.description = input.form.get("desc").unwrap_or(attributes.description);
+    request.addition = attributes.map(Some).into_addition_map();
+
     let call =
         message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
     check_committed(api.call_shard(Call::Config(call)).await?)?;

@@ -28,9 +28,9 @@ use nacre_node::hooks::encryption;
 use nacre_node::jobs::{self, Tenant};
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_proto::code::Code;
-use nacre_proto::text::{Pairs, Text};
 use nacre_shards::auth::resource::for_all;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -194,15 +194,25 @@ impl Iterator for ExportItems {
 }
 
 fn to_archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
-    let details = formal.details();
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key: _,
+        app_name,
+        tags,
+        description,
+        usage: _,
+        effect: _,
+        schema: _,
+    } = formal.details().attributes();
+
     Item {
         data_id: name.data_id.to_owned(),
         group: name.group.to_owned(),
         content: encryption::plaintext(name.data_id, formal).into_owned(),
-        config_type: details.config_type.to_owned(),
-        app_name: details.app_name.to_owned(),
-        description: details.description.to_owned(),
-        tags: details.tags.to_owned(),
+        config_type: config_type.to_owned(),
+        app_name: app_name.to_owned(),
+        description: description.to_owned(),
+        tags: tags.to_owned(),
     }
 }
 
@@ -608,17 +618,22 @@ async fn publish_item(
     let parts = NameParams { data_id, group, tenant: Some(target) };
     let mut request = parts.into_publish_request(item.content);
     request.cas_md5 = options.cas_md5.map(Into::into);
-    let source = input.get_or_alias("srcUser", "src_user").unwrap_or_default();
-    let members = [
-        ("type", item.config_type),
-        ("appName", item.app_name),
-        ("desc", item.description),
-        ("config_tags", item.tags),
-        ("src_user", source.to_owned()),
-        ("encryptedDataKey", key),
-    ];
-    let pairs = members.into_iter().filter(|(_, value)| !value.trim().is_empty());
-    request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
+
+    let attributes = ConfigAttributes {
+        config_type: item.config_type,
+        encrypted_data_key: key,
+        app_name: item.app_name,
+        tags: item.tags,
+        description: item.description,
+        usage: String::new(),
+        effect: String::new(),
+        schema: String::new(),
+    };
+    request.addition = attributes.non_blank().into_addition_map();
+    if let Some(user) = input.get_or_alias("srcUser", "src_user") {
+        request.addition.0.push(("src_user".into(), user.to_owned().into()));
+    }
+
     api.info.plugins.prepare(&api.tables, &mut request).await?;
     let call = ConfigCall::Publish { request: Box::new(request), source: bulk_write_source(input) };
     check_committed(api.call_shard(Call::Config(call)).await?)

@@ -20,6 +20,7 @@ use nacre_proto::typed::config::{
 use nacre_proto::typed::{BatchWriteCount, write_field_prefix};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_config;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
@@ -100,14 +101,13 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> 
     let key = parse_key(request.key)?;
     let author = caller.authorize_write(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
-    let config_type = Some(request.r#type).filter(|text| !text.is_empty());
     let mut publish = ConfigPublishRequest {
         data_id: Some(data_id.to_owned().into()),
         group: Some(group.to_owned().into()),
         tenant: Some(namespace.to_owned().into()),
         content: Some(request.content.into()),
         cas_md5: Some(request.if_md5).filter(|md5| !md5.is_empty()).map(Into::into),
-        addition: Pairs(config_type.map(|text| ("type".into(), text.into())).into_iter().collect()),
+        addition: addition_map(request.r#type),
         content_md5: None,
     };
     let (api, tenant) = (caller.api, Tenant::new(&author.user, namespace));
@@ -190,18 +190,27 @@ pub async fn write_batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
 }
 
 pub(super) fn to_batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchItem {
-    let members = [("type", write.r#type), ("comment", write.comment)];
-    let members = members.into_iter().filter(|(_, value)| !value.is_empty());
+    let mut addition = addition_map(write.r#type);
+    if !write.comment.is_empty() {
+        addition.0.push(("comment".into(), write.comment.into()));
+    }
+
     let request = ConfigPublishRequest {
         data_id: Some(name.data_id.to_owned().into()),
         group: Some(name.group.to_owned().into()),
         tenant: Some(name.namespace.to_owned().into()),
         content: (!write.remove).then(|| write.content.into()),
-        addition: Pairs(members.map(|(key, value)| (key.into(), value.into())).collect()),
+        addition,
         ..Default::default()
     };
     let action = if write.remove { BatchAction::Delete } else { BatchAction::Publish };
     BatchItem { action, base_md5: write.base_md5, request }
+}
+
+/// The type is the only attribute that the typed API sets.
+fn addition_map(config_type: String) -> Pairs<'static> {
+    let attributes = ConfigAttributes { config_type, ..ConfigAttributes::default() };
+    attributes.non_blank().into_addition_map()
 }
 
 fn content_bytes(lookup: &ReadResult) -> usize {

@@ -6,6 +6,7 @@ use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
 use nacre_runtime::executor::yield_if_slice_ended;
 use nacre_runtime::{heap, panic};
+use nacre_shards::config::attributes::KEYS;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::gray::{BETA, TAG_PREFIX};
 use nacre_shards::config::md5::Md5Hasher;
@@ -18,8 +19,6 @@ use std::time::Duration;
 
 /// Contents up to this size are checked inline, in under a millisecond; larger ones in a job.
 const INLINE_CHECK_BYTES_MAX: usize = 16 * 1024;
-
-const DATA_KEY_FIELD: &str = "encryptedDataKey";
 
 type Request = ConfigPublishRequest<'static>;
 
@@ -38,7 +37,7 @@ pub async fn hash_content(request: &mut Request) {
 impl PluginSettings {
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key =
-            request.addition.get(DATA_KEY_FIELD).is_some_and(|key| !key.trim().is_empty());
+            request.addition.get(KEYS.encrypted_data_key).is_some_and(|key| !key.trim().is_empty());
         // Content encrypted by the client cannot be inspected, and is stored unchanged.
         if self.formats && !has_key {
             self.check_format(request).await?;
@@ -74,7 +73,7 @@ impl PluginSettings {
 
     async fn check_format(&self, request: &mut Request) -> Result<(), CallError> {
         let content = request.content.as_deref().unwrap_or_default();
-        let config_type = request.addition.get("type").unwrap_or_default();
+        let config_type = request.addition.get(KEYS.config_type).unwrap_or_default();
         let checked = if content.len() <= INLINE_CHECK_BYTES_MAX {
             let check =
                 || format::check(config_type, content, Deadline::after(Duration::from_secs(1)));
@@ -134,7 +133,7 @@ fn encrypt_content(entry: Option<&Entry>, request: &mut Request) -> Result<(), C
     let content = request.content.as_deref().unwrap_or_default();
     if let Some(encrypted) = encryption::encrypt(data_id, content, current) {
         request.content = Some(encrypted.content.into());
-        request.addition.0.push((Text::from(DATA_KEY_FIELD), encrypted.key.into()));
+        request.addition.0.push((Text::from(KEYS.encrypted_data_key), encrypted.key.into()));
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ use crate::client::{PAGE_SIZE, Session};
 use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
 use crate::output::note;
+use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
@@ -235,17 +236,26 @@ pub fn list_visible_configs(
     Ok(all)
 }
 
-pub fn publish_form_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>; 8] {
-    [
-        ("content", content),
-        ("type", &metadata.config_type),
-        ("appName", &metadata.app),
-        ("configTags", &metadata.tags),
-        ("desc", &metadata.description),
-        ("use", &metadata.usage),
-        ("effect", &metadata.effect),
-        ("schema", &metadata.schema),
-    ]
+pub fn publish_form_fields<'a>(content: &'a str, metadata: &'a Metadata) -> Vec<Pair<'a>> {
+    let attributes = ConfigAttributes {
+        config_type: Some(&metadata.config_type),
+        // The commands publish only plain text.
+        encrypted_data_key: None,
+        app_name: Some(&metadata.app),
+        tags: Some(&metadata.tags),
+        description: Some(&metadata.description),
+        usage: Some(&metadata.usage),
+        effect: Some(&metadata.effect),
+        schema: Some(&metadata.schema),
+    };
+
+    let mut fields = vec![("content", content)];
+    for (name, value) in PARAMETERS.zip(attributes).into_fields() {
+        if let Some(value) = value {
+            fields.push((name, value.as_str()));
+        }
+    }
+    fields
 }
 
 /// Publishes with compare-and-set: the config must have `expected_md5`, or be absent if `None`.

@@ -7,6 +7,7 @@ use crate::rows::{
 };
 use crate::session::{Session, SqlError, Value};
 use crate::statements as sql;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Gray, Variant};
 use nacre_shards::config::gray::Rule;
@@ -134,19 +135,26 @@ impl<'a> ConfigWriter<'a> {
     }
 
     fn upsert_config(&mut self, formal: &Variant, existing: &ConfigRows) -> Result<(), SqlError> {
-        let details = formal.details();
-        let content_values: [Value; 3] = [
-            details.app_name.into(),
-            (&*formal.content()).into(),
-            formal.md5.to_hex().as_str().into(),
-        ];
+        let ConfigAttributes {
+            config_type,
+            encrypted_data_key,
+            app_name,
+            tags,
+            description,
+            usage,
+            effect,
+            schema,
+        } = formal.details().attributes();
+
+        let content_values: [Value; 3] =
+            [app_name.into(), (&*formal.content()).into(), formal.md5.to_hex().as_str().into()];
         let rest = [
-            null_if_empty(details.description),
-            null_if_empty(details.usage),
-            null_if_empty(details.effect),
-            null_if_empty(details.config_type),
-            null_if_empty(details.schema),
-            details.encrypted_data_key.into(),
+            null_if_empty(description),
+            null_if_empty(usage),
+            null_if_empty(effect),
+            null_if_empty(config_type),
+            null_if_empty(schema),
+            encrypted_data_key.into(),
         ];
         for (tenant, author_values) in self.tenants_and_authors(formal) {
             let old: Vec<_> =
@@ -155,13 +163,13 @@ impl<'a> ConfigWriter<'a> {
                 let name = [self.name.data_id.into(), self.name.group.into(), tenant.into()];
                 let values = [&name[..], &content_values, &author_values, &rest].concat();
                 let id = self.session.write(sql::ADD_CONFIG, &values)?;
-                self.replace_tags(id, ("", details.tags), tenant)?;
+                self.replace_tags(id, ("", tags), tenant)?;
             }
             for row in old {
                 let values =
                     [&content_values[..], &author_values, &rest, &[row.mark.id.into()]].concat();
                 self.session.write_if_unchanged(sql::SET_CONFIG, &values)?;
-                self.replace_tags(row.mark.id, (row.value.details().tags, details.tags), tenant)?;
+                self.replace_tags(row.mark.id, (row.value.details().tags, tags), tenant)?;
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use super::CONCURRENT_READS;
 use super::planner::{Decision, PlannedConfig, Planner, SkipReason};
 use crate::change_routes::json;
-use crate::config::batch::parse_item;
+use crate::config::batch::{parse_item, with_attributes};
 use futures_util::future::try_join_all;
 use nacre_api::changes::{ChangeDraft, ChangeSession};
 use nacre_api::denial::missing_permission;
@@ -171,21 +171,9 @@ async fn load_item(
             };
             let details = row.details.unpack();
             let bytes = content.len() + details.byte_len();
+            let item = ItemRequest { action: ItemAction::Publish, content, ..deletion };
             // An omitted attribute may be inherited, but an empty one is cleared.
-            let item = ItemRequest {
-                action: ItemAction::Publish,
-                content,
-                r#type: Some(details.config_type.to_owned()),
-                app_name: Some(details.app_name.to_owned()),
-                config_tags: Some(details.tags.to_owned()),
-                desc: Some(details.description.to_owned()),
-                r#use: Some(details.usage.to_owned()),
-                effect: Some(details.effect.to_owned()),
-                schema: Some(details.schema.to_owned()),
-                encrypted_data_key: Some(details.encrypted_data_key.to_owned()),
-                ..deletion
-            };
-            (item, bytes)
+            (with_attributes(item, details.attributes().map(Some)), bytes)
         }
     };
 

@@ -1,6 +1,7 @@
 //! Previews edits of the keys of one config.
 
 use super::source::{Job, Source, authorize, run_job};
+use crate::config::batch::with_attributes;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::input::Input;
@@ -10,6 +11,7 @@ use nacre_messages::changes::ItemRequest;
 use nacre_messages::keys::{KeyAction, KeyEdit, KeyEditRequest, KeyEditResult, KeyProblem};
 use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Counter;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::message::result::CallError;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -137,26 +139,24 @@ pub fn preview(
 
 /// A publish replaces the attributes too, so the item repeats them.
 fn change_item(target: &Source, content: String) -> ItemRequest {
-    let present = |text: &str| (!text.is_empty()).then(|| text.to_owned());
-    let item = ItemRequest {
+    let mut item = ItemRequest {
         group_name: target.file.group_name.clone(),
         data_id: target.file.data_id.clone(),
-        r#type: present(&target.config_type),
         content,
         ..ItemRequest::default()
     };
 
-    let own = target.entry.as_ref().filter(|_| target.file.linked_from.is_none());
-    let Some(formal) = own.and_then(|entry| entry.formal.as_ref()) else { return item };
-    let details = formal.details();
-    ItemRequest {
-        base_md5: target.file.md5.clone(),
-        app_name: present(details.app_name),
-        config_tags: present(details.tags),
-        desc: present(details.description),
-        r#use: present(details.usage),
-        effect: present(details.effect),
-        schema: present(details.schema),
-        ..item
+    let mut attributes = ConfigAttributes::default();
+    if target.file.linked_from.is_none()
+        && let Some(entry) = &target.entry
+        && let Some(formal) = &entry.formal
+    {
+        item.base_md5 = target.file.md5.clone();
+        attributes = formal.details().attributes();
     }
+    attributes.config_type = &target.config_type;
+    // The new content is plain text.
+    attributes.encrypted_data_key = "";
+
+    with_attributes(item, attributes.non_blank())
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use nacre_node::hooks::encryption;
 use nacre_node::memory;
 use nacre_proto::json;
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::class::ConfigClass;
 use nacre_shards::config::entry::{Entry, Gray, Variant};
 use nacre_shards::key::{ConfigName, PUBLIC};
@@ -87,17 +88,28 @@ pub fn info_json(
 /// v1's `ConfigAdvanceInfo`. With [`info_json`], it makes up `ConfigAllInfo`.
 pub fn advanced_info_json(variant: &Variant) -> Value {
     let details = variant.details();
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key: _,
+        app_name: _,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = details.attributes();
+
     json!({
         "createTime": variant.created_ms,
         "modifyTime": variant.modified_ms,
         "createUser": details.source_user,
         "createIp": details.source_ip,
-        "desc": details.description,
-        "use": details.usage,
-        "effect": details.effect,
-        "type": details.config_type,
-        "schema": details.schema,
-        "configTags": details.tags,
+        "desc": description,
+        "use": usage,
+        "effect": effect,
+        "type": config_type,
+        "schema": schema,
+        "configTags": tags,
     })
 }
 
@@ -123,16 +135,27 @@ pub fn basic_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
 
 pub fn detail_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
+    let ConfigAttributes {
+        config_type: _,
+        encrypted_data_key,
+        app_name: _,
+        tags,
+        description,
+        usage,
+        effect,
+        schema,
+    } = details.attributes();
+
     let more = json!({
-        "desc": details.description,
-        "encryptedDataKey": details.encrypted_data_key,
+        "desc": description,
+        "encryptedDataKey": encrypted_data_key,
         "createUser": details.source_user,
         "createIp": details.source_ip,
-        "configTags": details.tags,
+        "configTags": tags,
         // nacre extensions, so that a client can preserve these fields when it republishes.
-        "use": details.usage,
-        "effect": details.effect,
-        "schema": details.schema,
+        "use": usage,
+        "effect": effect,
+        "schema": schema,
     });
     merge_fields(basic_info_json(name, variant), more)
 }

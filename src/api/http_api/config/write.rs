@@ -7,6 +7,7 @@ use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, encoding, response};
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
+use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::message;
@@ -14,21 +15,6 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::message::result::UnavailableCause;
 use nacre_transport::http1::reply;
-
-/// The publish fields other than the content: each field's name and its accepted parameter names.
-const ADDITION_FIELDS: [(&str, &[&str]); 11] = [
-    ("tag", &["tag"]),
-    ("appName", &["appName"]),
-    ("type", &["type"]),
-    ("src_user", &["srcUser", "src_user"]),
-    ("encryptedDataKey", &["encryptedDataKey"]),
-    ("config_tags", &["configTags", "config_tags"]),
-    ("desc", &["desc"]),
-    ("use", &["use"]),
-    ("effect", &["effect"]),
-    ("schema", &["schema"]),
-    ("comment", &["comment"]),
-];
 
 /// Publishes the config; as a gray variant if the `betaIps` header or `tag` parameter is set.
 pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
@@ -91,19 +77,36 @@ fn content_from_request(input: &Input<'_>) -> Result<String, HandlerError> {
     Ok(required_param(input, "content", input.get("content"))?.to_owned())
 }
 
+fn parse_attributes<'a>(input: &'a Input<'_>) -> ConfigAttributes<Option<&'a str>> {
+    let mut attributes = PARAMETERS.map(|name| input.get(name));
+    attributes.tags = attributes.tags.or_else(|| input.get(KEYS.tags));
+
+    // For these two, a blank value clears the field; an absent one keeps it.
+    attributes.app_name = attributes.app_name.or_else(|| input.form.get(PARAMETERS.app_name));
+    attributes.tags = attributes
+        .tags
+        .or_else(|| input.form.get(PARAMETERS.tags))
+        .or_else(|| input.form.get(KEYS.tags));
+
+    // A form saved in a file may end with a line break.
+    attributes.config_type = attributes.config_type.map(str::trim);
+    attributes
+}
+
 fn parse_addition_map(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
-    let mut pairs = Vec::new();
-    for (member, names) in ADDITION_FIELDS {
-        let value = names.iter().find_map(|name| input.get(name));
-        // For `appName` and `config_tags`, a blank value clears the field; an absent one keeps it.
-        let is_clearable = matches!(member, "appName" | "config_tags");
-        let blank = || names.iter().find_map(|name| input.form.get(name)).filter(|_| is_clearable);
-        if let Some(value) = value.or_else(blank) {
-            // A form saved in a file may end with a line break.
-            let value = if member == "type" { value.trim() } else { value };
-            pairs.push((Text::from(member), owned_text(value)));
+    let Pairs(mut pairs) = parse_attributes(input).into_addition_map();
+
+    let options = [
+        ("tag", input.get("tag")),
+        ("src_user", input.get_or_alias("srcUser", "src_user")),
+        ("comment", input.get("comment")),
+    ];
+    for (key, value) in options {
+        if let Some(value) = value {
+            pairs.push((Text::from(key), owned_text(value)));
         }
     }
+
     // A manually entered list may contain full-width commas, which `Input::header` rejects.
     let addresses = input.headers.get("betaips").map(|it| String::from_utf8_lossy(it.as_bytes()));
     if let Some(addresses) = addresses.as_deref().filter(|it| !it.trim().is_empty()) {

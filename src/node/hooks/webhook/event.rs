@@ -3,6 +3,7 @@
 use super::{Format, Settings};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::change::ChangeEvent;
 use nacre_shards::config::change::policy::Review;
 use nacre_shards::config::class::is_internal_group;
@@ -117,7 +118,17 @@ fn from_command(
     }
 
     let content = change.content.map(|content| truncate_utf16(content, settings.content_units_max));
-    let (details, [ip, user]) = (change.details, change.source);
+    let ConfigAttributes {
+        config_type,
+        encrypted_data_key: _,
+        app_name,
+        tags,
+        description,
+        usage,
+        effect,
+        schema: _,
+    } = change.details.attributes();
+    let [ip, user] = change.source;
     let action = action_name(is_removal, write.purpose);
     let payload = json!({
         "action": action,
@@ -130,13 +141,13 @@ fn from_command(
         "content": content,
         "srcIp": ip,
         "srcUser": user,
-        "use": details.usage,
-        "appName": details.app_name,
-        "effect": details.effect,
-        "type": details.config_type,
-        "desc": details.description,
+        "use": usage,
+        "appName": app_name,
+        "effect": effect,
+        "type": config_type,
+        "desc": description,
         "tag": change.tag,
-        "configTags": details.tags,
+        "configTags": tags,
         "namespace": name.namespace,
     });
     let id = format!("{:032x}", rand::random::<u128>());

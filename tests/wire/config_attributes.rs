@@ -1,0 +1,65 @@
+//! The routes that publish a config again keep its attributes.
+
+use crate::wire::config_files::{ADMIN, code_and_data, get_config_detail, publish_ok};
+use crate::wire::support::*;
+use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
+use nacre_testkit::http::{send_ok, send_with};
+use nacre_testkit::server::Server;
+use serde_json::{Value, json};
+
+const ATTRIBUTES: ConfigAttributes<&str> = ConfigAttributes {
+    config_type: "properties",
+    encrypted_data_key: "",
+    app_name: "shop",
+    tags: "a,b",
+    description: "about",
+    usage: "u",
+    effect: "e",
+    schema: "s",
+};
+
+fn publish_with_attributes(server: &Server, data_id: &str) {
+    let pairs = PARAMETERS.zip(ATTRIBUTES).map(|(name, value)| format!("{name}={value}"));
+    let query = Vec::from_iter(pairs.into_fields()).join("&");
+    publish_ok(server, "public", data_id, "a%3D1", &query);
+}
+
+#[track_caller]
+fn assert_attributes(server: &Server, data_id: &str, expected: ConfigAttributes<&str>) {
+    let detail = get_config_detail(server, "public", data_id);
+    assert_eq!(PARAMETERS.map(|name| detail[name].as_str()), expected.map(Some));
+}
+
+fn post_json(server: &Server, path: &str, body: &Value) -> Value {
+    let headers = "content-type: application/json\r\n";
+    let response = send_with(server, "POST", path, headers, body.to_string().as_bytes());
+    code_and_data(&response).1
+}
+
+#[test]
+fn editing_the_description_keeps_the_other_attributes() {
+    let server = shared_server();
+    let data_id = "attributes-described";
+    publish_with_attributes(&server, data_id);
+
+    send_ok(&server, "PUT", &format!("{ADMIN}/metadata?dataId={data_id}&groupName=G&desc=new"));
+
+    assert_attributes(&server, data_id, ConfigAttributes { description: "new", ..ATTRIBUTES });
+}
+
+#[test]
+fn editing_a_key_keeps_the_attributes() {
+    let server = shared_server();
+    let data_id = "attributes-edited";
+    publish_with_attributes(&server, data_id);
+
+    let edit = json!({
+        "target": {"groupName": "G", "dataId": data_id},
+        "edits": [{"action": "set", "key": "a", "value": "2"}],
+    });
+    let preview = post_json(&server, "/nacos/v3/console/nacre/keys/edit", &edit);
+    post_json(&server, "/nacos/v3/console/cs/config/batch", &json!({"items": [preview["item"]]}));
+
+    assert_eq!(get_config_detail(&server, "public", data_id)["content"], "a=2");
+    assert_attributes(&server, data_id, ATTRIBUTES);
+}
