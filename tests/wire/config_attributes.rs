@@ -1,6 +1,6 @@
 //! The routes that publish a config again keep its attributes.
 
-use crate::wire::config_files::{ADMIN, code_and_data, get_config_detail, publish_ok};
+use crate::wire::config_files::{ADMIN, code_and_data, get_config_detail, import, publish_ok};
 use crate::wire::support::*;
 use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
 use nacre_testkit::http::{send_ok, send_with};
@@ -61,5 +61,32 @@ fn editing_a_key_keeps_the_attributes() {
     post_json(&server, "/nacos/v3/console/cs/config/batch", &json!({"items": [preview["item"]]}));
 
     assert_eq!(get_config_detail(&server, "public", data_id)["content"], "a=2");
+    assert_attributes(&server, data_id, ATTRIBUTES);
+}
+
+#[test]
+fn a_clone_has_the_attributes_of_its_source() {
+    let server = shared_server();
+    publish_with_attributes(&server, "attributes-source");
+    let source = get_config_detail(&server, "public", "attributes-source");
+
+    let items = json!([{"configId": source["id"], "targetDataId": "attributes-clone"}]);
+    post_json(&server, &format!("{ADMIN}/clone?namespaceId=public"), &items);
+
+    assert_attributes(&server, "attributes-clone", ATTRIBUTES);
+}
+
+#[test]
+fn an_import_keeps_the_attributes_that_an_archive_lacks() {
+    let server = shared_server();
+    let data_id = "attributes-imported";
+    publish_with_attributes(&server, data_id);
+    let export = format!("{ADMIN}/export?namespaceId=public&dataId={data_id}");
+    let archive = send_ok(&server, "GET", &export);
+
+    let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
+    let (_, report) = code_and_data(&import(&server, &path, &archive.body));
+
+    assert_eq!(report["succCount"], 1);
     assert_attributes(&server, data_id, ATTRIBUTES);
 }

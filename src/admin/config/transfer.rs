@@ -31,6 +31,7 @@ use nacre_proto::code::Code;
 use nacre_shards::auth::resource::for_all;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::config::attributes::ConfigAttributes;
+use nacre_shards::config::details::PackedDetails;
 use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -331,7 +332,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
     let items = items.into_iter().map(|item| {
         let cas_md5 = md5s.next().filter(|md5| *md5 != "-").map(str::to_owned);
-        Ok((item, PublishOptions { data_key: None, cas_md5 }))
+        Ok((item, PublishOptions { data_key: None, cas_md5, cloned_details: None }))
     });
     let mut report = publish_configs(api, input, &target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
@@ -382,6 +383,8 @@ struct PublishOptions {
     data_key: Option<String>,
     /// The MD5 that the target config must have; the MD5 of "" means that it must not exist.
     cas_md5: Option<String>,
+    /// The details of the source of a clone; `None` for an import.
+    cloned_details: Option<PackedDetails>,
 }
 
 impl PublishOptions {
@@ -458,7 +461,12 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
             group: group.to_owned(),
             ..to_archive_item((name, formal))
         };
-        Ok((copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() }))
+        let options = PublishOptions {
+            data_key: data_key(name, formal),
+            cas_md5: cas_md5.clone(),
+            cloned_details: Some(PackedDetails::new(&formal.details())),
+        };
+        Ok((copy, options))
     });
     Ok(transfer_report_reply(
         input,
@@ -601,6 +609,16 @@ fn kept_data_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<Strin
     }
 }
 
+fn stored_details(api: &Api, name: ConfigName<'_>) -> Option<PackedDetails> {
+    if !name.is_valid() {
+        return None;
+    }
+
+    let entry = api.tables.get(name)?;
+    let formal = entry.formal.as_ref()?;
+    Some(PackedDetails::new(&formal.details()))
+}
+
 async fn publish_item(
     api: &Api,
     input: &Input<'_>,
@@ -608,26 +626,26 @@ async fn publish_item(
     item: Item,
     options: PublishOptions,
 ) -> Result<(), CallError> {
-    let (data_id, group) = (&*item.data_id, &*item.group);
+    let name = ConfigName { data_id: &item.data_id, group: &item.group, namespace: target };
     let key = match options.data_key {
         Some(key) => key,
-        None => {
-            kept_data_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?
-        }
+        None => kept_data_key(api, name, &item.content)?,
     };
-    let parts = NameParams { data_id, group, tenant: Some(target) };
+
+    let parts = NameParams { data_id: name.data_id, group: name.group, tenant: Some(target) };
     let mut request = parts.into_publish_request(item.content);
     request.cas_md5 = options.cas_md5.map(Into::into);
 
-    let attributes = ConfigAttributes {
-        config_type: item.config_type,
-        encrypted_data_key: key,
-        app_name: item.app_name,
-        tags: item.tags,
-        description: item.description,
-        usage: String::new(),
-        effect: String::new(),
-        schema: String::new(),
+    // The attributes that an item lacks come from the cloned config, or else the replaced one.
+    let details = options.cloned_details.or_else(|| stored_details(api, name));
+    let details = details.as_ref().map(PackedDetails::unpack).unwrap_or_default();
+    let attributes = ConfigAttributes::<&str> {
+        config_type: &item.config_type,
+        encrypted_data_key: &key,
+        app_name: &item.app_name,
+        tags: &item.tags,
+        description: &item.description,
+        ..details.attributes()
     };
     request.addition = attributes.non_blank().into_addition_map();
     if let Some(user) = input.get_or_alias("srcUser", "src_user") {

@@ -12,6 +12,7 @@ import {
   type ConfigRow,
   type Details,
   EMPTY_MD5,
+  detailsOf,
   getConfig,
   keyOfRow,
   review,
@@ -58,7 +59,8 @@ export async function loadImportOverwrites(namespace: string, items: ArchiveItem
     result.push({
       request: { dataId, group, casMd5: before?.md5 ?? md5 ?? (exists ? "-" : EMPTY_MD5) },
       exists,
-      replaced: before && (await compare(key, before, after)),
+      // An import keeps the attributes that an archive cannot hold.
+      replaced: before && (await compare(key, before, { ...detailsOf(before), ...after })),
     });
   }
   return result;
