@@ -151,6 +151,7 @@ async fn open_session<'a>(
 
 /// The caller must still authorize the namespace.
 fn new_session<'a>(api: &'a Api, input: &Input<'_>, namespace: &'a str) -> ChangeSession<'a> {
+    let (client_ip, protocol) = permissions::origin(input);
     ChangeSession {
         tables: &api.tables,
         shard_client: &api.shard_client,
@@ -158,9 +159,10 @@ fn new_session<'a>(api: &'a Api, input: &Input<'_>, namespace: &'a str) -> Chang
         read_barrier: api.read_barrier.as_ref(),
         plugins: &api.info.plugins,
         settings: &api.info.config,
-        metrics: &api.metrics.0,
+        metrics: &api.metrics,
         claims: input.claims.clone(),
-        origin: permissions::origin(input),
+        client_ip,
+        protocol,
         namespace,
         cluster: proposal::cluster_number(api.info.cluster_id.get().map(|id| id.0)),
     }

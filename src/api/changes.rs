@@ -53,7 +53,8 @@ pub struct ChangeSession<'a> {
     pub settings: &'a ConfigSettings,
     pub metrics: &'a metrics::CoreMetricsHandle,
     pub claims: Option<Rc<Claims>>,
-    pub origin: (IpAddr, Protocol),
+    pub client_ip: IpAddr,
+    pub protocol: Protocol,
     pub namespace: &'a str,
     /// The result of [`nacre_node::reactor::proposal::cluster_number`].
     pub cluster: u64,
@@ -155,7 +156,9 @@ impl ChangeSession<'_> {
         self.audit(
             action,
             &all,
-            self.authenticator.check_policy(claims, (action, &all), self.origin).await,
+            self.authenticator
+                .check_policy(claims, (action, &all), (self.client_ip, self.protocol))
+                .await,
         )?;
         check::validate_params(&Params { namespace: Some(self.namespace), ..Params::default() }, 0)
             .map_err(|error| CallError::invalid(error.to_string()))?;
@@ -175,7 +178,7 @@ impl ChangeSession<'_> {
         is_granted
             && self
                 .authenticator
-                .check_policy(claims, (Action::Read, &all), self.origin)
+                .check_policy(claims, (Action::Read, &all), (self.client_ip, self.protocol))
                 .await
                 .is_ok()
     }
@@ -199,7 +202,7 @@ impl ChangeSession<'_> {
         Actor {
             user: self.user().to_owned(),
             roles: roles.collect(),
-            ip: self.origin.0.to_string(),
+            ip: self.client_ip.to_string(),
             token_creator: token.map(|token| token.created_by.clone()),
             provider_id: provider_id.unwrap_or_default().to_owned(),
         }
@@ -247,7 +250,9 @@ impl ChangeSession<'_> {
             self.audit(
                 action,
                 resource,
-                self.authenticator.check_policy(claims, check, self.origin).await,
+                self.authenticator
+                    .check_policy(claims, check, (self.client_ip, self.protocol))
+                    .await,
             )?;
         }
         Ok(())
@@ -336,7 +341,11 @@ impl ChangeSession<'_> {
 
         let source = &config_resource(linked.key.name());
         let claims = self.claims.as_deref();
-        let checked = self.authenticator.check_policy(claims, (Action::Read, source), self.origin);
+        let checked = self.authenticator.check_policy(
+            claims,
+            (Action::Read, source),
+            (self.client_ip, self.protocol),
+        );
         checked.await.map_err(denial_to_error)?;
         Ok(Some(linked))
     }

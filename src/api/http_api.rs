@@ -138,8 +138,8 @@ pub struct Api {
     pub core_query: CoreQuery,
     /// What the routes of another crate need on this core.
     extension: Option<Rc<dyn Any>>,
-    /// The metrics block that counts responses, and the clock that times them.
-    pub metrics: (metrics::CoreMetricsHandle, Epoch),
+    pub metrics: metrics::CoreMetricsHandle,
+    pub clock: Epoch,
 }
 
 impl Api {
@@ -147,7 +147,8 @@ impl Api {
         info: Arc<NodeInfo>,
         tables: Arc<Tables>,
         (shard_client, authenticator): (ShardClient, Authenticator),
-        metrics: (metrics::CoreMetricsHandle, Epoch),
+        metrics: metrics::CoreMetricsHandle,
+        clock: Epoch,
     ) -> Self {
         let routes = Rc::new(Router::new(installed_routes(), &info.context_path));
         let core_query = CoreQuery::new(shard_client.clone(), info.cores);
@@ -161,14 +162,15 @@ impl Api {
             read_barrier: None,
             extension: None,
             body_budget: BodyBudget::new(limits::BODY_BYTES_CORE_MAX),
-            searches: config::Permits::for_searches(metrics.0.clone()),
-            exports: config::Permits::for_exports(metrics.0.clone()),
-            imports: config::Permits::for_imports(metrics.0.clone()),
+            searches: config::Permits::for_searches(metrics.clone()),
+            exports: config::Permits::for_exports(metrics.clone()),
+            imports: config::Permits::for_imports(metrics.clone()),
             is_console: false,
             is_registry: false,
             context_path,
             core_query,
             metrics,
+            clock,
         }
     }
 
@@ -200,7 +202,7 @@ impl Api {
     }
 
     async fn handle(self: Rc<Self>, conn: ConnectionInfo, request: Request) -> Reply {
-        let start_us = self.metrics.1.elapsed_us();
+        let start_us = self.clock.elapsed_us();
         let (head, body) = request.into_parts();
         let path = head.uri.path();
         if let Err(reason) = origin_check::check_host_and_origin(&head, self.info.hosts.as_deref())
@@ -247,15 +249,14 @@ impl Api {
     }
 
     fn finalize(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {
-        let (counters, epoch) = &self.metrics;
         let RequestLabels { number, series, method, start_us } = labels;
         let reply = response::with_security_headers(reply, self.is_console);
         let reply = if self.is_registry { extension::allow_cross_origin(reply) } else { reply };
         let reply = gzip::compress_if_accepted(reply, encodings);
-        let elapsed_us = epoch.elapsed_us().saturating_sub(start_us);
-        counters.record_http(number, method.as_str(), reply.status().as_u16(), elapsed_us);
+        let elapsed_us = self.clock.elapsed_us().saturating_sub(start_us);
+        self.metrics.record_http(number, method.as_str(), reply.status().as_u16(), elapsed_us);
         if let Some(series) = series {
-            counters.record_latency(series, elapsed_us * 1_000);
+            self.metrics.record_latency(series, elapsed_us * 1_000);
         }
         reply
     }
@@ -506,7 +507,7 @@ impl Api {
 
     /// Counts a request that is rejected because its response would have too many rows.
     pub fn count_list_too_long_rejection(&self) {
-        self.metrics.0.inc(Counter::LimitListed);
+        self.metrics.inc(Counter::LimitListed);
     }
 
     /// Sends a write to the shard and waits for it, including any commit to the replicated log.

@@ -43,7 +43,8 @@ pub fn run(
             ("site", name.clone(), "deleted")
         }
         SiteCommand::Mirror(args) => {
-            let (site, source) = &args.source;
+            let site = &args.source.site;
+            let source = &args.source.namespace;
             let local = args.local.clone().unwrap_or_else(|| format!("{site}-{source}"));
             put_mirror(client, &local, args, on_risk)?;
             ("mirror", local, "saved")
@@ -166,8 +167,8 @@ fn mirror_request(args: &MirrorArgs) -> Result<MirrorRequest, Error> {
     };
 
     Ok(MirrorRequest {
-        site: args.source.0.clone(),
-        source_namespace_id: args.source.1.clone(),
+        site: args.source.site.clone(),
+        source_namespace_id: args.source.namespace.clone(),
         consumers: args.to.clone(),
         delay_seconds: args.delay,
         cluster_names: args.rename_cluster.as_ref().map(parse_all).transpose()?,

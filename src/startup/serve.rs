@@ -154,9 +154,10 @@ fn create_api(reactor: &Reactor, shared: &NodeContext, core: usize) -> Api {
     };
 
     let clients = (state.shard_client.clone(), state.authenticator.clone());
-    let metrics = (shared.metrics.handle(core), shared.epoch);
-    let api = Api::new(Arc::clone(info), Arc::clone(&shared.tables), clients, metrics)
-        .with_read_barrier(state.deferred.read_barrier());
+    let metrics = shared.metrics.handle(core);
+    let api =
+        Api::new(Arc::clone(info), Arc::clone(&shared.tables), clients, metrics, shared.epoch)
+            .with_read_barrier(state.deferred.read_barrier());
     attach(api, cx)
 }
 

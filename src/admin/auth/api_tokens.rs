@@ -85,12 +85,12 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Json<tokens::CreatedApiT
         created_ms: now.unix_ms,
         expires_ms: now.unix_ms + ttl_s as u64 * 1_000,
     };
-    let mut result = propose(&api.shard_client, &api.metrics.0, encode_create(name, &token)).await;
+    let mut result = propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await;
     // Until the upgrade has ended, only the creator's name can be stored.
     if result.as_ref().is_err_and(needs_upgrade)
         && !std::mem::take(&mut token.creator_id).is_empty()
     {
-        result = propose(&api.shard_client, &api.metrics.0, encode_create(name, &token)).await;
+        result = propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await;
     }
     result?;
 
@@ -99,5 +99,5 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Json<tokens::CreatedApiT
 
 async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let command = Command::RevokeToken { name: token_name_param(input)? }.encode();
-    propose(&api.shard_client, &api.metrics.0, command).await.map(|_| true.into())
+    propose(&api.shard_client, &api.metrics, command).await.map(|_| true.into())
 }

@@ -55,7 +55,7 @@ async fn switch(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 
     let at_ms = api.authenticator.now().unix_ms;
     let command = Command::SetEnforcement { namespace, is_enforced, at_ms }.encode();
-    propose(&api.shard_client, &api.metrics.0, command).await.map(|_| true.into())
+    propose(&api.shard_client, &api.metrics, command).await.map(|_| true.into())
 }
 
 async fn check(api: &Api, input: &Input<'_>) -> Result<Json<EnforcementCheck>, CallError> {

@@ -8,7 +8,7 @@ use nacre_transport::http1::{StatusCode, reply};
 use std::sync::Arc;
 
 pub(super) async fn export_histograms(api: &Api) -> Outcome {
-    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
+    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.clock);
     match run_blocking(move || histogram_log::export(&metrics, epoch)).await {
         Ok(log) => Ok(reply::text(StatusCode::OK, log)),
         Err(error) => {
@@ -20,7 +20,7 @@ pub(super) async fn export_histograms(api: &Api) -> Outcome {
 
 pub(super) async fn reset_histograms(api: &Api) -> Outcome {
     audit::describe_change("histograms.reset", "histograms".to_owned(), String::new());
-    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
+    let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.clock);
     run_blocking(move || histogram_log::reset_histograms(&metrics, epoch)).await;
     Ok(response::ok_envelope(b"null"))
 }

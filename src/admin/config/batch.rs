@@ -115,7 +115,7 @@ pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let result = submit_batch(api, input).await;
     if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
-        api.metrics.0.inc(Counter::LimitConfigBatch);
+        api.metrics.inc(Counter::LimitConfigBatch);
     }
     result
 }

@@ -47,7 +47,7 @@ pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Encoded<LockPage
         let LockReply::Locks(locks) = send_lock_call(api, describe).await? else {
             return Err(unavailable_error());
         };
-        let now_ms = api.metrics.1.unix_ms();
+        let now_ms = api.clock.unix_ms();
         // A lock may have become free between the two calls.
         for (key, lock) in keys.iter().zip(&locks).filter(|(_, (lock, _))| *lock != Lock::default())
         {

@@ -62,7 +62,7 @@ async fn cached_scan(
     cache: &ArcSwapOption<CachedScan>,
     scan: impl Future<Output = Result<ProblemScan, CallError>>,
 ) -> Result<Arc<ProblemScan>, CallError> {
-    let now_us = api.metrics.1.elapsed_us();
+    let now_us = api.clock.elapsed_us();
     let until_us = now_us + CACHE_TTL_US;
     if let Some(last) = cache.load_full() {
         if now_us < last.expires_us {

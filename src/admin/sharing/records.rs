@@ -158,7 +158,7 @@ pub async fn commit_sharing_command(api: &Api, command: Bytes) -> JsonResult {
                 Code::ResourceConflict => ErrorKind::Conflict,
                 Code::ApprovalRequired => ErrorKind::Forbidden,
                 Code::OverThreshold => {
-                    api.metrics.0.inc(Counter::LimitSharing);
+                    api.metrics.inc(Counter::LimitSharing);
                     ErrorKind::TooLarge
                 }
                 _ => ErrorKind::Invalid,

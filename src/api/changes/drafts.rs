@@ -132,7 +132,7 @@ impl ChangeSession<'_> {
     async fn encode_batch(&self, mut batch: ConfigBatchRequest) -> Result<Bytes, CallError> {
         self.plugins.prepare_batch(self.tables, &mut batch).await?;
 
-        let client_ip = &self.origin.0.to_string();
+        let client_ip = &self.client_ip.to_string();
         let now = self.authenticator.now();
         let caller = validate::config::Caller { client_ip, user: self.user(), now };
         let encoded = validate::batch::build_command(&batch, self.tables, self.settings, caller);

@@ -409,7 +409,7 @@ async fn end_if_restarted(api: &Api, name: &RawName, address: &RawAddress) {
         // A registration must succeed without a quorum, too.
         let command = DrainCommand::to_end(&key, vec![Target::new(&host, drain.revision)]);
         let committed =
-            async { _ = propose(&api.shard_client, &api.metrics.0, command.encode()).await };
+            async { _ = propose(&api.shard_client, &api.metrics, command.encode()).await };
         futures_lite::future::or(committed, pause(Duration::from_secs(1))).await;
     }
 }

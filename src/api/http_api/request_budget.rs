@@ -43,7 +43,7 @@ pub(super) fn check_param_element_count(api: &Api, input: &Input<'_>) -> Result<
             && value.matches(',').nth(ELEMENTS_MAX).is_some()
     };
     let Some((name, _)) = input.form.iter().find(is_too_long) else { return Ok(()) };
-    api.metrics.0.inc(Counter::LimitRequestElements);
+    api.metrics.inc(Counter::LimitRequestElements);
     let text = format!("Param '{name:.64}' is illegal, it has more than {ELEMENTS_MAX} elements");
     Err(CallError::invalid(text))
 }

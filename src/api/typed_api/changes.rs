@@ -38,7 +38,8 @@ async fn open_change_session<'a>(
         settings: &api.config_settings,
         metrics: &api.metrics,
         claims: caller.authenticate_operator().await?,
-        origin: (caller.peer.to_canonical(), Protocol::Grpc),
+        client_ip: caller.peer.to_canonical(),
+        protocol: Protocol::Grpc,
         namespace: Some(namespace.trim()).filter(|it| !it.is_empty()).unwrap_or(PUBLIC),
         cluster: proposal::cluster_number(api.cluster_id.get().map(|id| id.0)),
     };

@@ -102,7 +102,7 @@ pub struct SiteArgs {
 pub struct MirrorArgs {
     /// The site, and the ID of its namespace
     #[arg(value_name = "SITE/NAMESPACE", value_parser = parse_source)]
-    pub source: (String, String),
+    pub source: MirrorSource,
     /// ID of the local namespace [default: SITE-NAMESPACE]
     #[arg(long = "as", value_name = "ID")]
     pub local: Option<String>,
@@ -124,8 +124,14 @@ pub struct MirrorArgs {
     pub force: bool,
 }
 
-fn parse_source(text: &str) -> Result<(String, String), String> {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MirrorSource {
+    pub site: String,
+    pub namespace: String,
+}
+
+fn parse_source(text: &str) -> Result<MirrorSource, String> {
     let parts = text.split_once('/').filter(|(site, id)| !site.is_empty() && !id.is_empty());
     let (site, namespace) = parts.ok_or("expected a form like shanghai/prod")?;
-    Ok((site.to_owned(), namespace.to_owned()))
+    Ok(MirrorSource { site: site.to_owned(), namespace: namespace.to_owned() })
 }

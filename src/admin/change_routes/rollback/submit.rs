@@ -181,7 +181,7 @@ async fn load_item(
         config.current().map_or(0, |it| it.escaped.len() + it.details().byte_len());
     let bytes = new_bytes.max(replaced_bytes) + ITEM_OVERHEAD_BYTES;
     if bytes > BATCH_BYTES_MAX {
-        planner.api.metrics.0.inc(Counter::LimitChanges);
+        planner.api.metrics.inc(Counter::LimitChanges);
         config.decision = Decision::Skip(SkipReason::TooLarge);
         return Ok(None);
     }

@@ -34,7 +34,7 @@ pub fn refusal(error: Error) -> Vec<KeyProblem> {
 
 pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyEditResult>> {
     if input.json_body::<RequestSize>()?.edits.len() > EDITS_MAX {
-        api.metrics.0.inc(Counter::LimitConfigKeys);
+        api.metrics.inc(Counter::LimitConfigKeys);
         return Err(CallError::invalid(format!("too many edits: the limit is {EDITS_MAX}")).into());
     }
 

@@ -137,7 +137,7 @@ pub async fn run_job<T: Message>(
     let _searching = api.searches.acquire()?;
     let (json, limits_reached) = jobs::run_with_deadline("search", run).await?;
 
-    api.metrics.0.add(Counter::LimitConfigKeys, limits_reached);
+    api.metrics.add(Counter::LimitConfigKeys, limits_reached);
     Ok(Encoded::new(response::ok_envelope(&json?)))
 }
 

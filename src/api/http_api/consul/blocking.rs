@@ -82,7 +82,7 @@ impl WaitParams {
             .conn
             .deadline
             .extend_to(self.duration_ms.div_ceil(1_000) as u16 + RESPONSE_GRACE_SECONDS);
-        let deadline_ms = request.api.metrics.1.elapsed_ms() + self.duration_ms;
+        let deadline_ms = request.api.clock.elapsed_ms() + self.duration_ms;
         Ok(BlockingQuery { request, services, deadline_ms, epoch: None })
     }
 }
@@ -111,7 +111,7 @@ pub struct BlockingQuery<'a> {
 
 impl BlockingQuery<'_> {
     fn remaining_ms(&self) -> u64 {
-        self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
+        self.deadline_ms.saturating_sub(self.request.api.clock.elapsed_ms())
     }
 
     pub async fn sleep_within_deadline(&self, duration_ms: u64) {

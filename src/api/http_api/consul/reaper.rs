@@ -41,7 +41,7 @@ pub async fn remove_dead_instances(api: Api) {
         if dead.is_empty() || wait_for_acked_writes(&api).await.is_err() {
             continue;
         }
-        let now_ms = api.metrics.1.elapsed_ms();
+        let now_ms = api.clock.elapsed_ms();
         let timeout_ms =
             api.tables.retention().most_generous(RetentionSetting::DeadSidecarMs, local_ms);
         for (service, instance) in dead {

@@ -64,7 +64,7 @@ impl<'a> Request<'a> {
             };
             audit::Request::new(source, true)
         });
-        let received_ms = api.metrics.1.elapsed_ms();
+        let received_ms = api.clock.elapsed_ms();
         Self { api, conn, source, claims: None, audit, head, query: Form::default(), received_ms }
     }
 
@@ -121,7 +121,7 @@ impl<'a> Request<'a> {
 
     /// Sleeps for the retry interval. Returns false, without sleeping, if retrying must stop.
     pub async fn backoff(&self) -> bool {
-        let is_open = self.api.metrics.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
+        let is_open = self.api.clock.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
             && self.api.info.readiness.state() != ReadinessState::Stopping;
         if is_open {
             pause(RETRY_INTERVAL).await;

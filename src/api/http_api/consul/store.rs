@@ -121,7 +121,7 @@ fn registration_metadata(request: &Request<'_>, registration: &Registration) -> 
     let reserved = [
         (ID_KEY, registration.id.clone()),
         (OWNER_KEY, instance::owner_id(request.user_name())),
-        (REGISTERED_KEY, request.api.metrics.1.unix_ms().to_string()),
+        (REGISTERED_KEY, request.api.clock.unix_ms().to_string()),
     ];
     let tags = Some(&registration.tags).filter(|tags| !tags.is_empty());
     let tags = tags.map(|tags| (TAGS_KEY, serde_json::json!(tags).to_string()));
