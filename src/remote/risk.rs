@@ -12,9 +12,6 @@ use nacre_runtime::escape;
 use serde_json::Value;
 use std::io::{self, IsTerminal};
 
-/// Identifies the refusal of a risky edit by a server of 0.4.0, which sends no reason code.
-const FORCE_ADVICE: &str = "or use --force";
-
 /// Sends an edit with the given query.
 type EditRequest<'a> = &'a dyn Fn(&HttpClient, &[Pair<'_>]) -> Result<Value, HttpError>;
 
@@ -87,12 +84,8 @@ impl OnRisk {
 
 /// What the edit would break, if `force=true` would permit it.
 fn risk_in_refusal(error: &HttpError) -> Option<String> {
-    if let Some(reason) = &error.reason {
-        return reason.has_code(ReasonCode::ForceRequired).then(|| reason.text.clone());
-    }
-
-    let (risk, advice) = error.text.rsplit_once(": ")?;
-    advice.contains(FORCE_ADVICE).then(|| risk.to_owned())
+    let reason = error.reason.as_ref()?;
+    reason.has_code(ReasonCode::ForceRequired).then(|| reason.text.clone())
 }
 
 /// Asks at the terminal. Any answer but yes cancels the command.
@@ -115,14 +108,14 @@ mod tests {
     use nacre_messages::reason;
 
     #[test]
-    fn risk_is_recognized_by_its_code_or_by_the_text_of_an_earlier_release() {
+    fn risk_is_recognized_only_by_its_code() {
         let mut truncated = HttpError::new(409, "link a/b, link a/c, li");
         assert_eq!(risk_in_refusal(&truncated), None);
 
         truncated.reason = Some(Box::new(reason!(ForceRequired, "links break")));
         assert_eq!(risk_in_refusal(&truncated).as_deref(), Some("links break"));
 
-        let earlier = HttpError::new(400, "no export: export it first, or use --force");
-        assert_eq!(risk_in_refusal(&earlier).as_deref(), Some("no export"));
+        let uncoded = HttpError::new(400, "no export: export it first, or use --force");
+        assert_eq!(risk_in_refusal(&uncoded), None);
     }
 }

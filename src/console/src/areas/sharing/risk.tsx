@@ -4,9 +4,6 @@ import { Alert, confirm } from "@/ui";
 import { ReasonText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-/** Matches the refusal of a risky edit by a node of 0.4.0, which sends no reason code. */
-const REFUSAL = /^(.*): [^:]*or use --force/s;
-
 /**
  * Sends an edit. If the server finds a risk that the form has not shown, asks before it forces the
  * edit. Resolves with whether the edit was made.
@@ -21,8 +18,7 @@ export async function sendEdit(
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     const { reason } = error;
-    const risk = reason?.code === "force-required" ? reason.text : REFUSAL.exec(error.detail)?.[1];
-    if (!risk) throw error;
+    if (reason?.code !== "force-required") throw error;
 
     return confirm({
       title: t.saveAnyway,
@@ -30,7 +26,7 @@ export async function sendEdit(
         <>
           <Alert tone="warning">{error.status === 409 ? t.cutsOff : t.lacksExport}</Alert>
           <div class="muted name">
-            <ReasonText reason={reason} text={risk} />
+            <ReasonText reason={reason} text={reason.text} />
           </div>
         </>
       ),
