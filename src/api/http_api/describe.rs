@@ -1,10 +1,6 @@
 //! Generates `PATHS.md` and the OpenAPI document (`/nacos/openapi.json`) from the route table.
 //!
-//! An operation lists its parameters in a short notation, one word each: `name!` is required, `:i`
-//! an integer, `:n` a number, `:b` a boolean, `@name` a header, `&name` a form field that may be
-//! too long for a URL, `%name` a file, `{}` a JSON body. `23/name` exists only in v2 and v3. Of two
-//! words with the same name, the first wins. A test omits each required parameter and checks that
-//! the server rejects the request.
+//! An operation lists its parameters in a short notation, which `README.md` explains.
 
 pub mod openapi;
 
