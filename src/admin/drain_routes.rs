@@ -10,6 +10,7 @@ use nacre_control::drain::decision::{AddressOrigin, DrainRequest};
 use nacre_control::drain::{self, EndRequest, StartedDrain, delivery};
 use nacre_messages::drains::{DEADLINE_SECONDS_MAX, DrainReport, WAIT_SECONDS_MAX};
 use nacre_messages::verdict::Verdict;
+use nacre_node::audit::{self, action::Action as AuditAction};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::denial::describe_missing;
@@ -131,6 +132,8 @@ async fn start(
     input: &Input<'_>,
     requester: Requester,
 ) -> Result<DrainReport, CallError> {
+    audit::describe_action(AuditAction::DrainRequest);
+
     let is_source =
         requester == Requester::Application && input.form.iter().all(|(key, _)| key != "ip");
     let address = address_param(input, is_source)?;
@@ -178,6 +181,8 @@ async fn end(
     input: &Input<'_>,
     requester: Requester,
 ) -> Result<Json<DrainReport>, CallError> {
+    audit::describe_action(AuditAction::DrainRequest);
+
     let request = EndRequest {
         address: address_param(input, false)?,
         namespace: input.get("namespaceId"),

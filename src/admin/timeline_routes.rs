@@ -16,6 +16,7 @@ use nacre_messages::timeline::{
     TimelineRequest,
 };
 use nacre_node::audit;
+use nacre_node::audit::action::{Action as AuditAction, Object, ServiceAction};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::resource::for_service;
@@ -193,11 +194,7 @@ async fn retire_service(api: &Api, input: &Input<'_>) -> Result<Json<Confirmatio
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     }
 
-    let [namespace, group, name] = service.parts();
-    audit::describe_change(
-        "service.retire",
-        format!("{namespace}:{group}:naming/{name}"),
-        String::new(),
-    );
+    let action = AuditAction::Service(ServiceAction::DismissOutage);
+    audit::describe_change(action, Object::service(service.parts()));
     Ok(Json::new(&Confirmation { done: "the outage ends in a few seconds".to_owned(), user: None }))
 }

@@ -9,6 +9,7 @@
 //!
 //! Once a second, [`collector`] takes the cores' changes and hands them to the [`writer`] thread.
 
+mod action_readers;
 mod actions;
 pub mod collector;
 mod convert;

@@ -89,6 +89,8 @@ pub struct TimelineEvent {
     pub object: String,
     /// A gray release's name, a weight, a node's version, or the parameters of an action.
     pub detail: String,
+    /// The only namespace that a granted or revoked permission covers.
+    pub permission_namespace_id: Option<String>,
     /// The first 200 steps of a deployment, oldest first.
     pub steps: Vec<DeploymentStep>,
     /// The numbers of instances that a deployment has added and removed.

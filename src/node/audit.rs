@@ -4,20 +4,21 @@
 //! An API creates a [`Request`] and runs its handler in [`scope`]. The reactor looks the request up
 //! when a command is submitted to a store (`reactor::audit`), so handlers need no audit code.
 
+pub mod action;
 mod command;
 pub mod observer;
 mod rate_limit;
+pub mod text;
 
 pub use rate_limit::metrics;
 
-use command::AuditedChange;
+use action::{Action, AuditEntry, Object};
 use nacre_runtime::executor::with_task_local;
 use nacre_shards::auth::{Denial, Resource};
 use nacre_shards::config::change::{self, ChangeEvent};
 use nacre_shards::durable::answer::{CommandReply, CommitError};
-use nacre_shards::key::PUBLIC;
 use nacre_shards::validate::read;
-use observer::{Action, OBSERVER};
+use observer::{Actor, OBSERVER};
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -93,7 +94,7 @@ pub struct Request {
     source: RequestSource,
     user: RefCell<String>,
     params: RefCell<String>,
-    change: RefCell<AuditedChange>,
+    change: RefCell<AuditEntry>,
     needs_record: Cell<bool>,
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
@@ -110,7 +111,7 @@ impl Request {
             source,
             user: RefCell::default(),
             params: RefCell::default(),
-            change: RefCell::new(AuditedChange { operation: "write", ..AuditedChange::default() }),
+            change: RefCell::default(),
             needs_record: Cell::new(is_durable),
             denial: Cell::new(None),
             has_failed: Cell::new(false),
@@ -138,15 +139,16 @@ impl Request {
         request.set_params(format!("change=\"{}\"", change.id));
         if is_enabled() {
             request.write_log_record(
-                &AuditedChange::from_transition(change, event),
+                &AuditEntry::from_transition(change, event),
                 &Outcome::from_status(200, ""),
             );
         }
         request
     }
 
-    pub fn set_operation(&self, operation: &'static str) {
-        self.change.borrow_mut().operation = operation;
+    /// Describes the request. Its object stays the resource for which it was authorized.
+    pub fn set_action(&self, action: Action) {
+        self.change.borrow_mut().action = action;
     }
 
     pub fn set_params(&self, params: String) {
@@ -156,7 +158,7 @@ impl Request {
     /// Stores the result of authorization. `user` is empty if there is no authenticated user.
     pub fn set_authorization(&self, user: &str, resource: &Resource<'_>, denial: Option<Denial>) {
         user.clone_into(&mut self.user.borrow_mut());
-        self.change.borrow_mut().object = format_resource(resource);
+        self.change.borrow_mut().object = Object::from_resource(resource);
         self.denial.set(denial);
     }
 
@@ -183,20 +185,21 @@ impl Request {
         }
     }
 
-    fn write_log_record(&self, change: &AuditedChange, outcome: &Outcome<'_>) {
+    fn write_log_record(&self, change: &AuditEntry, outcome: &Outcome<'_>) {
         let RequestSource { api, route, peer, from, client_ip } = &self.source;
         // The server's own components have no address.
-        if let Some(observer) =
-            OBSERVER.get().filter(|_| outcome.result == "ok" && !from.is_empty())
+        if let Some(observer) = OBSERVER.get()
+            && outcome.result == "ok"
+            && !from.is_empty()
         {
-            let AuditedChange { operation, object, detail } = change;
-            let user = &self.user.borrow();
-            observer.on_action(Action { user, from, route, operation, object, detail });
+            observer.on_action(Actor { user: &self.user.borrow(), from, route }, change);
         }
         if !is_enabled() {
             return;
         }
 
+        let text = change.action.render();
+        let object = change.object.to_string();
         tracing::info!(
             target: "nacre::audit",
             user = self.user.borrow().as_str(),
@@ -205,12 +208,12 @@ impl Request {
             named = %self.params.borrow(),
             outcome = %outcome.status,
             result = outcome.result,
-            operation = change.operation,
-            object = truncate_text(&change.object, FIELD_CHARS_MAX),
+            operation = text.operation,
+            object = truncate_text(&object, FIELD_CHARS_MAX),
             api,
             peer = non_empty(peer),
             client_ip = non_empty(client_ip),
-            detail = non_empty(&change.detail),
+            detail = non_empty(&text.detail),
             reason = non_empty(outcome.reason),
         );
         rate_limit::count_written_record();
@@ -243,9 +246,16 @@ pub fn current() -> Option<Rc<Request>> {
 }
 
 /// Describes a change that the current request makes outside the stores, e.g. to membership.
-pub fn describe_change(operation: &'static str, object: String, detail: String) {
+pub fn describe_change(action: Action, object: Object) {
     if let Some(request) = current() {
-        *request.change.borrow_mut() = AuditedChange { operation, object, detail };
+        *request.change.borrow_mut() = AuditEntry { action, object };
+    }
+}
+
+/// Like [`describe_change`], for the resource for which the current request was authorized.
+pub fn describe_action(action: Action) {
+    if let Some(request) = current() {
+        request.set_action(action);
     }
 }
 
@@ -264,7 +274,7 @@ pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     let Some(request) = current() else { return };
     request.needs_record.set(false);
     if rate_limit::admit_audit_record(&request.source.from) {
-        request.change.borrow_mut().object = format_resource(resource);
+        request.change.borrow_mut().object = Object::from_resource(resource);
         let outcome = Outcome::from_status(denial.status(), denial.text());
         request.write_log_record(&request.change.borrow(), &outcome);
     }
@@ -283,7 +293,7 @@ pub fn record_before_execution() {
 pub struct CommandSubmission {
     request: Rc<Request>,
     /// The changes to record. Empty once they are recorded.
-    changes: Vec<AuditedChange>,
+    changes: Vec<AuditEntry>,
 }
 
 impl CommandSubmission {
@@ -292,7 +302,7 @@ impl CommandSubmission {
     pub fn new(request: Option<Rc<Request>>, command: &[u8]) -> Option<Self> {
         let is_observed = request.as_ref().is_some_and(|it| !it.source.from.is_empty());
         let changes = (is_enabled() || is_observed)
-            .then(|| AuditedChange::from_command(command))
+            .then(|| AuditEntry::from_command(command))
             .filter(|it| !it.is_empty())?;
         let request = request.unwrap_or_else(|| Request::for_server_component("internal"));
         request.needs_record.set(false);
@@ -347,18 +357,6 @@ impl<'a> Outcome<'a> {
 
     fn unknown(reason: &'a str) -> Self {
         Self { status: 503, result: "unknown", reason }
-    }
-}
-
-/// Formats a resource in permission syntax: `namespace:group:kind/name`.
-fn format_resource(resource: &Resource<'_>) -> String {
-    match *resource {
-        Resource::Named(name) => name.to_owned(),
-        Resource::Item { namespace, group, kind, name } => {
-            let part = |part, default| non_empty(part).unwrap_or(default);
-            let kind = kind.text();
-            format!("{}:{}:{kind}/{}", part(namespace, PUBLIC), part(group, "*"), part(name, "*"))
-        }
     }
 }
 

@@ -136,7 +136,7 @@ impl Filter {
         let wanted = self.address.as_bytes();
         let is_wanted = |address: &[u8]| address == wanted || host_of(address) == wanted;
         let is_named =
-            || record.details().text.split([' ', '=', ',']).map(str::as_bytes).any(is_wanted);
+            || record.to_record().action().addresses.iter().any(|it| is_wanted(it.as_bytes()));
 
         is_wanted(record.address)
             || record.source == wanted

@@ -123,7 +123,7 @@ fn absorb_drains(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
             .records()
             .map(|record| {
                 let address = drained_address(record)?;
-                let key = |time| (&record.name, address, time);
+                let key = |time| (&record.name, address.as_str(), time);
                 let mut later =
                     removals.range(key(record.time)..=key(record.time.saturating_add(DRAIN_MS)));
                 later.next().map(|(_, at)| *at)
@@ -143,13 +143,11 @@ fn absorb_drains(groups: Vec<Group<'_>>) -> Vec<Group<'_>> {
     rows
 }
 
-fn drained_address(record: &Record) -> Option<&str> {
-    match record.details.operation.as_str() {
-        "instance.drain" => {
-            record.details.text.strip_prefix("maintenance=false count=1 instances=")
-        }
-        _ => (record.kind == Kind::Disabled).then_some(&record.address),
+fn drained_address(record: &Record) -> Option<String> {
+    if record.kind == Kind::Disabled {
+        return Some(record.address.clone());
     }
+    record.action().drained_address.clone()
 }
 
 /// Around a partition, both the leader and a client's own node may record that it came or went.

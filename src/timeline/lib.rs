@@ -11,6 +11,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+pub mod action;
 pub mod block;
 pub mod charts;
 pub mod filter;

@@ -1,5 +1,6 @@
 //! A stored event, and its encoding (`docs/wire/formats.md`).
 
+use crate::action::ActionFields;
 use nacre_types::ResourceName;
 use prost::Message;
 use serde::{Deserialize, Serialize};
@@ -176,6 +177,10 @@ pub struct Details {
     #[prost(uint64, optional, tag = "14")]
     #[serde(skip_serializing_if = "is_default")]
     pub previous: Option<u64>,
+    /// For [`Kind::OperatorAction`]. Read it with [`Record::action`].
+    #[prost(message, optional, boxed, tag = "15")]
+    #[serde(skip_serializing_if = "is_default")]
+    pub action: Option<Box<ActionFields>>,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -309,6 +314,12 @@ fn take_field<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
         _ => prost::decode_length_delimiter(&mut *input).ok()?,
     };
     input.split_off(..length)
+}
+
+/// Returns `host:port`, or `[host]:port` for IPv6.
+pub fn format_address(host: &str, port: i64) -> String {
+    let is_ipv6 = host.contains(':') && !host.starts_with('[');
+    if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Removes the port from `host:port` or `[host]:port`. A host alone is returned as it is.

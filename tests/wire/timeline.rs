@@ -93,6 +93,35 @@ fn a_dead_service_stays_listed_until_it_recovers() {
 }
 
 #[test]
+fn a_drain_becomes_a_step_of_its_deployment() {
+    let server = Server::start();
+    for (name, old_ip) in [("ipv4", "127.0.0.7"), ("ipv6", "::1")] {
+        let filter = format!("serviceName={name}");
+        let since_start = {
+            send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{filter}&ip={old_ip}&port=1"));
+            let rows = expect_rows(&server, &filter, &[REGISTERED]);
+            format!("{filter}&since={}", rows[0]["time"].as_u64().unwrap() + 1)
+        };
+
+        let successor = client(&server);
+        successor.register(&service(name), &instance("127.0.0.8", 1, &[])).unwrap();
+        send_ok(&server, "POST", &format!("/nacos/v3/client/ns/drain?ip={old_ip}&port=1"));
+        let actions = format!("address={old_ip}&kind=operator");
+        expect_rows(&server, &actions, &["operator-action instance.drain"]);
+
+        let target = format!("/nacos/v1/ns/instance?{filter}&ip={old_ip}&port=1");
+        request(&server, "DELETE", &target)
+            .header("user-agent", "Nacos-Java-Client:v1.4.8")
+            .send_ok();
+
+        let rows = expect_rows(&server, &since_start, &["deployment"]);
+        let steps =
+            Vec::from_iter(rows[0]["steps"].as_array().unwrap().iter().map(|it| &it["kind"]));
+        assert_eq!(steps, [REGISTERED, "instance-disabled", "instance-removed"]);
+    }
+}
+
+#[test]
 fn a_stop_loses_no_event() {
     let mut server = Server::start();
     publish_old_content(&server);
@@ -175,6 +204,7 @@ fn readers_see_only_what_they_may_read() {
     expect_rows(server, &by_login, &["operator-action config.publish"]);
 
     let all = fetch(server, &format!("?accessToken={}", node.admin_token)).to_string();
+    assert!(all.contains(r#""permissionNamespaceId":"public""#), "{all}");
     let visible = fetch(server, &format!("?{own}")).to_string();
     for secret in ["hidden", "night"] {
         assert!(all.contains(secret) && !visible.contains(secret), "{secret} in {visible}");

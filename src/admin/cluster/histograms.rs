@@ -2,6 +2,7 @@
 
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_node::audit;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::telemetry::histogram_log;
 use nacre_runtime::executor::run_blocking;
 use nacre_transport::http1::{StatusCode, reply};
@@ -19,7 +20,7 @@ pub(super) async fn export_histograms(api: &Api) -> Outcome {
 }
 
 pub(super) async fn reset_histograms(api: &Api) -> Outcome {
-    audit::describe_change("histograms.reset", "histograms".to_owned(), String::new());
+    audit::describe_change(Action::Server(ServerAction::ResetHistograms), Object::Histograms);
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.clock);
     run_blocking(move || histogram_log::reset_histograms(&metrics, epoch)).await;
     Ok(response::ok_envelope(b"null"))

@@ -9,6 +9,7 @@ use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_node::audit;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::log;
 use nacre_node::telemetry::members::MemberStatus;
@@ -162,7 +163,8 @@ fn set_log_level(input: &Input<'_>) -> Outcome {
         param.ok_or_else(|| missing_param(name, input.version))
     };
     let (name, level) = (param("logName", body.log_name)?, param("logLevel", body.log_level)?);
-    audit::describe_change("log.set_level", format!("log/{name}"), format!("level={level}"));
+    let action = ServerAction::SetLogLevel { level: level.to_string() };
+    audit::describe_change(Action::Server(action), Object::Logger(name.to_string()));
     audit::record_before_execution();
     log::set_level(name.trim(), level.trim())
         .map_err(|error| CallError::invalid(error.to_string()))?;
@@ -226,7 +228,8 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 => response::ok_envelope(b"null"),
         Version::V1 | Version::V2 => response::rest_result(b"null"),
     };
-    audit::describe_change("raft.command", format!("member/{value}"), format!("command={command}"));
+    let action = ServerAction::RaftCommand { command: command.to_owned() };
+    audit::describe_change(Action::Server(action), Object::Member(value.to_owned()));
     let is_clustered = api.info.members.health().is_some();
     match command {
         "transferLeader" if is_clustered => Ok(transfer_leader(api, input, value)

@@ -2,6 +2,7 @@
 
 use super::wire::{MemberChange, Request, UserChange};
 use nacre_control::admin_channel::AdminCaller;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};
 use nacre_runtime::process::peer::PeerCredentials;
 use nacre_shards::auth::Resource;
@@ -75,17 +76,20 @@ pub(super) fn start_remote_record(
         return Some(audited);
     }
 
-    audited.set_operation(if *request == Request::Backup { "admin.backup" } else { "admin.read" });
+    let action =
+        if *request == Request::Backup { ServerAction::Backup } else { ServerAction::Read };
+    audited.set_action(Action::Server(action));
     audited.finish(200);
     None
 }
 
 pub(super) fn audit_member_change(change: &MemberChange) {
-    let (operation, address, replaces) = match change {
-        MemberChange::Add { address, replaces } => ("member.add", address, replaces.as_ref()),
-        MemberChange::Remove { address } => ("member.remove", address, None),
-        MemberChange::TransferLeader { address } => ("member.transfer_leader", address, None),
+    let (action, address) = match change {
+        MemberChange::Add { address, replaces } => {
+            (ServerAction::AddMember { replaces: replaces.clone() }, address)
+        }
+        MemberChange::Remove { address } => (ServerAction::RemoveMember, address),
+        MemberChange::TransferLeader { address } => (ServerAction::TransferLeader, address),
     };
-    let detail = replaces.map(|other| format!("replaces={other}")).unwrap_or_default();
-    audit::describe_change(operation, format!("member/{address}"), detail);
+    audit::describe_change(Action::Server(action), Object::Member(address.clone()));
 }

@@ -16,6 +16,7 @@ use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
 use nacre_messages::timeline::TimelineRequest;
 use nacre_messages::to_json;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::cluster::links::peer_address;
 use nacre_node::reactor::core_query::{CoreQuery, MissingCoreError};
 use nacre_node::reactor::locks::LockService;
@@ -184,7 +185,7 @@ async fn read_timeline(cx: &Context, request: &TimelineRequest) -> CommandResult
 }
 
 async fn unblock_locks(context: &AdminContext) -> CommandResult {
-    nacre_node::audit::describe_change("locks.unblock", "lock/*".to_owned(), String::new());
+    nacre_node::audit::describe_change(Action::Server(ServerAction::UnblockLocks), Object::Locks);
     let unblocked = context.locks.unblock().await;
     let was_blocked = unblocked
         .map_err(|error| CommandError::rejected(format!("failed to unblock locks: {error}")))?;

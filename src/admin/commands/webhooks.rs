@@ -5,6 +5,7 @@ use futures_util::future::try_join_all;
 use nacre_messages::to_json;
 use nacre_messages::webhooks::{WebhookTest, WebhookTests};
 use nacre_node::audit;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::hooks::webhook::{self, Queue, Webhooks};
 use nacre_node::telemetry::members::{MemberStatus, Members};
 use nacre_runtime::escape::one_line;
@@ -20,8 +21,8 @@ pub(super) async fn test(
 ) -> CommandResult {
     let number = number.map(|it| it.to_string());
     let number = number.as_deref();
-    let object = format!("webhook/{}", number.unwrap_or("*"));
-    audit::describe_change("webhook.test", object, String::new());
+    let object = Object::Webhook(number.map(str::to_owned));
+    audit::describe_change(Action::Server(ServerAction::TestWebhook), object);
 
     let selected = webhooks.0.iter().filter(|it| number.is_none() || it.settings.number == number);
     let webhooks = try_join_all(selected.map(|it| test_one(it.clone(), now_ms))).await?;

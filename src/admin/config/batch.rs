@@ -11,6 +11,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, permissions};
 use nacre_messages::changes::{ApplyLogEntry, ItemAction, ItemRequest};
 use nacre_node::audit;
+use nacre_node::audit::action::{Action as AuditAction, ConfigAction, Object};
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
@@ -138,12 +139,8 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     for item in &items {
         authorize_config_write(api, input, [&item.group_name, &item.data_id]).await?;
     }
-    let operation = if dry_run { "config.batch.check" } else { "config.batch" };
-    audit::describe_change(
-        operation,
-        format!("namespace/{namespace}"),
-        format!("items={}", items.len()),
-    );
+    let action = ConfigAction::BatchRequest { items: items.len(), is_dry_run: dry_run };
+    audit::describe_change(AuditAction::Config(action), Object::Namespace(namespace.to_string()));
     let mut batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: input.string("source"),

@@ -14,6 +14,7 @@ use nacre_control::admin_channel::{
 };
 use nacre_control::query::query_node;
 use nacre_messages::admin::Request;
+use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::audit::{self, RequestSource};
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_proto::code::Code;
@@ -111,7 +112,7 @@ async fn forward(
         return Ok(None);
     }
 
-    audit::describe_change("admin.read", format!("member/{node}"), String::new());
+    audit::describe_change(Action::Server(ServerAction::Read), Object::Member(node.to_owned()));
     audit::record_before_execution();
     let response = query_node(control(api), member, &AdminQuery(request.clone())).await;
     Ok(response.or_else(|| Some(refusal("it does not respond, or runs an earlier release"))))

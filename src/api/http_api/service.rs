@@ -8,6 +8,7 @@ use super::{Api, Reply};
 use super::{pages, response};
 use bytes::Bytes;
 use nacre_node::audit;
+use nacre_node::audit::action::{Action as AuditAction, ServiceAction};
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_proto::code::Code;
 use nacre_proto::json;
@@ -59,7 +60,7 @@ pub(super) async fn keep_persistent(api: &Api, name: &RawName) -> Result<(), Cal
 
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     // A service without settings is deleted without a command.
-    audit::current().inspect(|request| request.set_operation("service.delete"));
+    audit::describe_action(AuditAction::Service(ServiceAction::Delete));
     api.call_write(Call::Delete { name: input.service_name()? }).await?;
     Ok(response::ok_reply(input.version))
 }

@@ -6,6 +6,7 @@ use super::error::RpcError;
 use super::updates::send_latest;
 use super::{RpcResult, decode_request, require_field};
 use nacre_node::audit;
+use nacre_node::audit::action::{Action as AuditAction, ConfigAction, Object};
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
 use nacre_node::telemetry::counter::Counter;
@@ -164,12 +165,8 @@ pub async fn write_batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
         items.push(to_batch_item(write, key.name()));
     }
     let (namespace, author) = require_field("writes", first)?;
-    let operation = if validate_only { "config.batch.check" } else { "config.batch" };
-    audit::describe_change(
-        operation,
-        format!("namespace/{namespace}"),
-        format!("items={}", items.len()),
-    );
+    let action = ConfigAction::BatchRequest { items: items.len(), is_dry_run: validate_only };
+    audit::describe_change(AuditAction::Config(action), Object::Namespace(namespace.to_string()));
     let tenant = Tenant::new(&author.user, &namespace);
     let mut batch = ConfigBatchRequest {
         namespace,

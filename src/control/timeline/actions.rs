@@ -1,12 +1,16 @@
 //! Converts operators' actions and the steps of rollouts to records.
 
+use super::action_readers::Readers;
 use super::state::Timeline;
-use nacre_node::audit::observer::{Action, Observer};
+use nacre_node::audit::action::{
+    AccessAction, Action, AuditEntry, ConfigAction, InstanceAction, InstanceAddress, ServerAction,
+    ServiceAction,
+};
+use nacre_node::audit::observer::{Actor, Observer};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::change::{Change, ChangeEvent, EventKind};
-use nacre_shards::config::sharing::record::Kind as Module;
-use nacre_shards::config::sharing::rules::is_ai_registry_name;
-use nacre_timeline::record::{Kind, Record, Scope, TEXT_BYTES_MAX};
+use nacre_timeline::action::ActionFields;
+use nacre_timeline::record::{Kind, Record, Scope, TEXT_BYTES_MAX, format_address};
 use std::sync::Arc;
 
 pub struct ActionRecorder {
@@ -16,47 +20,47 @@ pub struct ActionRecorder {
 }
 
 impl ActionRecorder {
-    /// Whether the action changes nothing, or another event already names its user.
-    fn is_redundant(&self, operation: &str) -> bool {
-        match operation.split_once('.') {
+    /// Whether the event of the config itself already names the user.
+    fn is_redundant(&self, user: &str, action: &Action) -> bool {
+        match action {
+            Action::Config(ConfigAction::Publish { author, .. }) => {
+                user.is_empty() || author == user
+            }
             // A database does not tell who has deleted a config.
-            Some(("config", "delete" | "gray.delete")) => !self.has_database,
-            Some(("config" | "admin", _)) => true,
-            Some((
-                "change",
-                "transition" | "comment" | "pause" | "resume" | "advance" | "rollback",
-            )) => true,
-            _ => operation == "instance.register",
+            Action::Config(ConfigAction::Delete { .. }) => !self.has_database,
+            _ => false,
         }
     }
 }
 
 impl Observer for ActionRecorder {
-    fn on_action(&self, action: Action<'_>) {
-        let claimed_author = claimed_author(action);
-        if self.is_redundant(action.operation) && claimed_author.is_none() {
+    fn on_action(&self, actor: Actor<'_>, entry: &AuditEntry) {
+        let AuditEntry { action, object } = entry;
+        if self.is_redundant(actor.user, action) {
             return;
         }
-        let Some((scope, name)) = classify(action) else { return };
-        let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
+        let Some(readers) = Readers::from_entry(entry) else { return };
 
-        let mut record = Record::new(self.epoch.unix_ms(), Kind::OperatorAction, scope, name);
-        record.user = cut(action.user);
-        record.source = cut(action.from);
-        record.details.operation = action.operation.to_owned();
-        record.details.object = match scope {
-            Scope::Service | Scope::Config => String::new(),
-            _ if action.operation == "write" => cut(action.route),
-            _ => cut(action.object),
+        let time = self.epoch.unix_ms();
+        let mut record =
+            Record::new(time, Kind::OperatorAction, readers.scope, readers.name.parts());
+        record.user = truncate(actor.user);
+        record.source = truncate(actor.from);
+        let fields = ActionFields { addresses: named_addresses(action), ..to_fields(action) };
+        record.details.action = Some(Box::new(fields));
+
+        let text = action.render();
+        record.details.operation = text.operation.to_owned();
+        record.details.object = match (readers.scope, action) {
+            (Scope::Service | Scope::Config, _) => String::new(),
+            (_, Action::Write) => truncate(actor.route),
+            _ => truncate(&object.to_string()),
         };
 
-        // The details of other actions have comments or values, which might be secret.
-        let subject = action.operation.split('.').next().unwrap_or_default();
-        if ["instance", "host", "cluster", "role", "permission", "member", "log"].contains(&subject)
-        {
-            record.details.text = cut(action.detail);
-        } else if let Some(author) = claimed_author {
-            record.details.text = format!("author={}", cut(author));
+        if readers.may_see_detail {
+            record.details.text = truncate(&text.detail);
+        } else if let Action::Config(ConfigAction::Publish { author, .. }) = action {
+            record.details.text = format!("author={}", truncate(author));
         }
         self.timeline.publish(record);
     }
@@ -84,47 +88,52 @@ impl Observer for ActionRecorder {
     }
 }
 
-/// The author that a publish names, if that is not the logged-in user.
-fn claimed_author(action: Action<'_>) -> Option<&str> {
-    let (_, author) = action.detail.split_once(" author=")?;
-    let is_publish = matches!(action.operation, "config.publish" | "config.gray.publish");
-    (is_publish && !action.user.is_empty() && author != action.user).then_some(author)
+fn truncate(text: &str) -> String {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }
 
-/// Returns who may read an action, and what it is about. `None` if it is not recorded.
-fn classify(action: Action<'_>) -> Option<(Scope, [&str; 3])> {
-    match action.operation.split('.').next()? {
-        "instance" | "host" | "service" | "cluster" => {
-            classify_item(action.object, Module::Service)
+fn to_fields(action: &Action) -> ActionFields {
+    match action {
+        Action::Instance(InstanceAction::Drain { instances, is_maintenance: false }) => {
+            match instances.listed.as_slice() {
+                [only] => ActionFields::for_drain(&truncate(&only.ip), only.port),
+                _ => ActionFields::default(),
+            }
         }
-        "config" => classify_item(action.object, Module::Config),
-        "namespace" | "auth" | "change" | "policy" | "export" | "link" | "mirror" => {
-            Some(namespace_scope(action.object.split('/').nth(1)?))
+        Action::Access(
+            AccessAction::GrantPermission { resource, .. }
+            | AccessAction::RevokePermission { resource, .. },
+        ) => ActionFields::for_permission(&truncate(resource)),
+        Action::Service(ServiceAction::Delete | ServiceAction::DismissOutage) => {
+            ActionFields::for_retirement()
         }
-        // Configs, services and drains change only by commands, and this request had none.
-        "write" if action.object.contains(':') || action.object.ends_with("/ns/drain") => None,
-        "member" | "raft" | "switch" | "log" | "locks" | "site" | "write" => {
-            Some((Scope::OnCall, [""; 3]))
-        }
-        _ => Some((Scope::Administrator, [""; 3])),
+        _ => ActionFields::default(),
     }
 }
 
-/// Parses `namespace:group:kind/name`.
-fn classify_item(object: &str, module: Module) -> Option<(Scope, [&str; 3])> {
-    let (scope, separator) = match module {
-        Module::Service => (Scope::Service, ":naming/"),
-        Module::Config => (Scope::Config, ":config/"),
-    };
-    let (namespace, rest) = object.split_once(':')?;
-
-    match rest.split_once(separator)? {
-        ("*", "*") => Some(namespace_scope(namespace)),
-        (group, name) if is_ai_registry_name(module, group, name) => None,
-        (group, name) => Some((scope, [namespace, group, name])),
+fn named_addresses(action: &Action) -> Vec<String> {
+    match action {
+        Action::Instance(action) => instance_addresses(action),
+        Action::Server(ServerAction::AddMember { replaces: Some(member) }) => {
+            vec![truncate(member)]
+        }
+        _ => Vec::new(),
     }
 }
 
-fn namespace_scope(namespace: &str) -> (Scope, [&str; 3]) {
-    (Scope::Namespace, [if namespace == "*" { "" } else { namespace }, "", ""])
+fn instance_addresses(action: &InstanceAction) -> Vec<String> {
+    let to_text = |it: &InstanceAddress| format_address(&truncate(&it.ip), it.port);
+    match action {
+        InstanceAction::Register(address) => address.iter().map(to_text).collect(),
+        InstanceAction::Deregister(address) | InstanceAction::SetHealth { first: address, .. } => {
+            vec![to_text(address)]
+        }
+        InstanceAction::Update { instances, .. }
+        | InstanceAction::Reset(instances)
+        | InstanceAction::Drain { instances, .. }
+        | InstanceAction::Undrain(instances) => instances.listed.iter().map(to_text).collect(),
+        InstanceAction::DrainHost { ip, .. } | InstanceAction::UndrainHost { ip, .. } => {
+            vec![truncate(ip)]
+        }
+    }
 }

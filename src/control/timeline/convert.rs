@@ -10,7 +10,7 @@ use nacre_shards::message::inspection::history::{
 };
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_timeline::record::{
-    CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record, Scope, TEXT_BYTES_MAX,
+    CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record, Scope, TEXT_BYTES_MAX, format_address,
 };
 use nacre_types::ResourceName;
 use std::collections::BTreeMap;
@@ -106,8 +106,7 @@ impl Converter {
         let departure = change.conn.and_then(|conn| Some(&self.departures.get(&conn)?.1));
         let (kind, cause) = describe(change, departure.is_some_and(|it| it.has_timed_out));
         let mut record = Record::new(*unix_ms, kind, Scope::Service, service.parts());
-        let is_ipv6 = ip.contains(':') && !ip.starts_with('[');
-        record.address = if is_ipv6 { format!("[{ip}]:{port}") } else { format!("{ip}:{port}") };
+        record.address = format_address(ip, (*port).into());
         record.details.cause = cause.to_owned();
         record.details.total = Some(change.total.into());
 

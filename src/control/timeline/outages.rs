@@ -22,9 +22,6 @@ use std::sync::atomic::Ordering;
 /// How often the leader checks the services that have not changed, and the other nodes' outages.
 const REVIEW_INTERVAL_MS: u64 = 5_000;
 
-/// The operators' actions that end an outage.
-const DISMISSALS: [&str; 2] = ["service.delete", "service.retire"];
-
 const COPIES_PER_MESSAGE: usize = 500;
 
 /// The most outages and recoveries that are logged at a time.
@@ -111,7 +108,7 @@ impl OutageWatcher {
     pub fn finish_round(&self, records: &[Record]) {
         let mut tracker = self.tracker.borrow_mut();
         let mut changed = self.changed.borrow_mut();
-        for record in records.iter().filter(|it| DISMISSALS.contains(&&*it.details.operation)) {
+        for record in records.iter().filter(|it| it.action().retires_service) {
             tracker.dismiss(record.name.clone(), record.time);
             if changed.len() < OUTAGES_MAX {
                 changed.insert(record.name.clone());

@@ -1,12 +1,16 @@
-//! Describes commands for the audit log, without their contents or secrets. The matches are
-//! exhaustive, so a new command does not compile until it has a description.
+//! Converts commands to actions. The matches are exhaustive, so a new command does not compile
+//! until it has one.
 
-use super::format_resource;
+use super::action::{
+    AccessAction, Action, ApprovalAction, AuditEntry, ConfigAction, InstanceAction,
+    InstanceAddress, InstanceList, NamespaceAction, Object, ServerAction, ServiceAction,
+    SharingAction,
+};
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, ROLE_ADMIN};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
-use nacre_shards::config::change::{self, ChangeAction, ChangeEvent};
-use nacre_shards::config::sharing::record::{self as sharing, Edit, EditRequest, Header, Side};
+use nacre_shards::config::change::{Change, ChangeEvent};
+use nacre_shards::config::sharing::record::{self as sharing, Edit, EditRequest, Side};
 use nacre_shards::config::sharing::sites::{MIRROR_SOURCE, SiteEdit};
 use nacre_shards::durable::api_tokens;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
@@ -19,96 +23,77 @@ use nacre_shards::naming::host::Host;
 use nacre_shards::naming::maintenance::{self, Rule};
 use nacre_shards::naming::switches::BASELINES_ENTRY;
 
-const INSTANCES_MAX: usize = 16;
-
-#[derive(Debug, Default)]
-pub struct AuditedChange {
-    pub operation: &'static str,
-    pub object: String,
-    pub detail: String,
-}
-
-impl AuditedChange {
-    pub fn from_transition(change: &change::Change, event: &ChangeEvent) -> Self {
-        let (kind, reason, digest) =
-            (event.kind.name(), event.reason.name(), hex::encode(change.digest));
-        let ChangeEvent { stage, text, .. } = event;
-        let detail =
-            format!("event={kind} reason={reason} stage={stage} digest={digest} text={text}");
+impl AuditEntry {
+    pub(super) fn from_transition(change: &Change, event: &ChangeEvent) -> Self {
+        let event = Box::new(event.clone());
         Self {
-            operation: "change.transition",
-            object: change_request_name(&change.namespace, change.id),
-            detail,
+            action: Action::Approval(ApprovalAction::Transition { event, digest: change.digest }),
+            object: Object::Change { namespace: change.namespace.clone(), id: change.id },
         }
     }
 
-    /// Returns a command's audit entries: none for housekeeping, and extra ones per batched write.
-    pub fn from_command(command: &[u8]) -> Vec<Self> {
-        let all = match Command::decode(command) {
+    /// Returns a command's entries: none for housekeeping, and extra ones per batched write.
+    pub(super) fn from_command(command: &[u8]) -> Vec<Self> {
+        match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
                 [command].into_iter().chain(batch.commands()).filter_map(describe_command).collect()
             }
             Ok(Command::Naming(NamingChange::Drain { body })) => describe_drain(body),
             Ok(Command::Naming(NamingChange::Maintenance { body })) => describe_maintenance(body),
             Ok(command) => Vec::from_iter(describe_command(command)),
-            Err(error) => vec![("invalid", String::new(), error.to_owned())],
-        };
-        all.into_iter()
-            .map(|(operation, object, detail)| Self { operation, object, detail })
-            .collect()
+            Err(error) => {
+                vec![Self { action: Action::InvalidCommand { error }, object: Object::None }]
+            }
+        }
     }
 }
 
-type ChangeDescription = (&'static str, String, String);
-
-fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
-    let namespace = |operation, id| (operation, format!("namespace/{id}"), String::new());
+fn describe_command(command: Command<'_>) -> Option<AuditEntry> {
     Some(match command {
         Command::Publish(publish) => {
-            let (bytes, author) = (publish.content.len(), publish.details.source_user);
-            let detail = format!("bytes={bytes} author={author}");
-            match publish.gray {
-                None => ("config.publish", config_object_name(publish.name), detail),
-                Some(gray) => {
-                    let detail = format!("gray={} {detail}", gray.name);
-                    ("config.gray.publish", config_object_name(publish.name), detail)
-                }
-            }
+            let action = ConfigAction::Publish {
+                gray: publish.gray.map(|gray| gray.name.to_owned()),
+                bytes: publish.content.len(),
+                author: publish.details.source_user.to_owned(),
+            };
+            config_entry(action, publish.name)
         }
-        Command::Remove(remove) => match remove.gray {
-            "" => ("config.delete", config_object_name(remove.name), String::new()),
-            gray => ("config.gray.delete", config_object_name(remove.name), format!("gray={gray}")),
-        },
+        Command::Remove(remove) => {
+            config_entry(ConfigAction::Delete { gray: optional(remove.gray) }, remove.name)
+        }
         Command::Batch(batch) => {
             let source = if batch.source == MIRROR_SOURCE { "mirror" } else { batch.source };
-            let detail = format!("items={} source={source}", batch.items().count());
-            ("config.batch", format!("namespace/{}", batch.namespace), detail)
+            let items = batch.items().count();
+            AuditEntry {
+                action: Action::Config(ConfigAction::Batch { items, source: source.to_owned() }),
+                object: Object::Namespace(batch.namespace.to_owned()),
+            }
         }
-        Command::CreateNamespace(draft) => namespace("namespace.create", draft.id),
-        Command::UpdateNamespace(draft) => namespace("namespace.update", draft.id),
-        Command::DeleteNamespace { id } => namespace("namespace.delete", id),
-        Command::SetCapacity(draft) => {
-            let scope = match draft.scope {
-                Scope::Namespace => "namespace",
-                Scope::Group => "group",
-            };
-            let (quota, bytes) = (draft.sizes.quota, draft.sizes.content_bytes);
-            let detail = format!("quota={quota} max_bytes={bytes}");
-            ("capacity.set", format!("{scope}/{}", draft.id), detail)
+        Command::CreateNamespace(draft) => namespace_entry(NamespaceAction::Create, draft.id),
+        Command::UpdateNamespace(draft) => namespace_entry(NamespaceAction::Update, draft.id),
+        Command::DeleteNamespace { id } => namespace_entry(NamespaceAction::Delete, id),
+        Command::SetEnforcement { namespace, is_enforced, .. } => {
+            namespace_entry(NamespaceAction::SetEnforcement { is_enforced }, namespace)
         }
+        Command::SetCapacity(draft) => AuditEntry {
+            action: Action::Namespace(NamespaceAction::SetCapacity {
+                quota: draft.sizes.quota,
+                content_bytes: draft.sizes.content_bytes,
+            }),
+            object: match draft.scope {
+                Scope::Namespace => Object::Namespace(draft.id.to_owned()),
+                Scope::Group => Object::Group(draft.id.to_owned()),
+            },
+        },
         Command::Change(change) => describe_change_request(change.decode_request())?,
         Command::CreateToken { name, token } => {
             let token = api_tokens::decode_token(token).ok()?;
-            (
-                "token.create",
-                format!("token/{name}"),
-                format!("role={} expires_ms={}", token.role, token.expires_ms),
-            )
+            let action =
+                AccessAction::CreateToken { role: token.role, expires_ms: token.expires_ms };
+            access_entry(action, Object::Token(name.to_owned()))
         }
-        Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
-        Command::SetEnforcement { namespace, is_enforced, .. } => {
-            let action = if is_enforced { "auth.enforce" } else { "auth.observe" };
-            (action, format!("namespace/{namespace}"), String::new())
+        Command::RevokeToken { name } => {
+            access_entry(AccessAction::RevokeToken, Object::Token(name.to_owned()))
         }
         Command::Sharing { request } => describe_sharing_edit(sharing::decode(request).ok()?),
         Command::Site { edit } => describe_site_edit(sharing::decode(edit).ok()?),
@@ -116,265 +101,222 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
         Command::Naming(change) => describe_naming_change(change)?,
         // Do not audit the stored credential baselines: they are derived from password hashes.
         Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
-        Command::SetSwitch { entry, value } => {
-            ("switch.set", format!("switch/{entry}"), format!("value={value}"))
-        }
+        Command::SetSwitch { entry, value } => AuditEntry {
+            action: Action::Server(ServerAction::SetSwitch { value: value.to_owned() }),
+            object: Object::Switch(entry.to_owned()),
+        },
         // Like ephemeral instances, locks are recorded only when a request is denied.
         Command::Lock(_) => return None,
         Command::SweepHistory { .. }
         | Command::TrimHistory(_)
         | Command::RaiseVersion { .. }
-        | Command::CheckState => {
-            return None;
-        }
+        | Command::CheckState => return None,
     })
 }
 
-fn change_request_name(namespace: &str, id: u64) -> String {
-    format!("change/{namespace}/{id}")
+fn optional(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn describe_change_request(request: ChangeRequest) -> Option<ChangeDescription> {
+fn config_entry(action: ConfigAction, name: ConfigName<'_>) -> AuditEntry {
+    let ConfigName { namespace, group, data_id } = name;
+    let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id };
+    AuditEntry { action: Action::Config(action), object: Object::from_resource(&resource) }
+}
+
+fn namespace_entry(action: NamespaceAction, id: &str) -> AuditEntry {
+    AuditEntry { action: Action::Namespace(action), object: Object::Namespace(id.to_owned()) }
+}
+
+fn access_entry(action: AccessAction, object: Object) -> AuditEntry {
+    AuditEntry { action: Action::Access(action), object }
+}
+
+fn describe_change_request(request: ChangeRequest) -> Option<AuditEntry> {
     let ChangeRequest { namespace, comment, operation, .. } = request;
-    let (operation, id) = match operation {
-        ChangeOperation::SetPolicy { policy } => {
-            let detail = format!(
-                "pattern={}/{} approvals={} approvers={} bypass={} exempt={} minimum_plan={}",
-                policy.group,
-                policy.data_id,
-                policy.approvals,
-                policy.approver_roles.join(","),
-                policy.bypass_roles.join(","),
-                policy.exempt_users.join(","),
-                change::plan::format_stages(&policy.minimum_stages)
-            );
-            return Some(("policy.set", format!("policy/{namespace}/{}", policy.name), detail));
-        }
+    let entry = |object, action| AuditEntry { action: Action::Approval(action), object };
+
+    Some(match operation {
+        ChangeOperation::SetPolicy { policy } => entry(
+            Object::Policy { namespace, name: policy.name.clone() },
+            ApprovalAction::SetPolicy(Box::new(policy)),
+        ),
         ChangeOperation::DeletePolicy { name } => {
-            return Some(("policy.delete", format!("policy/{namespace}/{name}"), String::new()));
+            entry(Object::Policy { namespace, name }, ApprovalAction::DeletePolicy)
         }
-        ChangeOperation::Save { replaces: None, .. } => ("change.create", None),
-        ChangeOperation::Save { replaces: Some(old), .. } => ("change.edit", Some(old.id)),
-        ChangeOperation::Act { target, action, .. } => {
-            let operation = match action {
-                ChangeAction::Approve => "change.approve",
-                ChangeAction::Publish => "change.publish",
-                ChangeAction::Bypass => "change.bypass",
-                ChangeAction::Withdraw => "change.withdraw",
-                ChangeAction::Pause => "change.pause",
-                ChangeAction::Resume => "change.resume",
-                ChangeAction::Advance => "change.advance",
-                ChangeAction::Rollback => "change.rollback",
-                ChangeAction::Revert => "change.revert",
-                ChangeAction::Delete => "change.delete",
-                ChangeAction::Reject => "change.reject",
-                ChangeAction::Comment => "change.comment",
-                ChangeAction::Retry => "change.retry",
-            };
-            (operation, Some(target.id))
+        ChangeOperation::Save { replaces: None, .. } => {
+            entry(Object::Namespace(namespace), ApprovalAction::CreateChange { comment })
         }
+        ChangeOperation::Save { replaces: Some(old), .. } => {
+            entry(Object::Change { namespace, id: old.id }, ApprovalAction::EditChange { comment })
+        }
+        ChangeOperation::Act { target, action, .. } => entry(
+            Object::Change { namespace, id: target.id },
+            ApprovalAction::Act { action, comment },
+        ),
         // Rollout steps proposed by the leader are recorded separately, as transitions.
         ChangeOperation::Step { .. } => return None,
-    };
-    let object = id
-        .map_or_else(|| format!("namespace/{namespace}"), |id| change_request_name(&namespace, id));
-    Some((operation, object, format!("comment={comment}")))
+    })
 }
 
-fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> ChangeDescription {
+fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> AuditEntry {
     let (side, namespace, name) = edit.target_record();
-    let detail = |Header { kind, group, pattern, comment, .. }: &Header, rest: String| {
-        format!("kind={} pattern={group}/{pattern} {rest} comment={comment}", kind.name())
-    };
-    let (operation, detail) = match &edit {
-        Edit::PutExport { export } => (
-            "export.set",
-            detail(
-                &export.header,
-                format!(
-                    "consumers={} count_in_rollouts={} dubbo={} interfaces={}",
-                    export.consumers.join(","),
-                    !export.rollouts_ignore_consumers,
-                    export.includes_dubbo.0,
-                    export.mapped_interfaces()
-                ),
-            ),
-        ),
-        Edit::PutLink { link } => {
-            let sources = link.sources.iter().map(|it| format!("{}/{}", it.namespace, it.group));
-            let rest = format!(
-                "bypass_approval={} sources={} mode={} min_available={} stable_seconds={} dubbo={}",
-                link.bypasses_approval,
-                sources.collect::<Vec<_>>().join(","),
-                link.mode.name(),
-                link.min_available,
-                link.stable_seconds,
-                link.includes_dubbo
-            );
-            ("link.set", detail(&link.header, rest))
+    let object = Object::Sharing { side, namespace: namespace.to_owned(), name: name.to_owned() };
+
+    let action = match edit {
+        Edit::PutExport { export } => SharingAction::SetExport(Box::new(export)),
+        Edit::PutLink { link } => SharingAction::SetLink(Box::new(link)),
+        Edit::ChangeConsumers { change } => {
+            SharingAction::ChangeConsumers { added: change.added, removed: change.removed }
         }
-        Edit::ChangeConsumers { change } => (
-            "export.change_consumers",
-            format!("added={} removed={}", change.added.join(","), change.removed.join(",")),
-        ),
-        Edit::Delete { side: Side::Export, .. } => ("export.delete", String::new()),
-        Edit::Delete { side: Side::Link, .. } => ("link.delete", String::new()),
+        Edit::Delete { side: Side::Export, .. } => SharingAction::DeleteExport,
+        Edit::Delete { side: Side::Link, .. } => SharingAction::DeleteLink,
     };
-    (operation, format!("{}/{namespace}/{name}", side.name()), detail)
+    AuditEntry { action: Action::Sharing(action), object }
 }
 
-fn describe_site_edit(edit: SiteEdit) -> ChangeDescription {
+fn describe_site_edit(edit: SiteEdit) -> AuditEntry {
+    let entry = |object, action| AuditEntry { action: Action::Sharing(action), object };
     match edit {
-        SiteEdit::PutSite { site } => (
-            "site.set",
-            format!("site/{}", site.name),
-            format!("servers={}", site.servers.join(",")),
-        ),
-        SiteEdit::DeleteSite { name } => ("site.delete", format!("site/{name}"), String::new()),
-        SiteEdit::PutMirror { mirror } => {
-            let released =
-                mirror.config_releases.last().filter(|it| it.revision == mirror.revision);
-            let disabled = mirror.disabled_instances.iter().rev();
-            let disabled = disabled.map(|it| format!("{}/{}:{}", it.service, it.ip, it.port));
-            let detail = format!(
-                "origin={}/{} origin_cluster={} consumers={} delay_seconds={} holds_deletions={} \
-                 confirmations={} releases={} released={} disabled={}",
-                mirror.site,
-                mirror.source_namespace,
-                mirror.origin_cluster_id,
-                mirror.consumers.join(","),
-                mirror.delay_seconds,
-                mirror.holds_deletions,
-                mirror.confirmations,
-                mirror.releases,
-                released.map(|it| format!("{}/{}", it.group, it.data_id)).unwrap_or_default(),
-                Vec::from_iter(disabled).join(",")
-            );
-            ("mirror.set", format!("mirror/{}", mirror.namespace), detail)
+        SiteEdit::PutSite { site } => {
+            entry(Object::Site(site.name), SharingAction::SetSite { servers: site.servers })
         }
+        SiteEdit::DeleteSite { name } => entry(Object::Site(name), SharingAction::DeleteSite),
+        SiteEdit::PutMirror { mirror } => entry(
+            Object::Mirror { namespace: mirror.namespace.clone() },
+            SharingAction::SetMirror(Box::new(mirror)),
+        ),
         SiteEdit::DeleteMirror { namespace, .. } => {
-            ("mirror.delete", format!("mirror/{namespace}"), String::new())
+            entry(Object::Mirror { namespace }, SharingAction::DeleteMirror)
         }
     }
 }
 
-fn describe_identity_change(change: IdentityChange<'_>) -> Option<ChangeDescription> {
-    let user = |operation, name| (operation, format!("user/{name}"), String::new());
-    let role = |operation, name, detail| (operation, format!("role/{name}"), detail);
+fn describe_identity_change(change: IdentityChange<'_>) -> Option<AuditEntry> {
+    let of_user = |name: &str, action| access_entry(action, Object::User(name.to_owned()));
+    let of_role = |name: &str, action| access_entry(action, Object::Role(name.to_owned()));
+
     Some(match change {
-        IdentityChange::CreateFirstAdmin { .. } => user("user.create_admin", FIRST_ADMINISTRATOR),
-        IdentityChange::CreateUser { name, .. } => user("user.create", name),
-        IdentityChange::SetPassword { name, .. } => user("user.set_password", name),
-        IdentityChange::DeleteUser { name } => user("user.delete", name),
-        IdentityChange::AddRole { role: name, user } => {
-            role("role.grant", name, format!("user={user}"))
+        IdentityChange::CreateFirstAdmin { .. } => {
+            of_user(FIRST_ADMINISTRATOR, AccessAction::CreateFirstAdministrator)
         }
-        IdentityChange::RemoveRole { role: name, user } => {
-            let user = if user.is_empty() { "*" } else { user };
-            role("role.revoke", name, format!("user={user}"))
+        IdentityChange::CreateUser { name, .. } => of_user(name, AccessAction::CreateUser),
+        IdentityChange::SetPassword { name, .. } => of_user(name, AccessAction::SetPassword),
+        IdentityChange::DeleteUser { name } => of_user(name, AccessAction::DeleteUser),
+        IdentityChange::AddRole { role, user } => {
+            of_role(role, AccessAction::GrantRole { user: user.to_owned() })
         }
-        IdentityChange::AddPermission { role: name, resource, action: actions } => {
-            role("permission.grant", name, format!("action={} resource={resource}", actions.text()))
+        IdentityChange::RemoveRole { role, user } => {
+            of_role(role, AccessAction::RevokeRole { user: optional(user) })
         }
-        IdentityChange::RemovePermission { role: name, resource, action: actions } => role(
-            "permission.revoke",
-            name,
-            format!("action={} resource={resource}", actions.text()),
-        ),
-        IdentityChange::SetAdministrator { name, is_administrator } => {
-            let operation = if is_administrator { "role.grant" } else { "role.revoke" };
-            role(operation, ROLE_ADMIN, format!("user={name}"))
+        IdentityChange::AddPermission { role, resource, action: actions } => {
+            of_role(role, AccessAction::GrantPermission { actions, resource: resource.to_owned() })
+        }
+        IdentityChange::RemovePermission { role, resource, action: actions } => {
+            of_role(role, AccessAction::RevokePermission { actions, resource: resource.to_owned() })
+        }
+        IdentityChange::SetAdministrator { name, is_administrator: true } => {
+            of_role(ROLE_ADMIN, AccessAction::GrantRole { user: name.to_owned() })
+        }
+        IdentityChange::SetAdministrator { name, is_administrator: false } => {
+            of_role(ROLE_ADMIN, AccessAction::RevokeRole { user: Some(name.to_owned()) })
         }
         IdentityChange::InitKey { .. } | IdentityChange::IfAdministrator { .. } => return None,
     })
 }
 
-fn describe_naming_change(change: NamingChange<'_>) -> Option<ChangeDescription> {
-    let (operation, service, detail) = match change {
+fn describe_naming_change(change: NamingChange<'_>) -> Option<AuditEntry> {
+    let entry = |ServiceRef { namespace, group, service }, action| AuditEntry {
+        action,
+        object: Object::service([namespace, group, service]),
+    };
+    let of_instances = |service, action| entry(service, Action::Instance(action));
+    let of_service = |service, action| entry(service, Action::Service(action));
+
+    Some(match change {
         NamingChange::Register { service, instance } => {
-            let host = Host::decode(&mut Reader::new(instance.0));
-            let detail = host.map(|host| format!("instance={}:{}", host.ip(), host.port()));
-            ("instance.register", service, detail.unwrap_or_default())
+            let host = Host::decode(&mut Reader::new(instance.0)).ok();
+            let address = host.map(|host| InstanceAddress::new(host.ip(), host.port()));
+            of_instances(service, InstanceAction::Register(address))
         }
         NamingChange::Deregister { service, ip, port } => {
-            ("instance.deregister", service, format!("instance={ip}:{port}"))
+            of_instances(service, InstanceAction::Deregister(InstanceAddress::new(ip, port)))
         }
         NamingChange::SetHealth { changes } => {
             let mut changes = changes.iter();
-            let (first, more) = (changes.next()?, changes.count());
-            let (ip, port, healthy) = (first.ip, first.port, first.healthy);
-            let detail = format!("instance={ip}:{port} healthy={healthy} others={more}");
-            ("instance.set_health", first.service, detail)
+            let first = changes.next()?;
+            let action = InstanceAction::SetHealth {
+                first: InstanceAddress::new(first.ip, first.port),
+                is_healthy: first.healthy,
+                others: changes.count(),
+            };
+            of_instances(first.service, action)
         }
-        NamingChange::Create { service, .. } => ("service.create", service, String::new()),
-        NamingChange::Update { service, .. } => ("service.update", service, String::new()),
-        NamingChange::Remove { service, .. } => ("service.delete", service, String::new()),
+        NamingChange::Create { service, .. } => of_service(service, ServiceAction::Create),
+        NamingChange::Update { service, .. } => of_service(service, ServiceAction::Update),
+        NamingChange::Remove { service, .. } => of_service(service, ServiceAction::Delete),
         NamingChange::SetCluster { service, cluster } => {
-            ("cluster.update", service, format!("cluster={}", cluster.name))
+            of_service(service, ServiceAction::UpdateCluster { cluster: cluster.name.to_owned() })
         }
         NamingChange::Drain { .. } | NamingChange::Maintenance { .. } => return None,
-        NamingChange::Edit { service, edit, instances } if edit.mode == EditMode::Reset => {
-            ("instance.reset", service, format_instances(instances))
+        NamingChange::Edit { service, edit, instances } if edit.mode != EditMode::Reset => {
+            let action = InstanceAction::Update {
+                instances: to_list(instances),
+                enabled: edit.enabled,
+                weight: edit.weight_bits.map(f64::from_bits),
+            };
+            of_instances(service, action)
         }
-        NamingChange::Edit { service, edit, instances: refs } => {
-            let enabled = edit.enabled.map(|enabled| format!("enabled={enabled} "));
-            let weight = edit.weight_bits.map(|bits| format!("weight={} ", f64::from_bits(bits)));
-            let parts = [enabled, weight, Some(format_instances(refs))];
-            ("instance.update", service, parts.into_iter().flatten().collect())
+        NamingChange::Edit { service, instances, .. }
+        | NamingChange::RemoveOverrides { service, instances } => {
+            of_instances(service, InstanceAction::Reset(to_list(instances)))
         }
-        NamingChange::RemoveOverrides { service, instances: refs } => {
-            ("instance.reset", service, format_instances(refs))
-        }
-    };
-    let ServiceRef { namespace, group, service: name } = service;
-    let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-    Some((operation, format_resource(&resource), detail))
+    })
+}
+
+fn to_list(instances: InstanceRefs<'_>) -> InstanceList {
+    instances.iter().map(|it| (it.ip, it.port)).collect()
 }
 
 /// Returns one entry for each service.
-fn describe_drain(body: &[u8]) -> Vec<ChangeDescription> {
+fn describe_drain(body: &[u8]) -> Vec<AuditEntry> {
     let Ok(command) = DrainCommand::decode(body) else { return Vec::new() };
-    let (operation, prefix) = match &command.start {
-        Some(drain) => ("instance.drain", format!("maintenance={} ", drain.is_maintenance)),
-        None => ("instance.undrain", String::new()),
-    };
 
-    let namespace = &command.namespace;
     let describe = |ServiceTargets { group, name, instances, .. }: &ServiceTargets| {
-        let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-        let listed = instances.iter().take(INSTANCES_MAX);
-        let listed: Vec<_> = listed.map(|it| format!("{}:{}", it.ip, it.port)).collect();
-        let detail = format!("{prefix}count={} instances={}", instances.len(), listed.join(","));
-        (operation, format_resource(&resource), detail)
+        let instances = instances.iter().map(|it| (it.ip.as_str(), it.port)).collect();
+        let action = match &command.start {
+            Some(drain) => {
+                InstanceAction::Drain { instances, is_maintenance: drain.is_maintenance }
+            }
+            None => InstanceAction::Undrain(instances),
+        };
+        let object = Object::service([&command.namespace, group, name]);
+        AuditEntry { action: Action::Instance(action), object }
     };
     command.services.iter().map(describe).collect()
 }
 
 /// Returns one entry for each rule.
-fn describe_maintenance(body: &[u8]) -> Vec<ChangeDescription> {
+fn describe_maintenance(body: &[u8]) -> Vec<AuditEntry> {
     let Ok(command) = MaintenanceCommand::decode(body) else { return Vec::new() };
-    let describe = |rule: &Rule| {
-        let [namespace, group, name]: [&str; 3] = match &rule.scope {
-            maintenance::Scope::All => ["*"; 3],
-            maintenance::Scope::Namespace { namespace } => [namespace, "*", "*"],
-            maintenance::Scope::Service { namespace, group, name } => [namespace, group, name],
-        };
-        let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
 
-        let operation = if rule.drain.is_some() { "host.drain" } else { "host.undrain" };
-        let port = rule.port.map_or("*".to_owned(), |port| port.to_string());
-        (operation, format_resource(&resource), format!("host={} port={port}", command.ip))
+    let describe = |rule: &Rule| {
+        let object = match &rule.scope {
+            maintenance::Scope::All => Object::Services { namespace: None },
+            maintenance::Scope::Namespace { namespace } => {
+                Object::Services { namespace: Some(namespace.clone()) }
+            }
+            maintenance::Scope::Service { namespace, group, name } => {
+                Object::service([namespace, group, name])
+            }
+        };
+
+        let ip = command.ip.clone();
+        let action = match rule.drain {
+            Some(_) => InstanceAction::DrainHost { ip, port: rule.port },
+            None => InstanceAction::UndrainHost { ip, port: rule.port },
+        };
+        AuditEntry { action: Action::Instance(action), object }
     };
     command.rules.iter().map(describe).collect()
-}
-
-fn format_instances(refs: InstanceRefs<'_>) -> String {
-    let listed = refs.iter().take(INSTANCES_MAX);
-    let listed: Vec<_> =
-        listed.map(|instance| format!("{}:{}", instance.ip, instance.port)).collect();
-    format!("count={} instances={}", refs.iter().count(), listed.join(","))
-}
-
-fn config_object_name(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
-    format_resource(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
 }

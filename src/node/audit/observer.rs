@@ -1,22 +1,22 @@
 //! Passes what users have changed to the timeline, also while the audit log is off.
 
+use super::action::AuditEntry;
 use nacre_shards::config::change::{Change, ChangeEvent};
 use std::sync::OnceLock;
 
-/// A request that has succeeded, in the terms of the audit log.
+/// Who has sent a request, and how.
 #[derive(Debug, Clone, Copy)]
-pub struct Action<'a> {
+pub struct Actor<'a> {
+    /// Empty without a login.
     pub user: &'a str,
     pub from: &'a str,
     pub route: &'a str,
-    pub operation: &'a str,
-    pub object: &'a str,
-    pub detail: &'a str,
 }
 
 /// Its methods are called on the cores, and must not block.
 pub trait Observer: Send + Sync {
-    fn on_action(&self, action: Action<'_>);
+    /// Called for each action that has succeeded.
+    fn on_action(&self, actor: Actor<'_>, entry: &AuditEntry);
 
     fn on_transition(&self, change: &Change, event: &ChangeEvent);
 }

@@ -1,4 +1,5 @@
 use super::*;
+use crate::action::ActionFields;
 use crate::charts::{Buckets, Levels};
 use crate::page::to_rows;
 use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, host_of};
@@ -150,8 +151,9 @@ fn a_deployment_includes_its_drains_and_a_new_interface() {
 
         for service in ["a", "b"] {
             let mut action = instance(time + 1, Kind::OperatorAction, service, host);
-            action.details.operation = "instance.drain".to_owned();
-            action.details.text = format!("maintenance=false count=1 instances={}", action.address);
+            let drained_address = Some(action.address.clone());
+            action.details.action =
+                Some(Box::new(ActionFields { drained_address, ..ActionFields::default() }));
             let mut removal = instance(time + 3, Kind::Removed, service, host);
             removal.details.cause = DEREGISTERED.to_owned();
             records.extend([action, instance(time + 2, Kind::Disabled, service, host), removal]);

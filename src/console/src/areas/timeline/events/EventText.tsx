@@ -138,7 +138,7 @@ export function EventText({ event, namespace, isFlapping }: EventTextProps) {
   const { kind, namespaceId, time, user, source, addresses, subscribers, configs } = event;
   const isAboutInstances = kind.startsWith("instance-") || kind === "deployment";
   const config = kind.startsWith("config-") && configs.length === 1 && configs[0];
-  const granted = kind === "operator-action" && /resource=([^:*\s]+):/.exec(event.detail)?.[1];
+  const granted = event.permissionNamespaceId;
 
   const headline = [
     ...subjectsOf(event),
