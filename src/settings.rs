@@ -248,6 +248,11 @@ fn incoming_cpu_warning(settings: &Settings) -> Option<String> {
 }
 
 impl Settings {
+    /// Service alerts and metrics need the outages even without a timeline.
+    pub fn tracks_outages(&self) -> bool {
+        self.timeline.is_some() || self.plugins.service_alerts.is_some()
+    }
+
     pub fn serves(&self, module: Module) -> bool {
         self.function_mode.serves(module)
     }

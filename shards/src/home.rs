@@ -14,6 +14,7 @@ mod api;
 pub mod call;
 pub mod config;
 pub mod conns;
+pub(crate) mod consumers;
 pub mod context;
 pub mod env;
 #[cfg(test)]
@@ -62,7 +63,6 @@ use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
-use crate::naming::view::View;
 use crate::settings::{PlantedBug, Settings};
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
@@ -83,6 +83,7 @@ pub struct HomeState {
     pub(crate) origins: origins::Origins,
     pub(crate) signals: signals::Signals,
     pub(crate) history: history::ClientHistory,
+    pub(crate) consumers: consumers::Consumers,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
@@ -128,6 +129,7 @@ impl HomeState {
             origins: origins::Origins::default(),
             signals: signals::Signals::default(),
             history: history::ClientHistory::default(),
+            consumers: consumers::Consumers::default(),
             ids: IdGenerator::new(core),
             hasher,
         }
@@ -249,7 +251,6 @@ impl HomeState {
                 }
             }
             CoreReply::ViewChanged { service, view } => {
-                self.note_outage(&service, &view, turn);
                 self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
             }
@@ -400,12 +401,6 @@ impl HomeState {
         self.client_queries.query_clients(&mut self.cx, from, waiter, query, turn);
     }
 
-    fn note_outage(&mut self, service: &ServiceKey, view: &View, turn: &Turn<'_>) {
-        if view.available_clusters == 0 {
-            self.history.record_stranded(&self.cx, &self.subscriptions, service, turn.now.tick_ms);
-        }
-    }
-
     fn naming_has_work(&self) -> bool {
         self.subscriptions.has_work() || self.service_watches.has_work()
     }
@@ -445,6 +440,7 @@ impl HomeState {
     /// are retained instead. The connection record remains in state `Closing`.
     fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.subscriptions.report_oversized_lists(&self.cx, conn, turn);
+        self.consumers.record_disconnect(&self.cx, &self.subscriptions, conn, turn.now.tick_ms);
         let Some((resources, is_redirected)) =
             self.cx.conns.detach_resources(&mut self.cx.env, conn, turn)
         else {

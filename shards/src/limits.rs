@@ -415,9 +415,14 @@ pub const HISTORY_LEVEL_VISITS_MAX: usize = 4_096;
 /// Listeners of one change whose hosts a core notes. Further ones are only counted.
 pub const HISTORY_LISTENERS_MAX: usize = 2_048;
 
-/// Services whose subscribers a core remembers after their last instance is gone, and for how long.
-pub const HISTORY_STRANDED_MAX: usize = 5_000;
-pub const HISTORY_STRANDED_MS: u64 = 60_000;
+/// Services whose departed subscribers a core remembers.
+pub const HISTORY_EXITS_MAX: usize = 10_000;
+
+/// Subscribers of one service that a core names, or remembers after they have left.
+pub const HISTORY_NAMES_MAX: usize = 20;
+
+/// An application that has deregistered all its instances counts as shutting down for this long.
+pub const HISTORY_SHUTDOWN_MS: u32 = 60_000;
 
 /// A service still counts as used for this long after its last subscriber has left, because the
 /// same fault may have hit the subscriber first.

@@ -236,7 +236,7 @@ impl Shard {
         if now.tick_ms >= self.next_owner_tick_ms {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
-            self.home.history.expire_stranded(now.tick_ms);
+            self.home.consumers.expire(now.tick_ms);
             self.home.listeners.track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
             if self.home.cx.env.map.raft_core().0 == self.core {
                 self.home.cx.env.tables.recent_changes().trim();

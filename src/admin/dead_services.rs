@@ -2,7 +2,7 @@
 
 use crate::controllers::control;
 use nacre_api::http_api::Api;
-use nacre_control::timeline::state::Timeline;
+use nacre_control::timeline::outages::state::OutageState;
 use nacre_shards::key::{PUBLIC, ServiceKey};
 use nacre_shards::message::call::{CaseSensitivity, RawName};
 use nacre_shards::naming::detail::ServiceDetail;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 /// The dead services that match a search.
 pub fn search(api: &Api, wanted: &RawName, case: CaseSensitivity) -> BTreeSet<ServiceKey> {
     let namespace = if wanted.namespace.trim().is_empty() { PUBLIC } else { &wanted.namespace };
-    let outages = control(api).state::<Timeline>().outages();
+    let outages = control(api).state::<OutageState>().table();
 
     let found = outages.services.iter().map(|it| it.name()).filter(|[id, group, name]| {
         *id == namespace
@@ -24,7 +24,7 @@ pub fn search(api: &Api, wanted: &RawName, case: CaseSensitivity) -> BTreeSet<Se
 
 /// Describes a dead service that the cleanup of empty services has removed.
 pub fn detail(api: &Api, service: &ServiceKey) -> Option<ServiceDetail> {
-    control(api).state::<Timeline>().outages().find(service.parts())?;
+    control(api).state::<OutageState>().table().find(service.parts())?;
     Some(ServiceDetail {
         key: service.clone(),
         persistent: false,

@@ -7,9 +7,9 @@ use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_control::timeline::outages::state::{OutageState, has_quorum, list_open};
 use nacre_control::timeline::queries::{self, run_off_core};
 use nacre_control::timeline::reader::Reader;
-use nacre_control::timeline::state::Timeline;
 use nacre_messages::admin::Confirmation;
 use nacre_messages::timeline::{
     AvailabilityHistory, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
@@ -170,26 +170,25 @@ async fn list_related_changes(
 }
 
 async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>, CallError> {
-    let timeline = control(api).state::<Timeline>();
-    let now = control(api).epoch.unix_ms();
     let namespace = input.string("namespaceId");
     let reader = ReadAccess::new(api, input);
 
-    let list = move || {
-        let rows = timeline.outages().to_rows(&|name| {
-            (namespace.is_empty() || namespace == name[0])
-                && reader.may_read(ResourceKind::Naming, name)
-        });
-        Json::new(&OpenOutages { enabled: timeline.is_enabled(), now, rows })
+    let is_selected = move |name: [&str; 3]| {
+        (namespace.is_empty() || namespace == name[0])
+            && reader.may_read(ResourceKind::Naming, name)
     };
-    Ok(run_blocking(list).await)
+    let outages = list_open(control(api), is_selected).await;
+    Ok(run_blocking(move || Json::new(&outages)).await)
 }
 
-/// Ends the outage of a service that is gone for good. The leader does that when it receives the
-/// record of this action.
+/// Ends the outage of a service that is gone for good. The record of this action is the evidence
+/// from which the leader does that.
 async fn retire_service(api: &Api, input: &Input<'_>) -> Result<Json<Confirmation>, CallError> {
     let service = permitted_service(api, input, Action::Write)?;
-    if control(api).state::<Timeline>().outages().find(service.parts()).is_none() {
+    if !has_quorum(control(api)) {
+        return Err(CallError::busy("An outage cannot be dismissed without a quorum."));
+    }
+    if control(api).state::<OutageState>().table().find(service.parts()).is_none() {
         let text = "the service has no open outage";
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     }

@@ -3,6 +3,7 @@
 pub mod catalog;
 mod convert;
 mod near;
+mod outages;
 pub mod presence;
 mod scan;
 mod spelling;
@@ -11,15 +12,17 @@ mod text;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::query::gather;
+use crate::timeline::outages::state::OutageState;
 use nacre_messages::problems::{ClientProblem, ClientProblems, NearMatch, ProblemResource};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::message::result::CallError;
 use nacre_shards::problems::Kind;
 use nacre_shards::problems::names::dubbo_interface;
+use nacre_types::ResourceName;
 pub use scan::ProblemsQuery;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Maximum problems in a response. `total` still counts all of them.
 const ROWS_MAX: usize = 200;
@@ -43,11 +46,19 @@ pub async fn collect(
         replies.extend(presence::unconnected_logins(cx).await?);
     }
 
+    let outages = cx.state::<OutageState>().table();
     let mut merged = BTreeMap::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
 
     for (node, rows) in replies {
         for_each(rows, |mut problem| {
+            if let Some(service) = outages::missing_service(&problem) {
+                if outages.is_dismissed(service) {
+                    return;
+                }
+                problem.outage = outages.find(service).and_then(|it| it.to_message());
+            }
+
             problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
             let kind = Kind::from_name(&problem.kind);
             if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
@@ -59,6 +70,16 @@ pub async fn collect(
         })
         .await;
     }
+
+    let listed = merged.values().filter_map(outages::missing_service).map(ResourceName::from);
+    let listed = BTreeSet::from_iter(listed);
+    for_each(outages.services.iter().filter(|it| !listed.contains(&it.service)), |outage| {
+        let problem = outages::to_problem(outage, cx.now().unix_ms);
+        if let Some(problem) = restrict(caller, problem).filter(&is_wanted) {
+            merge(&mut merged, problem);
+        }
+    })
+    .await;
 
     let mut explained = HashMap::<String, Vec<ClientProblem>>::new();
     for problem in merged.values_mut().filter(|it| it.kind == Kind::NoCredentials.name()) {
@@ -122,7 +143,7 @@ fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientPro
     // Such a problem exists only because of its matches, so listing it would reveal them.
     let needs_match = problem.kind == Kind::MissingConfig.name()
         || problem.kind == Kind::NoProviders.name() && dubbo_interface(&resource.name).is_some();
-    if needs_match && problem.matches.is_empty() {
+    if needs_match && problem.matches.is_empty() && problem.outage.is_none() {
         return None;
     }
 
@@ -144,6 +165,7 @@ fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientPro
     // A user who may not read a name learns only that one of its own requests failed.
     (problem.resource, problem.permission) = (None, None);
     problem.matches.clear();
+    problem.outage = None;
     is_own.then_some(problem)
 }
 

@@ -24,7 +24,7 @@ pub type InstanceKey = (String, i32, String);
 ///
 /// A node responds to the queries that have a [`handler::QueryHandler`]. A node of an earlier
 /// release that lacks the query counts as missing.
-pub trait NodeQuery: Serialize + DeserializeOwned + 'static {
+pub trait NodeQuery: Serialize + DeserializeOwned + Send + 'static {
     /// The query's name between nodes.
     const NAME: &str;
 
@@ -90,11 +90,25 @@ pub async fn gather_with<Q: NodeQuery>(
 
 /// Queries all other nodes concurrently.
 pub async fn gather_from_peers<Q: NodeQuery>(cx: &Context, query: &Q) -> Gathered<Q::Reply> {
+    gather_encoded(cx, encode_query(query).into()).await
+}
+
+/// Like [`gather_from_peers`], for a query that grows with the data. It is not encoded on the core.
+pub async fn gather_large_from_peers<Q: NodeQuery>(cx: &Context, query: Q) -> Gathered<Q::Reply> {
+    if cx.members.snapshot().iter().all(|member| member.status == MemberStatus::Local) {
+        return Gathered { replies: Vec::new(), missing: Vec::new() };
+    }
+
+    let encoded = run_blocking(move || encode_query(&query)).await;
+    gather_encoded(cx, encoded.into()).await
+}
+
+async fn gather_encoded<T: NodeReply>(cx: &Context, query: Bytes) -> Gathered<T> {
     let members = cx.members.snapshot();
     let others = members.iter().filter(|member| member.status != MemberStatus::Local);
     // All queries are sent before the first reply is awaited.
     let pending: Vec<_> =
-        others.map(|member| (member, send_query(cx, member, encode_query(query)))).collect();
+        others.map(|member| (member, send_query(cx, member, query.clone()))).collect();
 
     let mut gathered = Gathered { replies: Vec::new(), missing: Vec::new() };
     for (member, reply) in pending {
@@ -115,7 +129,7 @@ pub async fn query_node<Q: NodeQuery>(
     member: &Member,
     query: &Q,
 ) -> Option<Q::Reply> {
-    let reply = send_query(cx, member, encode_query(query)).await?;
+    let reply = send_query(cx, member, encode_query(query).into()).await?;
     decode_reply(reply).await
 }
 
@@ -130,9 +144,9 @@ fn encode_query<Q: NodeQuery>(query: &Q) -> String {
 fn send_query<'a>(
     cx: &'a Context,
     member: &Member,
-    query: String,
+    query: Bytes,
 ) -> impl Future<Output = Option<Bytes>> + use<'a> {
-    let request = Box::new(Request::Query { to: member.node, query: query.into() });
+    let request = Box::new(Request::Query { to: member.node, query });
     // Core 0 is an arbitrary choice: any core can forward the query to another node.
     let call = Call::Distro { core: Core(0), request };
     let pending = (member.status != MemberStatus::Down).then(|| cx.shard_client.call(call));

@@ -1,7 +1,6 @@
 //! Registers the queries of the controllers.
 
 use crate::admin_channel::AdminQuery;
-use crate::alerts::query::OutageQuery;
 use crate::audience::counts::ListenerCountsQuery;
 use crate::audience::gray::AudienceQuery;
 use crate::context::Context;
@@ -14,6 +13,7 @@ use crate::problems::ProblemsQuery;
 use crate::problems::presence::{LoginsQuery, PresenceQuery};
 use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
+use crate::timeline::outages::legacy::OutageQuery;
 use crate::timeline::queries::TimelineQuery;
 use crate::timeline::sync::SyncQuery;
 

@@ -10,13 +10,15 @@
 //! Once a second, [`collector`] takes the cores' changes and hands them to the [`writer`] thread.
 
 mod action_readers;
-mod actions;
+pub mod actions;
 pub mod collector;
 mod convert;
 mod nodes;
-mod outages;
+pub mod outages;
 pub mod queries;
 pub mod reader;
 pub mod state;
 pub mod sync;
 pub mod writer;
+
+pub(crate) use convert::is_recorded;

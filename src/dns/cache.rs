@@ -246,7 +246,12 @@ impl NameCache {
             None
         });
         loop {
-            let call = Call::Watch { name: RawName::from_key(key), after, merges: false };
+            let call = Call::Watch {
+                name: RawName::from_key(key),
+                after,
+                merges: false,
+                is_consumer: true,
+            };
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
                 None => return Some(after),

@@ -4,6 +4,7 @@ use crate::drains::DrainDetails;
 use crate::problems::{ClientProblem, NearMatch};
 use crate::sharing::Source;
 use crate::sites::MirrorStatus;
+use crate::timeline::ServiceOutage;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +37,7 @@ pub struct ServiceExplanation {
     pub instance_count: usize,
     pub instances: Vec<ExplainedInstance>,
     pub clients: Vec<ServiceClient>,
+    pub outage: Option<ServiceOutage>,
 }
 
 /// The fields that the explanations of configs and services have in common.

@@ -1,5 +1,6 @@
 //! The problems of clients: `/v3/console/nacre/problems`.
 
+use crate::timeline::ServiceOutage;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -26,7 +27,7 @@ pub struct ClientProblem {
         "not-connected", "dns-refused", "limit", "tls-handshake",
     ])))]
     pub kind: String,
-    /// The address from which the client connects.
+    /// The address from which the client connects. Empty for an outage without a listed client.
     pub address: String,
     /// The address that the client reports, if it differs; else empty.
     pub reported_address: String,
@@ -50,6 +51,9 @@ pub struct ClientProblem {
     pub first_time: u64,
     pub last_time: u64,
     pub nodes: Vec<String>,
+    /// Set if the service is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage: Option<ServiceOutage>,
     /// The problem and its remedy, in English.
     pub message: String,
     pub remedy: String,

@@ -2,6 +2,7 @@
 
 use crate::health::HealthFinding;
 use crate::sites::MirrorStatus;
+use crate::timeline::OpenOutages;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,6 +47,8 @@ pub struct NodeStatus {
     pub generated_signing_key: bool,
     pub expiry: Vec<Expiry>,
     pub client_problems: usize,
+    /// Only on the local socket, because users may not read all services.
+    pub outages: Option<OpenOutages>,
     pub memory_bytes: u64,
     pub clients: u64,
     pub http_connections: u64,

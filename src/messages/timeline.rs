@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+const SUMMARY_NAMES_MAX: usize = 10;
+
 /// Selects events. An empty text or list matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -161,19 +163,69 @@ pub struct RelatedChanges {
     pub silent: Vec<String>,
 }
 
-/// The subscribed services that have lost all available instances, latest first.
-#[derive(Debug, Serialize)]
+/// The services that are down, latest first.
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OpenOutages {
-    /// Whether this node has a timeline. Without one, there are no rows.
+    /// Whether this node has a timeline.
     pub enabled: bool,
     /// The server's time.
     pub now: u64,
     pub rows: Vec<OpenOutage>,
+    /// Why the rows may be wrong; null if they are current.
+    pub unknown: Option<OutageUncertainty>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OutageUncertainty {
+    NotTracked,
+    NoQuorum,
+}
+
+impl OpenOutages {
+    /// Says in English why the rows may be wrong.
+    pub fn uncertainty(&self) -> Option<&'static str> {
+        Some(match self.unknown? {
+            OutageUncertainty::NotTracked => "outages are not tracked; see nacre.timeline.enabled",
+            OutageUncertainty::NoQuorum => "no outage begins or ends while the node has no quorum",
+        })
+    }
+
+    /// Names the first services in one line, for `nacre status`. The caller escapes it.
+    pub fn summary(&self) -> Option<String> {
+        let mut names = self.rows.iter().flat_map(|row| {
+            row.services.iter().map(|service| format!("{} in {}", service.name, row.namespace_id))
+        });
+        let listed = Vec::from_iter(names.by_ref().take(SUMMARY_NAMES_MAX)).join(", ");
+        if listed.is_empty() {
+            return None;
+        }
+
+        Some(match names.count() {
+            0 => format!("services down: {listed}; see nacre outage list"),
+            more => format!("services down: {listed} and {more} more; see nacre outage list"),
+        })
+    }
+}
+
+/// The open or dismissed outage of one service.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceOutage {
+    pub since: u64,
+    /// The subscribers when the outage began, and up to 20 of their names.
+    pub subscriber_count: u64,
+    pub subscribers: Vec<String>,
+    /// Null while the service is down.
+    pub dismissed_at: Option<u64>,
+    pub dismissed_by: String,
 }
 
 /// The services that went down together with the same providers.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OpenOutage {

@@ -36,6 +36,13 @@ pub struct ServiceAlertSettings {
     pub metrics_max: usize,
 }
 
+impl ServiceAlertSettings {
+    /// How often the services are checked.
+    pub fn interval_ms(&self) -> u64 {
+        (self.delay_ms / 6).min(5_000)
+    }
+}
+
 impl Default for PluginSettings {
     fn default() -> Self {
         Self {

@@ -4,6 +4,7 @@ pub mod access;
 pub mod auth;
 pub mod drain;
 pub mod keys;
+pub mod outage;
 pub mod rollback;
 pub mod sharing;
 pub mod site;
@@ -117,6 +118,14 @@ pub enum RemoteCommand {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
+    /// List the services that are down, or dismiss an outage
+    #[command(after_help = outage::EXAMPLE, alias = "outages")]
+    Outage {
+        #[command(flatten)]
+        options: CommonArgs,
+        #[command(subcommand)]
+        command: Option<outage::OutageCommand>,
+    },
     /// Show what a client receives for a config or service, and why; exit code 1 if it is nothing
     Explain {
         #[command(flatten)]
@@ -195,6 +204,7 @@ impl RemoteCommand {
             | Self::Policy { options, .. }
             | Self::Service { options, .. }
             | Self::Sharing { options, .. }
+            | Self::Outage { options, .. }
             | Self::Explain { options, .. }
             | Self::Instance { options, .. } => &options.connection,
             Self::Namespace { connection, .. }
@@ -241,6 +251,9 @@ impl RemoteCommand {
                 !matches!(command, access::PermissionCommand::List { .. })
             }
             Self::Drain { args, .. } => !args.list,
+            Self::Outage { command, .. } => {
+                matches!(command, Some(outage::OutageCommand::Dismiss(_)))
+            }
             Self::Undrain { .. } => true,
             Self::Service { .. } | Self::Problems { .. } => false,
             Self::Explain { .. } | Self::Login { .. } => false,

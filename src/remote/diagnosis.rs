@@ -6,6 +6,7 @@ use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Pair;
 use crate::links::describe_source;
+use crate::outage;
 use crate::output::{Output, format_time, pluralize, table};
 use crate::service::service_query_params;
 use nacre_messages::explain::{
@@ -72,6 +73,17 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
 }
 
 fn format_problem(problem: &ClientProblem) -> String {
+    let mut lines = vec![format!("{}: {}", problem.kind, problem.message)];
+    if !problem.address.is_empty() {
+        lines.extend(client_lines(problem));
+    }
+    lines.extend(problem.outage.iter().map(|it| format!("  outage  {}", outage::describe(it))));
+
+    lines.push(format!("  remedy  {}", problem.remedy));
+    join_lines(lines)
+}
+
+fn client_lines(problem: &ClientProblem) -> [String; 2] {
     let mut client = problem.address.clone();
     for (label, text) in [
         ("own address", &problem.reported_address),
@@ -88,12 +100,7 @@ fn format_problem(problem: &ClientProblem) -> String {
         count => format!("{count} times from {first} to {last} UTC"),
     };
 
-    join_lines([
-        format!("{}: {}", problem.kind, problem.message),
-        format!("  client  {client}"),
-        format!("  seen    {time}"),
-        format!("  remedy  {}", problem.remedy),
-    ])
+    [format!("  client  {client}"), format!("  seen    {time}")]
 }
 
 /// Exits with 1 if a client receives nothing, and with 2 if a node is missing.
@@ -297,6 +304,7 @@ fn explain_service(
             _ => format!("{} can use {usable} of {all}.", describe_client(client)),
         };
         let mut lines = opening("Service", &found.context, verdict, obstacle);
+        lines.extend(found.outage.iter().map(|it| format!("  {}", outage::describe(it))));
         lines.extend(found.link.iter().map(|link| format!("  link {link} applies to this name")));
         if !found.clusters.is_empty() {
             lines.push(format!("  it selects only the clusters {}", found.clusters));

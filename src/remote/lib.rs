@@ -21,6 +21,7 @@ mod key_text;
 mod keys;
 mod links;
 mod namespace;
+mod outage;
 pub mod output;
 pub mod parallel;
 pub mod resolver;
@@ -105,6 +106,10 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             let filter = diagnosis::problem_filter(namespace.as_deref(), client.as_deref());
             let output = Output { json: *json };
             return diagnosis::list_problems(&connect(connection, context)?, output, &filter);
+        }
+        RemoteCommand::Outage { options, command } => {
+            let session = new_session(options, Duration::ZERO, context)?;
+            return outage::run(&session, options.namespace.is_some(), command.as_ref());
         }
         RemoteCommand::Explain { options, command } => {
             return diagnosis::explain(&new_session(options, Duration::ZERO, context)?, command);

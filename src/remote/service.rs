@@ -5,7 +5,7 @@ use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::output::{table, to_cell};
-use crate::{links, namespace};
+use crate::{links, namespace, outage};
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
@@ -112,6 +112,7 @@ pub fn print_instances(session: &Session, name: &ServiceName) -> Result<(), Erro
         return own.map(drop);
     }
     links::note_service(session, name, &links::service_sources(session, name)?);
+    outage::note_if_down(session, name);
 
     let all = own?;
     session.output.print(&json!(all), || format_instances(&all))

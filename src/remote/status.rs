@@ -4,7 +4,7 @@ use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::Error;
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, note, pluralize, table, to_cell};
-use crate::{diagnosis, parallel};
+use crate::{diagnosis, outage, parallel};
 use nacre_messages::health::{ClusterHealth, HealthFinding};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
@@ -90,6 +90,7 @@ pub fn run(
     // Problems of clients do not make the cluster unhealthy. Earlier releases do not report them.
     let problems = members.as_ref().and_then(|_| diagnosis::fetch_problems(client, &[]).ok());
     let problems = problems.map(|problems| problems.total);
+    let outages = outage::fetch(client, "").ok();
 
     let reported = fetch_health(client, members.is_some())?;
     let health = assess(reported, nodes.as_ref(), &servers, members.as_deref());
@@ -98,6 +99,7 @@ pub fn run(
         "findings": health.findings,
         "clusterId": cluster_id, "servers": servers, "members": members,
         "nodes": nodes.as_ref().map(|nodes| &nodes.json), "clientProblems": problems,
+        "outages": outages,
     });
     output.print(&status, || {
         let verdict = match health.verdict {
@@ -123,6 +125,9 @@ pub fn run(
         text.extend(nodes.map(|nodes| format!("\n{}", nodes.text)));
         for finding in &health.findings {
             text += &format!("{}\n", escape::one_line(&finding.to_string()));
+        }
+        if let Some(line) = outages.and_then(|it| it.summary()) {
+            text += &format!("\n{}\n", escape::one_line(&line));
         }
         if let Some(count @ 1..) = problems {
             text += &format!("\n{}; see nacre problems\n", pluralize(count, "client problem"));

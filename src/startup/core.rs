@@ -197,7 +197,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
         has_peers: settings.cluster.is_some(),
         configs_may_lag: settings.cluster.is_some() || settings.database.is_some(),
         has_ai: settings.is_ai_enabled(),
-        records_history: settings.timeline.is_some(),
+        records_history: settings.tracks_outages(),
         naming: NamingSettings {
             param_check: naming.param_check,
             metadata_units_max: naming.metadata_chars_max as usize,

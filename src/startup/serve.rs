@@ -176,8 +176,9 @@ fn spawn_leader_tasks(cx: &Context, shared: &NodeContext, replica: Rc<ReplicaHan
         (status.role == RaftRole::Leader && replica.tables.is_ready()).then_some(status.term)
     };
     let webhooks = shared.webhooks.clone();
-    executor::spawn(watch_services(cx.clone(), webhooks, Box::new(leader_term.clone()))).detach();
-    let timeline = record_timeline(cx.clone(), shared.was_killed, Box::new(leader_term.clone()));
+    executor::spawn(watch_services(cx.clone())).detach();
+    let timeline =
+        record_timeline(cx.clone(), webhooks, shared.was_killed, Box::new(leader_term.clone()));
     executor::spawn(timeline).detach();
     executor::spawn(drive_rollouts(cx.clone(), Box::new(leader_term))).detach();
 }

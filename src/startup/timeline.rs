@@ -2,6 +2,7 @@
 
 use crate::startup::data_key::DataKey;
 use crate::startup::shared::NodeContext;
+use nacre_control::timeline::actions::record_actions;
 use nacre_control::timeline::writer::{WriterSettings, WriterThread};
 use nacre_runtime::process::failure::{FatalError, exit};
 
@@ -10,17 +11,24 @@ pub(super) fn start(
     shared: &NodeContext,
     key: &DataKey,
 ) -> Result<Option<WriterThread>, FatalError> {
+    let has_database = shared.settings.database.is_some();
+    if shared.settings.tracks_outages() {
+        record_actions(shared.states.get(), shared.epoch, has_database);
+    }
+
     let Some(limits) = shared.settings.timeline else { return Ok(None) };
     let settings = WriterSettings {
         data: shared.settings.data.clone(),
         limits,
         reserve_bytes: shared.settings.config.reserve_bytes,
         key: key.key_store().map(|store| store.key.clone()),
-        has_database: shared.settings.database.is_some(),
+        has_database,
         epoch: shared.epoch,
     };
 
     let failed =
         |error| FatalError::new(exit::FAILED, format!("failed to start a thread: {error}"));
-    WriterThread::start(shared.states.get(), settings).map(Some).map_err(failed)
+    WriterThread::start(shared.states.get(), shared.states.get(), settings)
+        .map(Some)
+        .map_err(failed)
 }

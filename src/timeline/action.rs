@@ -16,9 +16,9 @@ pub struct ActionFields {
     #[prost(string, optional, tag = "2")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub permission_namespace: Option<String>,
-    /// Whether the action declares that its service is gone for good.
+    /// Whether the action declares that its service, or else its namespace, is gone for good.
     #[prost(bool, tag = "3")]
-    pub retires_service: bool,
+    pub ends_outages: bool,
     /// The instances, hosts or members that the action names, for the filter by address.
     #[prost(string, repeated, tag = "4")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -38,7 +38,7 @@ impl ActionFields {
     }
 
     pub fn for_retirement() -> Self {
-        Self { retires_service: true, ..Self::default() }
+        Self { ends_outages: true, ..Self::default() }
     }
 
     /// Decodes a record of release 0.5.0, which has only the audit log's texts. No other code may
@@ -60,7 +60,9 @@ impl ActionFields {
                 let (_, resource) = details.text.split_once(" resource=")?;
                 Some(Self::for_permission(resource))
             }
-            "service.delete" | "service.retire" => Some(Self::for_retirement()),
+            "service.delete" | "service.retire" | "namespace.delete" => {
+                Some(Self::for_retirement())
+            }
             _ => None,
         }
     }
@@ -106,7 +108,7 @@ mod tests {
         assert_eq!(granted("action=r resource=p*:*:*"), None);
         assert_eq!(granted("action=r resource=console/on-call"), None);
 
-        assert!(old_record("service.retire", "").action().retires_service);
+        assert!(old_record("service.retire", "").action().ends_outages);
     }
 
     #[test]
@@ -115,6 +117,6 @@ mod tests {
         record.details.action = Some(Box::default());
         record.details = Details::decode(&*record.details.encode_to_vec()).unwrap();
 
-        assert!(!record.action().retires_service);
+        assert!(!record.action().ends_outages);
     }
 }

@@ -17,6 +17,7 @@ pub mod charts;
 pub mod filter;
 mod grouping;
 mod index;
+pub mod members;
 pub mod outages;
 pub mod page;
 pub mod record;

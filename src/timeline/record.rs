@@ -183,7 +183,7 @@ pub struct Details {
     pub action: Option<Box<ActionFields>>,
 }
 
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 

@@ -2,6 +2,7 @@
 
 use crate::charts::{Buckets, Counts, Levels};
 use crate::filter::{Filter, KindSet};
+use crate::members::{MemberTimelines, TimelineId};
 use crate::record::{Category, Kind, Position, Record, RecordView, Scope, as_text};
 use crate::segment::{Directory, ReadBuffer, Segment};
 use crate::stream::Stream;
@@ -15,6 +16,8 @@ pub const WINDOW_RECORDS: usize = 5_000;
 /// The most decisions of [`Access`] that a query caches.
 const DECISIONS_MAX: usize = 100_000;
 
+const HOUR_MS: u64 = 3_600_000;
+
 /// Decides whether the reader may see a scope and name; `None` permits everything.
 pub type Access<'a> = Option<&'a dyn Fn(Scope, [&str; 3]) -> bool>;
 
@@ -25,6 +28,21 @@ pub enum GapCause {
     Disk,
     Damaged,
     SizeLimit,
+    NodeReplaced,
+    NodeRemoved,
+}
+
+impl GapCause {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Overload => "overload",
+            Self::Disk => "disk",
+            Self::Damaged => "damaged",
+            Self::SizeLimit => "size-limit",
+            Self::NodeReplaced => "node-replaced",
+            Self::NodeRemoved => "node-removed",
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -49,13 +67,26 @@ impl Gap {
     fn to_record(&self, node: &str) -> Record {
         let mut record = Record::for_node(self.from_ms, Kind::Gap, node);
         let details = &mut record.details;
-        details.cause = ["overload", "disk", "damaged", "size-limit"][self.cause as usize].into();
+        details.cause = self.cause.name().to_owned();
         details.text = self.stream.map_or("", Stream::name).to_owned();
         details.duration_ms = Some(self.to_ms - self.from_ms);
         details.count = self.count;
 
         record.derive_id(u64::from(crc32c::crc32c(node.as_bytes())) + self.cause as u64);
         record
+    }
+}
+
+impl MemberTimelines {
+    /// Returns the gaps that affect a query. No node has events before `recorded_since`.
+    pub fn gaps(&self, filter: &Filter, window: Window, recorded_since: u64) -> Vec<Record> {
+        // The start of the retention moves, but a gap should keep its position between two pages.
+        let since = filter.since.max(recorded_since - recorded_since % HOUR_MS);
+        let filter = Filter { since, ..filter.clone() };
+
+        let gaps =
+            self.lost.iter().filter_map(|it| Some(it.gap.within(&filter)?.to_record(&it.node)));
+        gaps.filter(|it| (window.from..=window.to).contains(&window.rank(it.position()))).collect()
     }
 }
 
@@ -96,6 +127,7 @@ pub struct Snapshot {
     /// Earlier records have expired.
     pub(crate) cutoff_ms: u64,
     pub recorded_since: u64,
+    pub id: TimelineId,
 }
 
 impl Snapshot {

@@ -1,7 +1,9 @@
 //! Appends records, and keeps the files within their limits.
 
 use crate::block::{BlockCodec, Cipher};
+use crate::members::TimelineId;
 use crate::outages::Outages;
+use crate::outages::evidence::Evidence;
 use crate::record::{Record, TEXT_BYTES_MAX};
 use crate::segment::{Directory, OpenSegment, Segment};
 use crate::snapshot::{Gap, GapCause, Snapshot};
@@ -19,6 +21,7 @@ pub const DIRECTORY: &str = "timeline";
 
 const COVERAGE_FILE: &str = "coverage";
 const OUTAGES_FILE: &str = "outages";
+const EVIDENCE_FILE: &str = "evidence";
 
 const SEGMENT_BYTES_MAX: u64 = 1 << 20;
 const BLOCK_BYTES: usize = 32 << 10;
@@ -43,6 +46,8 @@ pub struct Limits {
 struct Coverage {
     since_ms: u64,
     gaps: Vec<Gap>,
+    #[serde(default)]
+    id: TimelineId,
 }
 
 pub struct Store {
@@ -69,9 +74,10 @@ impl Store {
         DirBuilder::new().recursive(true).mode(0o700).create(path)?;
         let directory = Directory { path: path.to_owned(), codec: BlockCodec(cipher) };
         let saved: Option<Coverage> = read_json(&directory, COVERAGE_FILE);
-        let outages = path.join(OUTAGES_FILE);
-        if outages.exists() && directory.codec.needs_encryption(&outages)? {
-            directory.codec.encrypt_file(&outages)?;
+        for file in [OUTAGES_FILE, EVIDENCE_FILE].map(|name| path.join(name)) {
+            if file.exists() && directory.codec.needs_encryption(&file)? {
+                directory.codec.encrypt_file(&file)?;
+            }
         }
 
         let mut closed = Vec::new();
@@ -95,7 +101,7 @@ impl Store {
             closed,
             open: Default::default(),
             selector: StreamSelector::default(),
-            coverage: saved.unwrap_or(Coverage { since_ms, gaps: Vec::new() }),
+            coverage: saved.unwrap_or(Coverage { since_ms, gaps: Vec::new(), id: since_ms }),
             saved_coverage: None,
         })
     }
@@ -237,6 +243,15 @@ impl Store {
         write_json(&self.directory, OUTAGES_FILE, outages)
     }
 
+    /// Returns no evidence if its file is missing or damaged.
+    pub fn load_evidence(&self) -> Evidence {
+        read_json(&self.directory, EVIDENCE_FILE).unwrap_or_default()
+    }
+
+    pub fn save_evidence(&self, evidence: &Evidence) -> io::Result<()> {
+        write_json(&self.directory, EVIDENCE_FILE, evidence)
+    }
+
     /// Returns a view of the records that have been appended so far.
     pub fn snapshot(&self, now_ms: u64) -> Snapshot {
         let cutoff_ms = now_ms.saturating_sub(self.limits.retention_ms);
@@ -245,6 +260,7 @@ impl Store {
             segments: self.segments().copied().collect(),
             gaps: self.coverage.gaps.clone(),
             cutoff_ms,
+            id: self.coverage.id,
             recorded_since: self.coverage.since_ms.max(cutoff_ms),
         }
     }

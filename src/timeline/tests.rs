@@ -1,6 +1,7 @@
 mod files;
 mod outages;
 mod rows;
+mod simulation;
 
 use crate::filter::Filter;
 use crate::page::PageRequest;

@@ -158,7 +158,8 @@ async fn watch_loop(
     let Some(key) = service.upgrade().map(|service| service.key.clone()) else { return };
     let mut after = 0;
     loop {
-        let call = Call::Watch { name: RawName::from_key(&key), after, merges: true };
+        let call =
+            Call::Watch { name: RawName::from_key(&key), after, merges: true, is_consumer: true };
         let response = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(service) = service.upgrade() else { return };
         match response {

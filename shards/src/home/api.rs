@@ -73,10 +73,10 @@ impl HomeState {
             }
             Call::Lock(call) => return self.forward_lock_call(waiter, call, turn),
             Call::Config(call) => return self.on_config_api_call(ticket, call, turn),
-            Call::Watch { name, after, merges } => {
+            Call::Watch { name, after, merges, is_consumer } => {
                 let key =
                     validate::call::validated_key(&name, self.cx.env.settings.naming.param_check)?;
-                let call = WatchCall { ticket, after, merges };
+                let call = WatchCall { ticket, after, merges, is_consumer };
                 return self.watchers.watch_next(&mut self.cx, key, call, turn);
             }
             Call::CancelWatch => {

@@ -3,55 +3,11 @@
 use crate::home::config::ConfigListeners;
 use crate::home::conns::connection::Connection;
 use crate::home::context::Context;
-use crate::home::fuzzy::Services;
-use crate::home::push::Subscriptions;
-use crate::key::{ConfigKey, ConnKey, ServiceKey};
-use crate::limits::{
-    HISTORY_CLIENTS_MAX, HISTORY_LISTENERS_MAX, HISTORY_PENDING_MAX, HISTORY_STRANDED_MAX,
-    HISTORY_STRANDED_MS, INSPECTION_VISITS_MAX,
-};
+use crate::key::{ConfigKey, ConnKey};
+use crate::limits::{HISTORY_CLIENTS_MAX, HISTORY_LISTENERS_MAX, HISTORY_PENDING_MAX};
 use crate::message::inspection::history::{Audience, CoreChanges, Departure};
 use crate::naming::history::{hash_host, hash_ip};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-
-/// Limits of the subscribers' names that a core reports for one service.
-pub(crate) const NAMES_MAX: usize = 20;
-const NAME_BYTES_MAX: usize = 64;
-
-/// A core's connections that subscribe to a service.
-#[derive(Debug, Clone)]
-pub(crate) struct Subscribers {
-    pub count: usize,
-    /// Applications, or else addresses.
-    pub names: BTreeSet<String>,
-}
-
-impl Subscribers {
-    pub fn list(
-        cx: &Context,
-        all: &Subscriptions<Services>,
-        key: &ServiceKey,
-        names_max: usize,
-    ) -> Self {
-        let indexes = all.find_topic(key).map_or(&[][..], |at| &all.topics()[at].subscribers);
-        let visited = indexes.iter().take(INSPECTION_VISITS_MAX);
-        let mut connections = visited.filter_map(|index| cx.conns.at(all.records()[*index].conn));
-
-        let mut names = BTreeSet::new();
-        while names.len() < names_max
-            && let Some(connection) = connections.next()
-        {
-            names.insert(
-                match cx.conns.try_profile(connection).map_or("", |profile| &profile.app) {
-                    "" | "-" | "unknown" => own_ip(connection).to_string(),
-                    app => app[..app.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
-                },
-            );
-        }
-        Self { count: indexes.len(), names }
-    }
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct ClientHistory {
@@ -60,8 +16,6 @@ pub(crate) struct ClientHistory {
     audiences: Vec<Audience>,
     host_count: usize,
     departures: Vec<Departure>,
-    /// When a service was left without an available instance, and who subscribed to it then.
-    stranded: BTreeMap<ServiceKey, (u64, Subscribers)>,
 }
 
 impl ClientHistory {
@@ -107,27 +61,6 @@ impl ClientHistory {
         }
     }
 
-    /// Call this when a service has no available instance. Its subscribers may crash next.
-    pub fn record_stranded(
-        &mut self,
-        cx: &Context,
-        all: &Subscriptions<Services>,
-        key: &ServiceKey,
-        now_ms: u64,
-    ) {
-        if cx.env.settings.records_history && self.stranded.len() < HISTORY_STRANDED_MAX {
-            self.stranded.insert(key.clone(), (now_ms, Subscribers::list(cx, all, key, NAMES_MAX)));
-        }
-    }
-
-    pub fn stranded_subscribers(&self, key: &ServiceKey) -> Option<&Subscribers> {
-        self.stranded.get(key).map(|(_, subscribers)| subscribers)
-    }
-
-    pub fn expire_stranded(&mut self, now_ms: u64) {
-        self.stranded.retain(|_, (since_ms, _)| now_ms < *since_ms + HISTORY_STRANDED_MS);
-    }
-
     pub fn has_notes(&self) -> bool {
         !self.audiences.is_empty() || !self.departures.is_empty()
     }
@@ -140,7 +73,7 @@ impl ClientHistory {
 }
 
 /// Prefers the address that the client reports, because the peer may be a load balancer.
-fn own_ip(connection: &Connection) -> IpAddr {
+pub(super) fn own_ip(connection: &Connection) -> IpAddr {
     let reported = connection.client_ip.as_ref().and_then(|text| text.parse().ok());
     reported.unwrap_or_else(|| connection.peer_ip())
 }

@@ -1,9 +1,8 @@
 //! Responds to the queries of the timeline.
 
 use crate::home::HomeState;
-use crate::home::history::{NAMES_MAX, Subscribers};
 use crate::key::ServiceKey;
-use crate::limits::HISTORY_UNSUBSCRIBED_MS;
+use crate::limits::HISTORY_NAMES_MAX;
 use crate::message::inspection::history::{HistoryQuery, HistoryReply, ServiceState};
 use crate::owner::OwnerState;
 use crate::time::Now;
@@ -18,11 +17,13 @@ pub(crate) fn respond(
         HistoryQuery::Changes { with_levels } => {
             let mut changes = owner.take_history(with_levels);
             home.history.move_to(&mut changes);
+            changes.unnoted_exits = std::mem::take(&mut home.consumers.unnoted);
             HistoryReply::Changes(Box::new(changes))
         }
         HistoryQuery::Services(services) => {
-            let states =
-                services.iter().map(|(key, is_new)| state_of(home, owner, now, key, *is_new));
+            let states = services
+                .iter()
+                .map(|(key, with_names)| state_of(home, owner, now, key, *with_names));
             HistoryReply::Services(states.collect())
         }
     }
@@ -33,28 +34,22 @@ fn state_of(
     owner: &OwnerState,
     now: Now,
     key: &ServiceKey,
-    has_just_died: bool,
+    with_names: bool,
 ) -> ServiceState {
-    let names_max = if has_just_died { NAMES_MAX } else { 0 };
-    let Subscribers { mut count, mut names } =
-        Subscribers::list(&home.cx, &home.subscriptions, key, names_max);
-    if let Some(earlier) = home.history.stranded_subscribers(key).filter(|_| has_just_died) {
-        count = count.max(earlier.count);
-        names.extend(earlier.names.iter().cloned());
-    }
+    let names_max = if with_names { HISTORY_NAMES_MAX } else { 0 };
+    let mut state =
+        home.consumers.describe(&home.cx, &home.subscriptions, key, names_max, now.tick_ms);
+    state.is_watched = home.watchers.has_consumer(key, now.tick_ms);
 
-    let service = owner.service(key);
-    let pollers = service.and_then(|it| it.pollers.as_ref()).map_or(&[][..], |it| &it.indexes);
+    let Some(service) = owner.service(key) else { return state };
+    state.available = service.history.reported.unwrap_or(0);
+    state.up_since_ms = service.history.up_since_ms;
+    state.is_withdrawn = service.history.is_withdrawn;
+
+    let pollers = service.pollers.as_ref().map_or(&[][..], |it| &it.indexes);
     let named = pollers.iter().take(names_max).filter_map(|index| owner.pollers().info(*index));
-    names.extend(named.map(|poller| poller.to.ip().to_string()));
-
-    let left_ms = service.map(|it| it.unsubscribed_ms).filter(|time| has_just_died && *time > 0);
-    let was_watched = left_ms.is_some_and(|time| now.tick_ms < time + HISTORY_UNSUBSCRIBED_MS);
-    ServiceState {
-        available: service.and_then(|it| it.history.reported).unwrap_or(0),
-        up_since_ms: service.map_or(0, |it| it.history.up_since_ms),
-        is_watched: was_watched || service.is_some_and(|it| it.is_watched()),
-        subscribers: (count + pollers.len()) as u64,
-        names: Vec::from_iter(names),
-    }
+    state.connected.names.extend(named.map(|poller| poller.to.ip().to_string()));
+    state.connected.count += pollers.len() as u64;
+    state.has_poller = !pollers.is_empty();
+    state
 }

@@ -164,6 +164,8 @@ pub enum Call {
         after: u64,
         /// Whether to merge rapid changes of a large list, for callers that push whole lists.
         merges: bool,
+        /// False for a person who only looks at the service, which does not make it needed.
+        is_consumer: bool,
     },
     /// Cancels this ticket's [`Call::Watch`], which ends without a reply.
     CancelWatch,

@@ -19,6 +19,10 @@ pub struct ServiceHistory {
     peak: u32,
     decline_until_ms: u64,
     pub is_queued: bool,
+    /// Whether an available instance was removed since the last report.
+    pub has_lost_instance: bool,
+    /// Whether the latest instance to become unavailable did so on request.
+    pub is_withdrawn: bool,
     /// The Unix times of the last change, and of the last rise from no available instance.
     pub changed_ms: u64,
     pub up_since_ms: u64,

@@ -215,6 +215,10 @@ impl HistoryRecorder {
         old: &Host,
         new: &Host,
     ) {
+        if old.is_available() && !new.is_available() {
+            service.history.is_withdrawn = is_requested(source);
+        }
+
         let state = |host: &Host| {
             [
                 Transition::Healthy(host.healthy() && !host.is_hidden_by_check()),
@@ -241,6 +245,10 @@ impl HistoryRecorder {
         let is_removal = transition == Transition::Removed;
         if is_removal || !host.is_available() {
             service.history.failed = service.history.failed.max(address);
+        }
+        if is_removal && service.apply_override(host).is_available() {
+            service.history.has_lost_instance = true;
+            service.history.is_withdrawn = is_requested(source);
         }
         let Some(Source { now, origin, conn }) = source else { return };
 
@@ -312,12 +320,15 @@ impl HistoryRecorder {
                 history.reported.replace(available).or(self.has_reported_all.then_some(0));
             let failed = std::mem::take(&mut history.failed);
             let unix_ms = history.changed_ms;
+            let was_available =
+                std::mem::take(&mut history.has_lost_instance) || previous > Some(0);
+            let is_loss = was_available && available == 0;
 
             history.is_queued = false;
             if previous.unwrap_or(0) == 0 {
                 history.up_since_ms = unix_ms;
             }
-            if previous != Some(available) {
+            if previous != Some(available) || is_loss {
                 let peak = history.update_peak(previous.unwrap_or(0), available);
                 let service = service.key.clone();
                 self.pending.levels.push(LevelChange {
@@ -326,6 +337,7 @@ impl HistoryRecorder {
                     previous,
                     peak,
                     available,
+                    is_loss,
                     failed,
                 });
             }
@@ -334,6 +346,10 @@ impl HistoryRecorder {
         self.pending.has_more_levels = !self.changed.is_empty();
         self.has_reported_all |= self.changed.is_empty();
     }
+}
+
+fn is_requested(source: Option<Source>) -> bool {
+    source.is_some_and(|it| it.origin.is_request())
 }
 
 fn published(service: &Service, publisher: ClientKey) -> impl Iterator<Item = Host> {

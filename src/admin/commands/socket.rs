@@ -5,11 +5,13 @@ mod fallback;
 
 use super::audit;
 use super::handler::AdminHandler;
+use super::status;
 use super::wire::{
     CommandError, CommandResult, REQUEST_BYTES_MAX, Request, ResponseLine, ResponseWriter,
 };
 use bytes::Bytes;
 use futures_lite::future;
+use nacre_messages::to_json;
 use nacre_node::audit::scope;
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor;
@@ -166,6 +168,10 @@ async fn handle_and_audit(
     request: Request,
     conn: &mut AdminConnection,
 ) -> CommandResult {
+    if request == Request::Status {
+        return Ok(to_json(&status::collect_with_outages(handler).await));
+    }
+
     let peer = peer::peer_credentials(conn.0.get_ref())?;
     let audited = audit::start_record(&request, peer);
     let result = scope(audited.clone(), pin!(handler.handle(request, conn))).await;

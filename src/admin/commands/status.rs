@@ -5,6 +5,7 @@ pub mod text;
 use super::expiry;
 use super::handler::{AdminContext, AdminHandler};
 use nacre_control::enforcement::unenforced_namespaces;
+use nacre_control::timeline::outages::state::list_open;
 use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth, WEBHOOK_DELIVERY_CHECK};
 use nacre_messages::status::{
     CoreCounts, CoreStatus, Invitation, LimitUsage, MemberState, NodeStatus, STATE_UP, StoreMember,
@@ -74,6 +75,12 @@ pub fn read_health(status: &Value) -> ClusterHealth {
     })
 }
 
+/// Like [`collect_status`], for a caller who may read all services.
+pub async fn collect_with_outages(handler: &AdminHandler) -> NodeStatus {
+    let outages = list_open(&handler.context.control, |_| true).await;
+    NodeStatus { outages: Some(outages), ..collect_status(handler).await }
+}
+
 /// Collects a running node's status.
 pub async fn collect_status(handler: &AdminHandler) -> NodeStatus {
     let context = &handler.context;
@@ -117,6 +124,7 @@ pub async fn collect_status(handler: &AdminHandler) -> NodeStatus {
         generated_signing_key: settings.auth.is_enabled() && !settings.auth.keys.is_configured(),
         expiry: expiry::collect(&settings.expiries),
         client_problems: count_client_problems(handler),
+        outages: None,
         memory_bytes: process.resident_bytes,
         clients: context.node.connections(),
         http_connections: context.metrics.gauge(Gauge::HttpConnections),

@@ -9,7 +9,7 @@ use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::query::{self, NodeQuery};
-use nacre_control::timeline::state::Timeline;
+use nacre_control::timeline::outages::state::{OutageState, State};
 use nacre_messages::overview::{TroubledService, TroubledServices};
 use nacre_node::memory;
 use nacre_node::reactor::scan;
@@ -203,7 +203,7 @@ async fn local_problem_report(api: &Api) -> Result<ProblemReport, CallError> {
 
 async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     let mut problems = Vec::new();
-    let outages = control(api).state::<Timeline>().outages();
+    let outages = control(api).state::<OutageState>().table();
     let filter = RowFilter { limit: usize::MAX, degraded: true, ..RowFilter::default() };
     let mut pages = api.core_query.scan(scan::Services { filter });
     while let Some(rows) = pages.next_page().await? {
@@ -214,8 +214,13 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
         let query = || Inspection::SubscriberCounts { services: services() };
         let counts = api.core_query.sum_counters(rows.len(), query).await?;
         problems.extend(rows.into_iter().zip(counts).filter_map(|(mut row, count)| {
-            // A dead service is still down after the cleanup of empty services.
-            row.listed |= outages.find(row.service.parts()).is_some();
+            match outages.record_of(row.service.parts()).map(|it| &it.state) {
+                // A dead service is still down after the cleanup of empty services.
+                Some(State::Open) => row.listed = true,
+                Some(State::Dismissed(_)) => return None,
+                Some(State::Unneeded | State::Available) | None => {}
+            }
+
             let subscribers = count + u64::from(row.pollers);
             // A service without instances is no problem if only DNS, xDS or consoles watch it.
             let kind =

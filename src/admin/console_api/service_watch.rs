@@ -31,9 +31,10 @@ pub async fn wait_for_change(
     if let Some(deadline) = input.deadline {
         deadline.extend_to(HOLD_SECONDS + GRACE_SECONDS);
     }
-    let changed = api
-        .shard_client
-        .call_cancellable(Call::Watch { name, after: since, merges: false }, Call::CancelWatch);
+    let changed = api.shard_client.call_cancellable(
+        Call::Watch { name, after: since, merges: false, is_consumer: false },
+        Call::CancelWatch,
+    );
     let changed = async { Some(changed.await) };
     let unchanged = async {
         pause(Duration::from_secs(HOLD_SECONDS.into())).await;

@@ -156,7 +156,7 @@ async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
     };
     let mut after = 0;
     loop {
-        let call = Call::Watch { name: RawName::from_key(&key), after, merges };
+        let call = Call::Watch { name: RawName::from_key(&key), after, merges, is_consumer: true };
         let reply = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(feed) = feed.upgrade() else { return };
         let update = match reply {

@@ -1,10 +1,21 @@
-use super::detector::{Counts, SUSPECTS_MAX};
+use super::sample::Counts;
 use super::*;
-use nacre_node::hooks::ServiceAlertSettings;
+use nacre_timeline::outages::evidence::{Evidence, Loss};
+use nacre_timeline::outages::notifier::Notifier;
+use nacre_timeline::outages::observation::Observation;
+use nacre_timeline::outages::tracker::{Observations, Tracker};
+use nacre_timeline::outages::{OUTAGES_MAX, Status};
+use nacre_types::{Now, ResourceName};
 
+/// A standalone node that samples and reviews every 5 s.
 struct Simulation {
-    detector: Detector,
-    state: ServiceAvailability,
+    settings: ServiceAlertSettings,
+    baselines: Baselines,
+    tracker: Tracker,
+    notifier: Notifier,
+    table: Outages,
+    previous: Sample,
+    gauges: Vec<GaugeFamily>,
     now_ms: u64,
     subscribers: u64,
     is_complete: bool,
@@ -12,9 +23,18 @@ struct Simulation {
 
 impl Simulation {
     fn new(loss_percent: u32) -> Self {
-        let detector =
-            Detector::new(ServiceAlertSettings { delay_ms: 60_000, loss_percent, metrics_max: 2 });
-        Self { detector, state: Default::default(), now_ms: 0, subscribers: 1, is_complete: true }
+        Self {
+            settings: ServiceAlertSettings { delay_ms: 60_000, loss_percent, metrics_max: 2 },
+            baselines: Baselines::default(),
+            tracker: Tracker::default(),
+            notifier: Notifier::new(60_000, loss_percent),
+            table: Outages::default(),
+            previous: Sample::default(),
+            gauges: Vec::new(),
+            now_ms: 0,
+            subscribers: 1,
+            is_complete: true,
+        }
     }
 
     /// Keeps the available instances of each service for a time. Returns the batches of alerts.
@@ -25,24 +45,46 @@ impl Simulation {
             let Self { now_ms, subscribers, is_complete, .. } = *self;
             let services = available.iter().enumerate().map(|(index, &available)| {
                 let key = ServiceKey::new("n", "g", &index.to_string()).unwrap();
-                (Name(key), Counts { instances: available, available, subscribers })
+                (key, Counts { instances: available, available, subscribers })
             });
-            let sample = Sample {
-                services: services.collect(),
-                is_complete,
-                tick_ms: now_ms,
-                unix_ms: now_ms,
-            };
-            let Some(suspects) = self.state.observe(&mut self.detector, sample) else { continue };
+            let sample = Sample { services: services.collect(), is_complete, tick_ms: now_ms };
 
-            let suspects = suspects.into_iter().map(|name| (name, subscribers)).collect();
-            let mut outages = Outages::clone(&self.state.outages.load());
-            let alerts =
-                self.detector.evaluate(&self.state.sample.load(), suspects, &mut outages, 1);
-            self.state.keep_newer(&outages);
-            batches.extend(alerts.first().map(|it| format!("{} {}", alerts.len(), it.event)));
+            let shortfalls;
+            (shortfalls, self.gauges) =
+                evaluate(&mut self.baselines, &sample, &self.table, self.settings);
+            if is_complete {
+                batches.extend(self.review(sample, &shortfalls));
+            }
         }
         batches.join(", ")
+    }
+
+    fn review(&mut self, sample: Sample, shortfalls: &Shortfalls) -> Option<String> {
+        let mut evidence = Evidence::default();
+        let mut observations = Observations::new();
+        for (key, counts) in &sample.services {
+            let service = ResourceName::from(key.parts());
+            let previous = self.previous.get(key).available;
+            if previous > 0 && counts.available == 0 {
+                let loss = Loss { since_ms: self.now_ms, previous, ..Loss::default() };
+                evidence.add_loss(service.clone(), loss);
+            }
+
+            let mut seen = Observation { available: counts.available, ..Observation::default() };
+            seen.clients.connected.count = counts.subscribers;
+            observations.insert(service, seen);
+        }
+        self.previous = sample;
+
+        let now = Now { tick_ms: self.now_ms, unix_ms: self.now_ms };
+        self.tracker.evaluate(&mut self.table, &evidence, &observations, now);
+        let sent = self.notifier.evaluate(&mut self.table, shortfalls, &observations, now);
+        let event = match sent.first()?.status {
+            Status::Up => "recovered",
+            Status::Degraded => "degraded",
+            Status::Down => "down",
+        };
+        Some(format!("{} service.{event}", sent.len()))
     }
 
     /// Repeats phases of one service, given as seconds and available instances.
@@ -123,14 +165,14 @@ fn an_alert_needs_complete_lists_and_subscribers() {
 
     simulation.is_complete = false;
     assert_eq!(simulation.run(900, &[0]), "");
-    assert!(simulation.state.gauges().is_empty());
+    assert!(simulation.gauges.is_empty());
 
     simulation.is_complete = true;
     simulation.subscribers = 0;
     assert_eq!(simulation.run(100, &[0]), "");
 
     simulation.subscribers = 1;
-    assert_eq!(simulation.run(5, &[0]), "1 service.down");
+    assert_eq!(simulation.run(65, &[0]), "1 service.down");
 }
 
 #[test]
@@ -144,11 +186,11 @@ fn a_spreading_outage_is_one_batch() {
 
 #[test]
 fn services_beyond_the_limits_are_counted() {
-    let mut simulation = Simulation::new(100);
-    simulation.run(5, &[1; SUSPECTS_MAX + 3]);
-    simulation.run(5, &[0; SUSPECTS_MAX + 3]);
+    let mut simulation = Simulation::new(50);
+    simulation.run(5, &[4; OUTAGES_MAX + 3]);
+    simulation.run(5, &[1; OUTAGES_MAX + 3]);
 
-    let gauges = simulation.state.gauges();
+    let gauges = simulation.gauges;
     let omitted: Vec<_> = gauges[2].series.iter().map(|it| it.1 as usize).collect();
-    assert_eq!((gauges[0].series.len(), omitted), (2, vec![3, SUSPECTS_MAX + 1]));
+    assert_eq!((gauges[0].series.len(), omitted), (2, vec![3, OUTAGES_MAX + 1]));
 }

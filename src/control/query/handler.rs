@@ -8,6 +8,9 @@ use nacre_runtime::executor::run_blocking;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 
+/// A larger query is not parsed on the core.
+const INLINE_QUERY_BYTES_MAX: usize = 32 << 10;
+
 /// A query that another node has sent.
 #[derive(Debug, Clone, Copy)]
 pub struct ReceivedQuery<'a> {
@@ -51,7 +54,12 @@ impl<S> QueryHandler<S> {
 }
 
 async fn respond<Q: NodeQuery>(state: &Q::State, query: ReceivedQuery<'_>) -> Option<Bytes> {
-    let query: Q = serde_json::from_str(query.fields).ok()?;
+    let query: Q = if query.fields.len() > INLINE_QUERY_BYTES_MAX {
+        let json = query.fields.to_owned();
+        run_blocking(move || serde_json::from_str(&json).ok()).await?
+    } else {
+        serde_json::from_str(query.fields).ok()?
+    };
     let reply = query.run_locally(state).await.ok()?;
 
     let encode = move || serde_json::to_vec(&reply).ok();

@@ -3,20 +3,28 @@
 use super::action_readers::Readers;
 use super::state::Timeline;
 use nacre_node::audit::action::{
-    AccessAction, Action, AuditEntry, ConfigAction, InstanceAction, InstanceAddress, ServerAction,
-    ServiceAction,
+    AccessAction, Action, AuditEntry, ConfigAction, InstanceAction, InstanceAddress,
+    NamespaceAction, ServerAction, ServiceAction, SharingAction,
 };
-use nacre_node::audit::observer::{Actor, Observer};
+use nacre_node::audit::observer::{self, Actor, Observer};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::change::{Change, ChangeEvent, EventKind};
 use nacre_timeline::action::ActionFields;
 use nacre_timeline::record::{Kind, Record, Scope, TEXT_BYTES_MAX, format_address};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-pub struct ActionRecorder {
-    pub timeline: Arc<Timeline>,
-    pub epoch: Epoch,
-    pub has_database: bool,
+/// Starts to record actions, which also end outages. Call it once, before the cores start.
+pub fn record_actions(timeline: Arc<Timeline>, epoch: Epoch, has_database: bool) {
+    timeline.tracks_outages.store(true, Ordering::Relaxed);
+    timeline.next_id.store(rand::random(), Ordering::Relaxed);
+    observer::install(Box::new(ActionRecorder { timeline, epoch, has_database }));
+}
+
+struct ActionRecorder {
+    timeline: Arc<Timeline>,
+    epoch: Epoch,
+    has_database: bool,
 }
 
 impl ActionRecorder {
@@ -104,9 +112,9 @@ fn to_fields(action: &Action) -> ActionFields {
             AccessAction::GrantPermission { resource, .. }
             | AccessAction::RevokePermission { resource, .. },
         ) => ActionFields::for_permission(&truncate(resource)),
-        Action::Service(ServiceAction::Delete | ServiceAction::DismissOutage) => {
-            ActionFields::for_retirement()
-        }
+        Action::Service(ServiceAction::Delete | ServiceAction::DismissOutage)
+        | Action::Namespace(NamespaceAction::Delete)
+        | Action::Sharing(SharingAction::DeleteMirror) => ActionFields::for_retirement(),
         _ => ActionFields::default(),
     }
 }

@@ -1,8 +1,8 @@
 //! Reads the timelines of all nodes.
 
+use super::outages::observe::observe_services;
 use super::reader::Reader;
 use super::state::Timeline;
-use super::sync::observe_services;
 use crate::context::Context;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::timeline::{

@@ -1,12 +1,12 @@
 //! What the cores and the writer thread share.
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwapOption;
 use crossbeam::queue::SegQueue;
 use nacre_node::telemetry::shared_counter::{
     GaugeFamily, MetricSource, SharedCounter, SharedGauge,
 };
 use nacre_shards::message::inspection::history::CoreChanges;
-use nacre_timeline::outages::Outages;
+use nacre_timeline::members::TimelineId;
 use nacre_timeline::record::Record;
 use nacre_timeline::snapshot::Snapshot;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -21,7 +21,7 @@ const QUERIES_MAX: usize = 16;
 
 /// What the writer stores at a time.
 #[derive(Debug, Default)]
-pub(super) struct Round {
+pub(crate) struct Round {
     pub records: Vec<Record>,
     pub cores: Vec<CoreChanges>,
     pub is_leader: bool,
@@ -36,6 +36,7 @@ pub struct Timeline {
     pub(super) snapshot: ArcSwapOption<Snapshot>,
     /// Whether the writer has tried to load the outages of the previous run.
     pub(super) is_loaded: AtomicBool,
+    pub(super) tracks_outages: AtomicBool,
     pub(super) inbox: SegQueue<Record>,
     pub(super) outbox: SegQueue<Record>,
     pub(super) next_id: AtomicU64,
@@ -45,7 +46,6 @@ pub struct Timeline {
     queries: Arc<()>,
     pub(super) stop: StopSignal,
     pub(super) metrics: TimelineMetrics,
-    outages: ArcSwap<Outages>,
 }
 
 /// Asks the collector for a round, and for a confirmation on the channel.
@@ -60,14 +60,18 @@ impl Timeline {
         self.rounds.get().is_some()
     }
 
-    /// The open outages, as far as the leader has sent them.
-    pub fn outages(&self) -> Arc<Outages> {
-        self.outages.load_full()
+    /// True if the timeline is enabled, or if service alerts or metrics need the outages.
+    pub fn tracks_outages(&self) -> bool {
+        self.tracks_outages.load(Ordering::Relaxed)
     }
 
-    pub(super) fn keep_newer(&self, other: Outages) {
-        let other = Arc::new(other);
-        self.outages.rcu(|own| Arc::clone(if other.version > own.version { &other } else { own }));
+    /// False while the outages of the previous run are being read.
+    pub(super) fn is_loaded(&self) -> bool {
+        !self.is_enabled() || self.is_loaded.load(Ordering::Acquire)
+    }
+
+    pub(super) fn id(&self) -> Option<TimelineId> {
+        self.snapshot.load().as_ref().map(|snapshot| snapshot.id)
     }
 
     /// Returns a permit, which counts as a running query until it is dropped.
@@ -128,6 +132,8 @@ pub(super) struct TimelineMetrics {
     pub flapping: SharedCounter,
     pub disk: SharedCounter,
     pub omitted_outages: SharedCounter,
+    pub forgotten_services: SharedCounter,
+    pub unnoted_exits: SharedCounter,
     pub rejected_queries: SharedCounter,
     pub bytes: SharedGauge,
 }
@@ -146,6 +152,8 @@ impl Default for TimelineMetrics {
             flapping: dropped("flapping"),
             disk: dropped("disk"),
             omitted_outages: dropped("outage-limit"),
+            forgotten_services: dropped("dead-service-limit"),
+            unnoted_exits: dropped("subscriber-limit"),
             rejected_queries: counter(
                 "nacre_timeline_queries_rejected",
                 "Timeline queries beyond the limit of concurrent ones",
@@ -163,10 +171,21 @@ impl MetricSource for Timeline {
             flapping,
             disk,
             omitted_outages,
+            forgotten_services,
+            unnoted_exits,
             rejected_queries,
             ..
         } = &self.metrics;
-        vec![written, overload, flapping, disk, omitted_outages, rejected_queries]
+        vec![
+            written,
+            overload,
+            flapping,
+            disk,
+            omitted_outages,
+            forgotten_services,
+            unnoted_exits,
+            rejected_queries,
+        ]
     }
 
     fn gauges(&self) -> Vec<GaugeFamily> {

@@ -1,14 +1,13 @@
 //! The thread that writes the timeline's files. No error of it affects the node.
 
-use super::actions::ActionRecorder;
 use super::convert::Converter;
+use super::outages::state::OutageState;
 use super::state::{Round, Timeline};
-use nacre_node::audit::observer;
-use nacre_node::telemetry::shared_counter::SharedCounter;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::panic::isolate;
 use nacre_storage::at_rest::DataKey;
 use nacre_timeline::block::Cipher;
+use nacre_timeline::outages::evidence::Evidence;
 use nacre_timeline::snapshot::GapCause;
 use nacre_timeline::store::{DIRECTORY, Store};
 use nacre_transport::http1::lower_thread_priority;
@@ -51,22 +50,19 @@ pub struct WriterThread {
 
 impl WriterThread {
     /// Enables the timeline. Call it once, before the cores start.
-    pub fn start(timeline: Arc<Timeline>, settings: WriterSettings) -> io::Result<Self> {
-        let WriterSettings { epoch, has_database, .. } = settings;
+    pub fn start(
+        timeline: Arc<Timeline>,
+        outages: Arc<OutageState>,
+        settings: WriterSettings,
+    ) -> io::Result<Self> {
         let (sender, rounds) = sync_channel(ROUNDS_MAX);
         timeline.rounds.get_or_init(|| sender);
-        timeline.next_id.store(rand::random(), Ordering::Relaxed);
-        observer::install(Box::new(ActionRecorder {
-            timeline: timeline.clone(),
-            epoch,
-            has_database,
-        }));
 
         let (running, ended) = sync_channel(0);
         let shared = timeline.clone();
-        let started_ms = epoch.unix_ms();
+        let started_ms = settings.epoch.unix_ms();
         Builder::new().name("timeline".to_owned()).spawn(move || {
-            Writer::new(shared, settings, started_ms).run(&rounds);
+            Writer::new(shared, outages, settings, started_ms).run(&rounds);
             drop(running);
         })?;
         Ok(Self { timeline, ended })
@@ -105,23 +101,32 @@ impl Cipher for DataKeyCipher {
 
 struct Writer {
     timeline: Arc<Timeline>,
+    outages: Arc<OutageState>,
     settings: WriterSettings,
     converter: Converter,
     store: Option<Store>,
     saved_version: (u64, u64),
+    saved_evidence: Arc<Evidence>,
     /// When the last round for which the files were open began.
     last_round_ms: u64,
     is_failing: bool,
 }
 
 impl Writer {
-    fn new(timeline: Arc<Timeline>, settings: WriterSettings, started_ms: u64) -> Self {
+    fn new(
+        timeline: Arc<Timeline>,
+        outages: Arc<OutageState>,
+        settings: WriterSettings,
+        started_ms: u64,
+    ) -> Self {
         Self {
             converter: Converter::new(timeline.clone(), settings.has_database, started_ms),
             timeline,
+            outages,
             settings,
             store: None,
             saved_version: (0, 0),
+            saved_evidence: Arc::default(),
             last_round_ms: started_ms,
             is_failing: false,
         }
@@ -167,7 +172,10 @@ impl Writer {
 
         let outages = store.load_outages();
         self.saved_version = outages.version;
-        self.timeline.keep_newer(outages);
+        self.outages.keep_newer(Arc::new(outages));
+
+        self.saved_evidence = Arc::new(store.load_evidence());
+        self.outages.edit_evidence(|own| own.merge(&self.saved_evidence));
         Ok(store)
     }
 
@@ -181,10 +189,10 @@ impl Writer {
         self.converter.take_notes(&mut round, now_ms);
 
         let metrics = &self.timeline.metrics;
-        add(&metrics.flapping, round.cores.iter().map(|it| it.suppressed).sum());
+        metrics.flapping.add(round.cores.iter().map(|it| it.suppressed).sum());
         let dropped = self.timeline.dropped.swap(0, Ordering::Relaxed);
         if dropped > 0 {
-            add(&metrics.overload, dropped);
+            metrics.overload.add(dropped);
             store.add_gap(GapCause::Overload, period, Some(dropped));
         }
 
@@ -204,7 +212,8 @@ impl Writer {
         records.for_each(drop);
 
         let metrics = &self.timeline.metrics;
-        add(if result.is_ok() { &metrics.written } else { &metrics.disk }, count);
+        let counter = if result.is_ok() { &metrics.written } else { &metrics.disk };
+        counter.add(count);
         if result.is_err() && count > 0 {
             store.add_gap(GapCause::Disk, period, None);
         }
@@ -222,16 +231,18 @@ impl Writer {
     }
 
     fn save_state(&mut self, store: &mut Store) -> io::Result<()> {
-        let outages = self.timeline.outages();
+        // In this order, the table has the decision on all evidence that has been forgotten.
+        let evidence = self.outages.evidence();
+        let outages = self.outages.table();
+
         if outages.version != self.saved_version {
             store.save_outages(&outages)?;
             self.saved_version = outages.version;
         }
+        if evidence != self.saved_evidence {
+            store.save_evidence(&evidence)?;
+            self.saved_evidence = evidence;
+        }
         store.save_gaps()
     }
-}
-
-/// Only this thread changes these counters.
-fn add(counter: &SharedCounter, count: u64) {
-    counter.raise_to(counter.count() + count);
 }

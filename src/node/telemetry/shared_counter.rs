@@ -66,6 +66,10 @@ impl SharedCounter {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
+    pub fn add(&self, count: u64) {
+        self.count.fetch_add(count, Ordering::Relaxed);
+    }
+
     /// Raises the counter to `count`, to mirror a total that is maintained elsewhere.
     pub fn raise_to(&self, count: u64) {
         self.count.fetch_max(count, Ordering::Relaxed);

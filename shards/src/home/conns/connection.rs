@@ -9,7 +9,7 @@ use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::num::NonZeroU64;
+use std::num::{NonZeroU32, NonZeroU64};
 
 /// The lifecycle stage of a client connection (`grpc-protocol.md` 6.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +91,8 @@ pub struct ConnectionResources {
     pub listeners: SubscriptionList,
     /// A client that starts reads its configs, whereas one that reconnects only listens again.
     pub has_read_config: bool,
+    /// When the client last deregistered an instance, in wrapping milliseconds.
+    pub deregistered_ms: Option<NonZeroU32>,
     /// The `Vipserver-Tag` header of the latest config listen request.
     pub listen_tag: Option<Box<str>>,
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,

@@ -5,7 +5,7 @@ use crate::containers::slab::END;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
-use crate::home::push::subscription::Stage;
+use crate::home::push::subscription::{FORMER_PROVIDER, Stage};
 use crate::home::push::trace::TraceEvent;
 use crate::home::push::watcher::Watchers;
 use crate::home::turn::{Phase, Turn};
@@ -64,6 +64,12 @@ impl Subscriptions<Services> {
     ) {
         if let Some(index) = self.find(conn.slot, service) {
             self.remove_subscription(cx, index, watchers, turn);
+        }
+    }
+
+    pub(crate) fn mark_former_provider(&mut self, conn: ConnKey, service: &ServiceKey) {
+        if let Some(index) = self.find(conn.slot, service) {
+            self.records[index].flags |= FORMER_PROVIDER;
         }
     }
 

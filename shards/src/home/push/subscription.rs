@@ -47,7 +47,7 @@ pub struct Subscription<M: PushModule> {
     pub must_push: bool,
     /// Whether a newer state waits to be pushed until the previous push is acknowledged.
     pub held_back: bool,
-    /// Bit set of [`QUEUED`], [`WRITTEN`], [`UNVERIFIED`] and [`CARRIES_CHANGE`].
+    /// Bit set of [`QUEUED`] and the flags after it.
     pub flags: u8,
 }
 
@@ -60,6 +60,9 @@ pub const WRITTEN: u8 = 2;
 /// Flag that suspends pushes, because the client's config may be newer than this node's
 /// ([`crate::home::config::verify`]).
 pub const UNVERIFIED: u8 = 4;
+
+/// Flag: the connection has deregistered an instance of this service.
+pub const FORMER_PROVIDER: u8 = 8;
 
 /// Flag: the unacknowledged push carries a change, i.e. is neither the first push nor a repeat.
 pub const CARRIES_CHANGE: u8 = 0x80;

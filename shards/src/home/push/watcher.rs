@@ -26,6 +26,7 @@ pub(crate) struct WatchCall {
     pub after: u64,
     /// Whether the call waits while changes are being merged.
     pub merges: bool,
+    pub is_consumer: bool,
 }
 
 impl WatchCall {
@@ -41,8 +42,23 @@ struct WatchedService {
     view: Option<Arc<View>>,
     gate: MergeGate,
     waiting: Vec<WatchCall>,
+    /// A consumer whose call has ended still counts until this monotonic time.
+    consumed_until_ms: u64,
     /// Tick of the service's current entry in the timer wheel.
     timer: Tick,
+}
+
+impl WatchedService {
+    /// Call this before waiting calls end.
+    fn remember_consumers(&mut self, now_ms: u64) {
+        if self.has_waiting_consumer() {
+            self.consumed_until_ms = now_ms + IDLE_MS;
+        }
+    }
+
+    fn has_waiting_consumer(&self) -> bool {
+        self.waiting.iter().any(|call| call.is_consumer)
+    }
 }
 
 #[derive(Debug)]
@@ -70,9 +86,16 @@ impl Watchers {
         self.find(key).is_some()
     }
 
+    /// Whether an application watches the service, or has done so a moment ago.
+    pub fn has_consumer(&self, key: &ServiceKey, now_ms: u64) -> bool {
+        let service = self.find(key).map(|index| &self.services[index]);
+        service.is_some_and(|it| it.has_waiting_consumer() || now_ms < it.consumed_until_ms)
+    }
+
     /// Removes a waiting call. Returns the index of its service.
-    fn remove_waiting_call(&mut self, ticket: u32) -> Option<u32> {
+    fn remove_waiting_call(&mut self, ticket: u32, now_ms: u64) -> Option<u32> {
         let index = self.by_ticket.remove(&ticket)?;
+        self.services[index].remember_consumers(now_ms);
         self.services[index].waiting.retain(|call| call.ticket != ticket);
         Some(index)
     }

@@ -5,6 +5,7 @@ use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource};
 use crate::config::change::observation::SignalKind;
 use crate::home::HomeState;
+use crate::home::consumers::Consumers;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::limits::PUBLISHED_PER_CONNECTION_MAX;
@@ -48,6 +49,14 @@ impl UnaryRequest for InstanceRequest<'_> {
             InstanceOp::Deregister { service } => {
                 let owner = home.owner_unless_busy(&service, turn)?;
                 home.query_cache.evict(&service);
+                Consumers::record_deregistration(
+                    &mut home.cx,
+                    &mut home.subscriptions,
+                    waiter.conn,
+                    &service,
+                    turn.now.tick_ms,
+                );
+
                 let published =
                     home.cx.conns.resources_mut(waiter).map(|resources| &mut resources.published);
                 let request =

@@ -39,6 +39,16 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             home.cx.env.queues.send(owner, CoreRequest::Subscribe(request), turn);
             return Ok(None);
         }
+
+        let now_ms = turn.now.tick_ms;
+        home.consumers.record_unsubscription(
+            &home.cx,
+            &home.subscriptions,
+            waiter.conn,
+            &service,
+            now_ms,
+        );
+
         // Queue capacity for the query was checked above. If this was the core's last subscriber,
         // unsubscribing also sends `NoSubscribers`, which uses the queue's reserved capacity.
         home.subscriptions.unsubscribe(&mut home.cx, waiter.conn, &service, &home.watchers, turn);

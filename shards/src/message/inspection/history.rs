@@ -3,15 +3,16 @@
 use crate::config::md5::Md5;
 use crate::durable::state::Author;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum HistoryQuery {
     /// Takes the changes since the last query. Without `with_levels`, those wait for a later one.
     Changes { with_levels: bool },
-    /// The states of services, each with whether it has just died. The subscribers of those are
-    /// named, and include the ones that have left since.
-    Services(Vec<(ServiceKey, bool)>),
+    /// The states of services, each with whether to name its subscribers.
+    Services(Arc<[(ServiceKey, bool)]>),
 }
 
 /// The response to the [`HistoryQuery`] with the same name.
@@ -33,6 +34,8 @@ pub struct CoreChanges {
     pub dropped: u64,
     /// The changes that were dropped because their instance had too many.
     pub suppressed: u64,
+    /// The exits of subscribers that the core had no capacity to remember.
+    pub unnoted_exits: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -74,6 +77,11 @@ pub enum Origin {
 }
 
 impl Origin {
+    /// Whether someone has asked for the change, as opposed to a failure.
+    pub fn is_request(self) -> bool {
+        matches!(self, Self::Request | Self::Command)
+    }
+
     /// Whether every node reports such a change, and not only the client's own.
     pub fn is_seen_everywhere(self) -> bool {
         matches!(self, Self::LostNode | Self::Command | Self::ReplicatedCheck)
@@ -90,6 +98,8 @@ pub struct LevelChange {
     /// The number before a decline that has taken several steps.
     pub peak: u32,
     pub available: u32,
+    /// Whether the service has lost its last available instance, even one that was never reported.
+    pub is_loss: bool,
     /// Equal for services that have lost the same instances; 0 if unknown.
     pub failed: u32,
 }
@@ -132,8 +142,31 @@ pub struct Departure {
 pub struct ServiceState {
     pub available: u32,
     pub up_since_ms: u64,
-    /// Also true if only DNS, xDS or the typed API watch the service.
+    /// Whether this node has seen the last available instance being withdrawn on purpose.
+    pub is_withdrawn: bool,
+    /// Whether DNS, xDS, the Consul API or the typed API watch the service.
     pub is_watched: bool,
-    pub subscribers: u64,
-    pub names: Vec<String>,
+    pub has_poller: bool,
+    /// The subscribers that need the service.
+    pub connected: NamedClients,
+    /// Those whose connections have just ended without notice.
+    pub vanished: NamedClients,
+    /// Whether one has just unsubscribed, or has shut down cleanly.
+    pub has_clean_exit: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct NamedClients {
+    pub count: u64,
+    /// The first applications, or else addresses.
+    pub names: BTreeSet<String>,
+}
+
+impl NamedClients {
+    pub(crate) fn add(&mut self, names_max: usize, name: impl FnOnce() -> String) {
+        self.count += 1;
+        if self.names.len() < names_max {
+            self.names.insert(name());
+        }
+    }
 }

@@ -35,6 +35,9 @@ pub fn format_node(status: &NodeStatus, health: &ClusterHealth) -> String {
     text += &finding_lines(health);
     text += &warning_lines(status);
 
+    if let Some(line) = status.outages.as_ref().and_then(|it| it.summary()) {
+        let _ = writeln!(text, "{}", nacre_runtime::escape::one_line(&line));
+    }
     if status.client_problems > 0 {
         let problems = plural(status.client_problems, "client problem");
         let _ = writeln!(text, "{problems} on this node; see nacre problems");

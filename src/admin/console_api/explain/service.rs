@@ -9,6 +9,7 @@ use nacre_control::drain::stored;
 use nacre_control::failover::dubbo;
 use nacre_control::problems::catalog;
 use nacre_control::query::NodeQuery;
+use nacre_control::timeline::outages::state::OutageState;
 use nacre_control::watchers;
 use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
 use nacre_messages::sharing::Source;
@@ -67,6 +68,7 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplana
     let (view, filter) = api.fetch_view(list).await?;
     let (tables, rules) = (api.tables.clone(), api.tables.sharing().rules());
     let link = rules.find_link(Kind::Service, key.parts()).map(|link| link.header.name.clone());
+    let outages = control(api).state::<OutageState>().table();
 
     let job = move || {
         let protection = view.protection(&filter);
@@ -82,6 +84,7 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplana
             instance_count,
             instances,
             clients,
+            outage: outages.record_of(key.parts()).and_then(|it| it.to_message()),
         })
     };
     Ok(jobs::run("search", job).await?)

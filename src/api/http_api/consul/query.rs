@@ -158,7 +158,8 @@ async fn fetch_current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, Ca
 }
 
 async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>, CallError> {
-    let call = Call::Watch { name: RawName::from_key(key), after, merges: false };
+    let call =
+        Call::Watch { name: RawName::from_key(key), after, merges: false, is_consumer: true };
     match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
         CallResult::View(view) => Ok(view),
         CallResult::Rejected(error) => Err(error),

@@ -190,6 +190,7 @@ export type MergePiece =
       mine: string;
       theirs: string;
     };
+export type OutageUncertainty = "not-tracked" | "no-quorum";
 export type TraceSummary =
   | {
       healthy: number | null;
@@ -535,7 +536,7 @@ export interface ClientPageRow {
 }
 export interface ClientProblem {
   /**
-   * The address from which the client connects.
+   * The address from which the client connects. Empty for an outage without a listed client.
    */
   address: string;
   /**
@@ -593,6 +594,10 @@ export interface ClientProblem {
    */
   ongoing: boolean;
   /**
+   * Set if the service is down.
+   */
+  outage?: ServiceOutage | null;
+  /**
    * The permission that a denied request lacks.
    */
   permission: Permission | null;
@@ -620,6 +625,22 @@ export interface NearMatch {
   name: string;
   namespaceId: string;
 }
+/**
+ * The open or dismissed outage of one service.
+ */
+export interface ServiceOutage {
+  /**
+   * Null while the service is down.
+   */
+  dismissedAt: number | null;
+  dismissedBy: string;
+  since: number;
+  /**
+   * The subscribers when the outage began, and up to 20 of their names.
+   */
+  subscriberCount: number;
+  subscribers: string[];
+}
 export interface Permission {
   /**
    * `r` or `w`.
@@ -646,6 +667,13 @@ export interface ClientProblems {
    * Also counts the problems that `rows` omits.
    */
   total: number;
+}
+export interface ClockOffset {
+  node: string;
+  /**
+   * How far its clock is ahead of that of the node that responds.
+   */
+  offsetMs: number;
 }
 export interface ClusterHealth {
   findings: HealthFinding[];
@@ -1291,6 +1319,10 @@ export interface DrainDelivery {
   verdict: "yes" | "unknown" | "no";
 }
 export interface UnconfirmedConsumer {
+  /**
+   * Whether the subscriber has left during the wait.
+   */
+  disconnected?: boolean;
   /**
    * A `watcher` uses DNS, xDS, the Consul API, the typed API or the console. A `node` is a
    * member that is gone, and whose clients have had time to move.
@@ -2500,6 +2532,10 @@ export interface NodeStatus {
   members: MemberState[];
   memory_bytes: number;
   mirrors: MirrorStatus[];
+  /**
+   * Only on the local socket, because users may not read all services.
+   */
+  outages: OpenOutages | null;
   persistent: number;
   pid: number;
   pollers: number;
@@ -2521,6 +2557,44 @@ export interface NodeStatus {
    */
   verdict: Verdict | null;
   version: string;
+}
+/**
+ * The services that are down, latest first.
+ */
+export interface OpenOutages {
+  /**
+   * Whether this node has a timeline.
+   */
+  enabled: boolean;
+  /**
+   * The server's time.
+   */
+  now: number;
+  rows: OpenOutage[];
+  /**
+   * Why the rows may be wrong; null if they are current.
+   */
+  unknown: OutageUncertainty | null;
+}
+/**
+ * The services that went down together with the same providers.
+ */
+export interface OpenOutage {
+  namespaceId: string;
+  services: TimelineName[];
+  since: number;
+  /**
+   * The subscribers when the outage began, and up to 20 of their names.
+   */
+  subscriberCount: number;
+  subscribers: string[];
+}
+/**
+ * A service, or a config with its data ID as the name.
+ */
+export interface TimelineName {
+  groupName: string;
+  name: string;
 }
 /**
  * The log, the checkpoint and the members of the Raft group.
@@ -2554,40 +2628,6 @@ export interface StoreMember {
   address: string;
   node: string;
   votes: boolean;
-}
-/**
- * The services that went down together with the same providers.
- */
-export interface OpenOutage {
-  namespaceId: string;
-  services: TimelineName[];
-  since: number;
-  /**
-   * The subscribers when the outage began, and up to 20 of their names.
-   */
-  subscriberCount: number;
-  subscribers: string[];
-}
-/**
- * A service, or a config with its data ID as the name.
- */
-export interface TimelineName {
-  groupName: string;
-  name: string;
-}
-/**
- * The subscribed services that have lost all available instances, latest first.
- */
-export interface OpenOutages {
-  /**
-   * Whether this node has a timeline. Without one, there are no rows.
-   */
-  enabled: boolean;
-  /**
-   * The server's time.
-   */
-  now: number;
-  rows: OpenOutage[];
 }
 export interface PermissionPreview {
   configs: CoveredNames;
@@ -2676,6 +2716,10 @@ export interface TimelineEvent {
    */
   addresses: string[];
   /**
+   * Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+   */
+  byApplication: boolean;
+  /**
    * Why it happened, as a code that depends on the kind.
    */
   cause: string;
@@ -2739,6 +2783,10 @@ export interface TimelineEvent {
    * The audit log's name of an operator's action, or the step of a rollout.
    */
   operation: string;
+  /**
+   * The only namespace that a granted or revoked permission covers.
+   */
+  permissionNamespaceId: string | null;
   removed: number;
   serviceCount: number;
   /**
@@ -2972,6 +3020,7 @@ export interface ServiceExplanation {
   name: string;
   namespaceExists: boolean;
   namespaceId: string;
+  outage: ServiceOutage | null;
   /**
    * The problems of the given client, or else those that concern this name.
    */
@@ -3149,6 +3198,10 @@ export interface TimelineHistogram {
   since: number;
 }
 export interface TimelinePage {
+  /**
+   * The nodes whose events may be out of order.
+   */
+  clockOffsets: ClockOffset[];
   /**
    * The cursor of the next page; null on the last one.
    */

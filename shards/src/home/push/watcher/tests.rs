@@ -18,7 +18,10 @@ fn remote_service() -> ServiceKey {
 
 fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
     let name = RawName { service: remote_service().service().to_owned(), ..RawName::default() };
-    bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after, merges: false } })
+    bench.handle(Message::ApiCall {
+        ticket,
+        call: Call::Watch { name, after, merges: false, is_consumer: true },
+    })
 }
 
 fn deliver_subscribed_reply(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
@@ -62,7 +65,12 @@ fn only_merging_watchers_wait_for_the_due_time() {
     let mut bench = Fixture::new(Settings::default());
     watch(&mut bench, 1, 3);
     deliver_subscribed_reply(&mut bench, 3);
-    let call = Call::Watch { name: RawName::from_key(&remote_service()), after: 3, merges: true };
+    let call = Call::Watch {
+        name: RawName::from_key(&remote_service()),
+        after: 3,
+        merges: true,
+        is_consumer: true,
+    };
     bench.handle(Message::ApiCall { ticket: 2, call });
 
     let change = merged_change(&remote_service(), 4, bench.now_ms + 500);

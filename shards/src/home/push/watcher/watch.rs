@@ -65,6 +65,7 @@ impl Watchers {
             view: None,
             gate: MergeGate::default(),
             waiting: Vec::new(),
+            consumed_until_ms: 0,
             timer: NO_TICK,
         };
         let index = self.services.insert(watched);
@@ -101,7 +102,7 @@ impl Watchers {
 
 impl Watchers {
     pub(crate) fn cancel_watch(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
-        if let Some(index) = self.remove_waiting_call(ticket) {
+        if let Some(index) = self.remove_waiting_call(ticket, turn.now.tick_ms) {
             self.arm_idle_timer(index, wheel, turn);
         }
     }
@@ -139,6 +140,7 @@ impl Watchers {
     }
 
     fn complete_due_calls(&mut self, index: u32, wheel: &mut Wheel, turn: &mut Turn<'_>) {
+        self.services[index].remember_consumers(turn.now.tick_ms);
         let WatchedService { view: Some(view), gate, waiting, .. } = &mut self.services[index]
         else {
             return;

@@ -1,0 +1,82 @@
+//! This node's copy of the table of outages, and its own evidence.
+
+use crate::context::Context;
+use crate::timeline::state::Timeline;
+use arc_swap::ArcSwap;
+use nacre_messages::timeline::{OpenOutages, OutageUncertainty};
+use nacre_node::telemetry::health::ReadinessState;
+use nacre_runtime::executor::run_blocking;
+use nacre_timeline::outages::Outages;
+use nacre_timeline::outages::evidence::{Evidence, Receipt};
+use nacre_timeline::outages::notifier::Shortfalls;
+use std::sync::Arc;
+
+pub use nacre_timeline::outages::State;
+
+#[derive(Debug, Default)]
+pub struct OutageState {
+    table: ArcSwap<Outages>,
+    evidence: ArcSwap<Evidence>,
+    pub(crate) shortfalls: ArcSwap<Shortfalls>,
+}
+
+impl OutageState {
+    /// The latest table that the leader has sent. Every view of an outage reads this.
+    pub fn table(&self) -> Arc<Outages> {
+        self.table.load_full()
+    }
+
+    pub(crate) fn keep_newer(&self, other: Arc<Outages>) {
+        self.table.rcu(|own| Arc::clone(if other.version > own.version { &other } else { own }));
+    }
+
+    pub(crate) fn evidence(&self) -> Arc<Evidence> {
+        self.evidence.load_full()
+    }
+
+    /// Copies the evidence, so do not call it on a core. `edit` may run more than once.
+    pub(crate) fn edit_evidence(&self, mut edit: impl FnMut(&mut Evidence)) {
+        self.evidence.rcu(|own| {
+            let mut copy = Evidence::clone(own);
+            edit(&mut copy);
+            copy
+        });
+    }
+
+    /// Forgets the evidence on which the leader has decided.
+    pub(crate) async fn confirm(self: Arc<Self>, receipts: Vec<Receipt>) {
+        if !receipts.is_empty() && !self.evidence().is_empty() {
+            let confirm = move || self.edit_evidence(|it| it.confirm(&receipts));
+            run_blocking(confirm).await;
+        }
+    }
+}
+
+/// Lists the open outages of the selected services.
+pub async fn list_open(
+    cx: &Context,
+    is_selected: impl Fn([&str; 3]) -> bool + Send + 'static,
+) -> OpenOutages {
+    let timeline = cx.state::<Timeline>();
+    let unknown = if !timeline.tracks_outages() {
+        Some(OutageUncertainty::NotTracked)
+    } else if !has_quorum(cx) {
+        Some(OutageUncertainty::NoQuorum)
+    } else {
+        None
+    };
+
+    let table = cx.state::<OutageState>().table();
+    let rows = run_blocking(move || table.to_rows(&is_selected)).await;
+    OpenOutages { enabled: timeline.is_enabled(), now: cx.epoch.unix_ms(), rows, unknown }
+}
+
+/// Without a quorum, no outage begins or ends, so the table may be outdated.
+pub fn has_quorum(cx: &Context) -> bool {
+    cx.members.health().is_none_or(|it| it.has_quorum)
+}
+
+pub(crate) fn has_complete_lists(cx: &Context) -> bool {
+    matches!(cx.readiness.state(), ReadinessState::Up | ReadinessState::Impaired)
+        && cx.members.health().is_none_or(|it| it.has_complete_lists)
+}

@@ -1,0 +1,18 @@
+//! The command line of `nacre outage`.
+
+use super::ServiceName;
+use clap::Subcommand;
+
+pub const EXAMPLE: &str = "\
+Example:
+  nacre outage list
+  nacre outage dismiss legacy-billing -n prod";
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum OutageCommand {
+    /// List the services that are down, in all namespaces unless one is given; exit code 1 if there
+    /// are any
+    List,
+    /// End the outage of a service that is gone for good
+    Dismiss(ServiceName),
+}
