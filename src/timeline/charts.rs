@@ -49,6 +49,12 @@ impl Counts {
         self.0[bucket][category as usize][usize::from(is_shared)] += 1;
     }
 
+    pub fn add_gap(&mut self, buckets: Buckets, from_ms: u64, to_ms: u64) {
+        for bucket in buckets.overlapping(from_ms, to_ms) {
+            self.add(bucket, Category::Gap, true);
+        }
+    }
+
     pub fn merge(&mut self, other: &Self) {
         for ([own, shared], other) in self.0.iter_mut().flatten().zip(other.0.iter().flatten()) {
             *own = other[0].saturating_add(*own);

@@ -3,7 +3,7 @@
 use crate::charts::{Buckets, Counts, Levels};
 use crate::filter::{Filter, KindSet};
 use crate::members::{MemberTimelines, TimelineId};
-use crate::record::{Category, Kind, Position, Record, RecordView, Scope, as_text};
+use crate::record::{Kind, Position, Record, RecordView, Scope, as_text};
 use crate::segment::{Directory, ReadBuffer, Segment};
 use crate::stream::Stream;
 use ahash::AHashMap;
@@ -180,8 +180,8 @@ impl Snapshot {
             }
         });
 
-        for bucket in gaps.iter().flat_map(|gap| buckets.overlapping(gap.from_ms, gap.to_ms)) {
-            counts.add(bucket, Category::Gap, true);
+        for gap in gaps {
+            counts.add_gap(buckets, gap.from_ms, gap.to_ms);
         }
         counts
     }

@@ -1,6 +1,7 @@
 //! Reads the timelines of all nodes.
 
 use super::outages::observe::observe_services;
+use super::outages::state::OutageState;
 use super::reader::Reader;
 use super::state::Timeline;
 use crate::context::Context;
@@ -122,6 +123,11 @@ impl Replies {
         Ok(Self { nodes, recorded_since, silent })
     }
 
+    /// The gaps of the nodes that were replaced or removed.
+    fn lost_timelines(&self, cx: &Context, filter: &Filter, window: Window) -> Vec<Record> {
+        cx.state::<OutageState>().table().timelines.gaps(filter, window, self.recorded_since)
+    }
+
     fn take_records(&mut self) -> NodeRecords {
         self.nodes.drain(..).map(|(node, reply)| (node, reply.records)).collect()
     }
@@ -135,9 +141,11 @@ pub async fn fetch_page(
 ) -> Result<TimelinePage, CallError> {
     let filter = Filter::from_request(request).map_err(CallError::invalid)?;
     let page = PageRequest::new(request).map_err(CallError::invalid)?;
-    let mut replies = Replies::fetch(cx, reader, filter, Output::Records(page.window)).await?;
+    let mut replies =
+        Replies::fetch(cx, reader, filter.clone(), Output::Records(page.window)).await?;
 
-    let records = replies.take_records();
+    let mut records = replies.take_records();
+    records.push((String::new(), replies.lost_timelines(cx, &filter, page.window)));
     let (rows, next) = run_off_core(cx, move || page.build(records)).await?;
     Ok(TimelinePage { rows, next, recorded_since: replies.recorded_since, silent: replies.silent })
 }
@@ -160,10 +168,14 @@ pub async fn fetch_histogram(
 ) -> Result<TimelineHistogram, CallError> {
     let filter = Filter::from_request(request).map_err(CallError::invalid)?;
     let buckets = divide(&(filter.since..filter.until), buckets)?;
-    let replies = Replies::fetch(cx, reader, filter, Output::Counts(buckets)).await?;
+    let replies = Replies::fetch(cx, reader, filter.clone(), Output::Counts(buckets)).await?;
 
     let mut counts = Counts::new(buckets);
     replies.nodes.iter().for_each(|(_, reply)| counts.merge(&reply.counts));
+    for gap in replies.lost_timelines(cx, &filter, Window::all(true)) {
+        counts.add_gap(buckets, gap.time, gap.time + gap.details.duration_ms.unwrap_or(0));
+    }
+
     Ok(TimelineHistogram {
         since: buckets.since,
         interval_ms: buckets.interval_ms,

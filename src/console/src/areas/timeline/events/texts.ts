@@ -42,6 +42,8 @@ export const t = defineTexts(
       flapping: "changed too often to record everything",
       disk: "the disk was full or failing",
       damaged: "a file is damaged",
+      "node-replaced": "the node was replaced, or lost its files",
+      "node-removed": "the node was removed",
       "size-limit": "deleted early to stay within the size limit",
     } as Record<string, string>,
     hints: {
@@ -199,6 +201,8 @@ export const t = defineTexts(
       flapping: "变化过于频繁，未全部记录",
       disk: "磁盘已满或故障",
       damaged: "文件损坏",
+      "node-replaced": "节点已被替换，或文件已丢失",
+      "node-removed": "节点已被移除",
       "size-limit": "因达到容量上限而提前删除",
     },
     hints: {
