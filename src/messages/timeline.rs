@@ -37,6 +37,18 @@ pub struct TimelinePage {
     pub recorded_since: u64,
     /// The nodes whose events are missing, because they did not respond or have no timeline.
     pub silent: Vec<String>,
+    /// The nodes whose events may be out of order.
+    #[serde(default)]
+    pub clock_offsets: Vec<ClockOffset>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ClockOffset {
+    pub node: String,
+    /// How far its clock is ahead of that of the node that responds.
+    pub offset_ms: i64,
 }
 
 /// One row of the timeline. Texts and lists that do not apply to its kind are empty.

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::output::{Output, note};
 use chrono::{DateTime, Local, TimeZone};
 use clap::{ArgGroup, Args};
-use nacre_messages::timeline::{TimelinePage, TimelineRequest};
+use nacre_messages::timeline::{ClockOffset, TimelinePage, TimelineRequest};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::clock::wall_ms;
@@ -117,7 +117,7 @@ pub fn print_events(
     let mut count = 0;
     let mut unseen = request.namespaces.clone();
 
-    let recorded_since = loop {
+    let last_page = loop {
         let page = fetch(&request)?;
         for row in &page.rows {
             output.print(&to_json(row), || {
@@ -127,17 +127,24 @@ pub fn print_events(
         }
         count += page.rows.len();
         unseen.retain(|id| page.rows.iter().all(|row| row.namespace_id != *id));
-        silent.extend(page.silent);
+        silent.extend(page.silent.iter().cloned());
 
-        let Some(next) = page.next else { break page.recorded_since };
+        let Some(next) = page.next.clone() else { break page };
         request.cursor = next;
     };
 
     if !output.json {
-        note(&summarize(&request, count, recorded_since));
+        note(&summarize(&request, count, last_page.recorded_since));
         for id in unseen {
             note(&format!("no event in namespace {id}; `nacre namespace list` shows the IDs"));
         }
+    }
+    for ClockOffset { node, offset_ms } in &last_page.clock_offsets {
+        note(&format!(
+            "warning: the clock of node {node} differs by {:+.1} s from that of the queried node, \
+             so events may be out of order",
+            *offset_ms as f64 / 1e3
+        ));
     }
     for node in &silent {
         note(&format!("node {node} does not respond or has no timeline: its events are missing"));

@@ -7,7 +7,8 @@ use super::state::Timeline;
 use crate::context::Context;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::timeline::{
-    AvailabilityHistory, RelatedChanges, TimelineHistogram, TimelinePage, TimelineRequest,
+    AvailabilityHistory, ClockOffset, RelatedChanges, TimelineHistogram, TimelinePage,
+    TimelineRequest,
 };
 use nacre_node::reactor::scan;
 use nacre_proto::code::Code;
@@ -29,6 +30,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 const RELATED_ROWS_MAX: usize = 100;
+
+/// A larger difference between two clocks can put an effect before its cause.
+const CLOCK_OFFSET_MS_MAX: u64 = 1_000;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TimelineQuery {
@@ -52,6 +56,9 @@ pub struct TimelineReply {
     records: Vec<Record>,
     counts: Counts,
     levels: Levels,
+    /// The node's clock when it received the query.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    now_ms: Option<u64>,
 }
 
 impl NodeQuery for TimelineQuery {
@@ -72,9 +79,13 @@ impl NodeQuery for TimelineQuery {
         let Self { reader, filter, output } = self.clone();
         let identities = cx.tables.identities().load_full();
         let node = local_address(cx);
+        let now_ms = Some(cx.epoch.unix_ms());
         run_off_core(cx, move || {
-            let mut reply =
-                TimelineReply { recorded_since: snapshot.recorded_since, ..Default::default() };
+            let mut reply = TimelineReply {
+                recorded_since: snapshot.recorded_since,
+                now_ms,
+                ..Default::default()
+            };
             reader.with_access(&identities, |access| match output {
                 Output::Records(window) => {
                     reply.records = snapshot.select(&filter, window, access, &node)
@@ -108,6 +119,15 @@ struct Replies {
     nodes: Vec<(String, TimelineReply)>,
     recorded_since: u64,
     silent: Vec<String>,
+    clock_offsets: Vec<ClockOffset>,
+}
+
+/// Returns the offset of a node's clock, if the delays of the query cannot explain it.
+fn clock_offset(node: &str, now_ms: u64, query_ms: &Range<u64>) -> Option<ClockOffset> {
+    let nearest_ms = now_ms.max(query_ms.start).min(query_ms.end);
+    let offset_ms = now_ms.checked_signed_diff(nearest_ms)?;
+    (offset_ms.unsigned_abs() > CLOCK_OFFSET_MS_MAX)
+        .then(|| ClockOffset { node: node.to_owned(), offset_ms })
 }
 
 impl Replies {
@@ -118,9 +138,16 @@ impl Replies {
         output: Output,
     ) -> Result<Self, CallError> {
         let query = TimelineQuery { reader: reader.clone(), filter, output };
+        let sent_ms = cx.epoch.unix_ms();
         let (nodes, silent) = gather(cx, &query).await?.into_parts();
+        let query_ms = sent_ms..cx.epoch.unix_ms();
+
+        let clock_offsets = nodes
+            .iter()
+            .filter_map(|(node, it)| clock_offset(node, it.now_ms?, &query_ms))
+            .collect();
         let recorded_since = nodes.iter().map(|(_, it)| it.recorded_since).min().unwrap_or(0);
-        Ok(Self { nodes, recorded_since, silent })
+        Ok(Self { nodes, recorded_since, silent, clock_offsets })
     }
 
     /// The gaps of the nodes that were replaced or removed.
@@ -147,7 +174,9 @@ pub async fn fetch_page(
     let mut records = replies.take_records();
     records.push((String::new(), replies.lost_timelines(cx, &filter, page.window)));
     let (rows, next) = run_off_core(cx, move || page.build(records)).await?;
-    Ok(TimelinePage { rows, next, recorded_since: replies.recorded_since, silent: replies.silent })
+
+    let Replies { recorded_since, silent, clock_offsets, .. } = replies;
+    Ok(TimelinePage { rows, next, recorded_since, silent, clock_offsets })
 }
 
 fn divide(period: &Range<u64>, count: u64) -> Result<Buckets, CallError> {
@@ -308,4 +337,16 @@ async fn current_hosts(cx: &Context, service: &ServiceKey) -> Result<BTreeSet<u3
         hosts.extend(own.map(|host| hash_host(host.ip())));
     }
     Ok(hosts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_reply_is_no_clock_offset() {
+        let offset = |now_ms| clock_offset("n", now_ms, &(50_000..55_000)).map(|it| it.offset_ms);
+        assert_eq!([49_000, 54_000, 56_000].map(offset), [None; 3]);
+        assert_eq!([20_000, 57_000].map(offset), [Some(-30_000), Some(2_000)]);
+    }
 }

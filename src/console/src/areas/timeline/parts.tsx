@@ -1,5 +1,6 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
+import type { ClockOffset } from "@/lib/messages";
 import { Alert, Card, Empty } from "@/ui";
 import { t } from "./texts";
 
@@ -17,6 +18,12 @@ export function Disclosure({ label, children }: { label: string; children: Compo
 export function MissingNodes({ nodes }: { nodes: string[] }) {
   if (nodes.length === 0) return null;
   return <Alert tone="warning">{t.missingNodes([...new Set(nodes)].join(", "))}</Alert>;
+}
+
+export function ClockWarning({ offsets = [] }: { offsets?: ClockOffset[] }) {
+  if (offsets.length === 0) return null;
+  const nodes = offsets.map(({ node, offsetMs }) => `${node} (${(offsetMs / 1000).toFixed(1)} s)`);
+  return <Alert tone="warning">{t.clocksDiffer(nodes.join(", "))}</Alert>;
 }
 
 /** For a part of a page whose list of events has the full warning. */

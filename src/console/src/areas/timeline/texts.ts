@@ -7,6 +7,8 @@ export const t = defineTexts(
     disabledHint: "An administrator can turn it on with nacre.timeline.enabled.",
     missingNodes: (nodes: string) =>
       `The events recorded by ${nodes} are missing: no response, or no timeline there.`,
+    clocksDiffer: (nodes: string) =>
+      `Events may be out of order, because these clocks differ from this node's: ${nodes}.`,
     without: (nodes: string) => `Incomplete: without ${nodes}.`,
 
     range: "Time range",
@@ -105,6 +107,7 @@ export const t = defineTexts(
     disabled: "时间线未开启",
     disabledHint: "管理员可以通过 nacre.timeline.enabled 开启。",
     missingNodes: (nodes) => `缺少节点 ${nodes} 记录的事件：节点无响应，或未开启时间线。`,
+    clocksDiffer: (nodes) => `事件顺序可能有误，因为以下节点的时钟与本节点不一致：${nodes}。`,
     without: (nodes) => `不完整：不含 ${nodes} 的记录。`,
 
     range: "时间范围",

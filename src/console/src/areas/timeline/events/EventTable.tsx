@@ -7,7 +7,7 @@ import { setQuery } from "@/lib/router";
 import { Async, Button, type Column, Empty, Table } from "@/ui";
 import { POLL_MS, listEvents } from "../api";
 import { mainService } from "../outages/store";
-import { Disclosure, MissingNodes } from "../parts";
+import { ClockWarning, Disclosure, MissingNodes } from "../parts";
 import { type Range, isLive, periodOf } from "../range";
 import { t } from "../texts";
 import type { Filter } from "../urls";
@@ -101,6 +101,7 @@ export function EventTable({ filter, range, oldestFirst, emptyHint }: EventTable
       {(loaded) => (
         <>
           <MissingNodes nodes={loaded.silent} />
+          <ClockWarning offsets={loaded.clockOffsets} />
           <div class="timeline-table">
             <Table
               label={t.events}
