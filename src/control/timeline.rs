@@ -17,6 +17,7 @@ mod nodes;
 pub mod outages;
 pub mod queries;
 pub mod reader;
+pub mod restore;
 pub mod state;
 pub mod sync;
 pub mod writer;

@@ -3,6 +3,8 @@
 use crate::startup::data_key::DataKey;
 use crate::startup::shared::NodeContext;
 use nacre_control::timeline::actions::record_actions;
+use nacre_control::timeline::restore::record_restore;
+use nacre_control::timeline::state::Timeline;
 use nacre_control::timeline::writer::{WriterSettings, WriterThread};
 use nacre_runtime::process::failure::{FatalError, exit};
 
@@ -14,6 +16,14 @@ pub(super) fn start(
     let has_database = shared.settings.database.is_some();
     if shared.settings.tracks_outages() {
         record_actions(shared.states.get(), shared.epoch, has_database);
+    }
+
+    if let Err(error) = record_restore(
+        &shared.states.get::<Timeline>(),
+        &shared.settings.data,
+        shared.epoch.unix_ms(),
+    ) {
+        tracing::warn!(target: "nacre::timeline", %error, "failed to record a restore");
     }
 
     let Some(limits) = shared.settings.timeline else { return Ok(None) };

@@ -2,9 +2,11 @@
 //! the manifest before anything is written, and the store gets its final name when it is complete.
 
 use super::backup::{self, LENGTH_BYTES, MANIFEST, Manifest, STATE};
+use super::display::zoned_time;
 use super::reset::{self, StoreEncryption};
 use super::wire::{CHUNK_BYTES_MAX, CommandError};
 use bytes::Bytes;
+use nacre_control::timeline::restore::{RESTORE_NOTE_FILE, RestoreNote};
 use nacre_node::kms::Kms;
 use nacre_storage::at_rest::{DataKey, DataKeyStore, SEAL_BYTES};
 use nacre_storage::raft::encoding::{Totals, decode_chunk, record_checksum};
@@ -25,8 +27,15 @@ pub const CLOCK_FILE: &str = "clock";
 
 /// Entries that a target directory may contain and still count as empty: settings, a volume's
 /// `lost+found`, leftovers of an earlier attempt, and the clock file and marker of previous data.
-const IGNORED_ENTRIES: [&str; 6] =
-    ["conf", "lost+found", LOCK_FILE, STAGING_DIR, CLOCK_FILE, Marker::StoreCreated.file_name()];
+const IGNORED_ENTRIES: [&str; 7] = [
+    "conf",
+    "lost+found",
+    LOCK_FILE,
+    STAGING_DIR,
+    CLOCK_FILE,
+    RESTORE_NOTE_FILE,
+    Marker::StoreCreated.file_name(),
+];
 
 pub(super) const STAGING_DIR: &str = "raft.new";
 
@@ -127,6 +136,11 @@ pub fn restore(
     let staged = stage_store(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
     let previous = reset::move_state_aside(data, &[], options.now_ms).map_err(write_error)?;
     restore_clock_file(manifest, data).map_err(write_error)?;
+
+    let user = format!("uid:{}", rustix::process::geteuid().as_raw());
+    let note = RestoreNote { backup_time: zoned_time(manifest.made_ms), user };
+    note.write(data).map_err(write_error)?;
+
     fs::rename(staged, data.join(DIR)).map_err(write_error)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(write_error)?;
     Ok(format!(
