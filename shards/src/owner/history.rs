@@ -110,7 +110,7 @@ impl HistoryRecorder {
         let mut before = std::mem::take(&mut self.before);
         let mut after = std::mem::take(&mut self.after);
         fill(&mut after, published(service, publisher));
-        let source = self.source_of(now, publisher, cause);
+        let mut source = self.source_of(now, publisher, cause);
 
         for (hash, host) in &after {
             if let Some(old) = find(&before, *hash) {
@@ -124,6 +124,13 @@ impl HistoryRecorder {
             }
         }
 
+        if let Some(source) = &mut source
+            && source.origin == Origin::Request
+            && !before.is_empty()
+            && after.iter().any(|(hash, _)| find(&before, *hash).is_none())
+        {
+            source.origin = Origin::Replacement;
+        }
         for (hash, host) in before.drain(..).filter(|(hash, _)| find(&after, *hash).is_none()) {
             if service.history.remove(hash) {
                 self.record(source, service, &host, Transition::Removed);
@@ -195,11 +202,7 @@ impl HistoryRecorder {
                 self.record(source(Origin::Command), service, host, Transition::Registered);
                 continue;
             };
-            let is_checked = old.healthy() != host.healthy()
-                && service
-                    .replicated_entry()
-                    .is_some_and(|it| it.host_checker(host).0 != Checker::None);
-            let origin = if is_checked { Origin::ReplicatedCheck } else { Origin::Command };
+            let origin = origin_of_update(service, old_entry, old, host);
             self.record_update(source(origin), service, old, host);
         }
 
@@ -345,6 +348,29 @@ impl HistoryRecorder {
 
         self.pending.has_more_levels = !self.changed.is_empty();
         self.has_reported_all |= self.changed.is_empty();
+    }
+}
+
+/// Tells from the replicated state why an instance has changed from `old` to `new`.
+fn origin_of_update(
+    service: &Service,
+    old_entry: Option<&Entry>,
+    old: &Host,
+    new: &Host,
+) -> Origin {
+    let new_entry = service.replicated_entry().map(|entry| &**entry);
+    let is_drained = |entry: &Entry| entry.drain_of(new).is_some_and(|it| !it.is_maintenance);
+    let revision = |entry: &Entry| entry.instance(new.ip(), new.port()).map(|it| it.revision);
+    let is_checked = |entry: &Entry| entry.host_checker(new).0 != Checker::None;
+
+    if old_entry.is_some_and(is_drained) != new_entry.is_some_and(is_drained) {
+        Origin::Drain
+    } else if old_entry.is_some_and(|entry| revision(entry) != new_entry.and_then(revision)) {
+        Origin::Reregistration
+    } else if old.healthy() != new.healthy() && new_entry.is_some_and(is_checked) {
+        Origin::ReplicatedCheck
+    } else {
+        Origin::Command
     }
 }
 

@@ -213,7 +213,10 @@ fn describe(change: &InstanceChange, has_timed_out: bool) -> (Kind, &'static str
 
     let cause = match change.origin {
         Origin::Request | Origin::Command if kind == Kind::Removed => DEREGISTERED,
-        Origin::Request => "client",
+        Origin::Request | Origin::Reregistration => "client",
+        Origin::Replacement => "replaced",
+        Origin::Drain if kind == Kind::Enabled => "drain-ended",
+        Origin::Drain => "drain",
         Origin::Command => "operator",
         Origin::Disconnect if has_timed_out => "connection-timeout",
         Origin::Disconnect => CONNECTION_CLOSED,

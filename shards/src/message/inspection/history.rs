@@ -70,8 +70,14 @@ pub enum Origin {
     HealthCheck,
     /// The client's node has stopped or is unreachable, or is back.
     LostNode,
+    /// A registration has taken the place of the same client's previous one.
+    Replacement,
     /// A replicated command of a user.
     Command,
+    /// A persistent instance was registered again, with other values.
+    Reregistration,
+    /// A drain has begun or ended. Stop hooks, restarts and deadlines do that too.
+    Drain,
     /// The replicated result of a health check.
     ReplicatedCheck,
 }
@@ -79,12 +85,22 @@ pub enum Origin {
 impl Origin {
     /// Whether someone has asked for the change, as opposed to a failure.
     pub fn is_request(self) -> bool {
-        matches!(self, Self::Request | Self::Command)
+        matches!(
+            self,
+            Self::Request | Self::Replacement | Self::Command | Self::Reregistration | Self::Drain
+        )
     }
 
     /// Whether every node reports such a change, and not only the client's own.
     pub fn is_seen_everywhere(self) -> bool {
-        matches!(self, Self::LostNode | Self::Command | Self::ReplicatedCheck)
+        matches!(
+            self,
+            Self::LostNode
+                | Self::Command
+                | Self::Reregistration
+                | Self::Drain
+                | Self::ReplicatedCheck
+        )
     }
 }
 
