@@ -103,6 +103,9 @@ pub struct TimelineEvent {
     pub object: String,
     /// A gray release's name, a weight, a node's version, or the parameters of an action.
     pub detail: String,
+    /// Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+    #[serde(default)]
+    pub by_application: bool,
     /// The only namespace that a granted or revoked permission covers.
     pub permission_namespace_id: Option<String>,
     /// The first 200 steps of a deployment, oldest first.

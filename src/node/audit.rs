@@ -101,6 +101,7 @@ pub struct Request {
     has_failed: Cell<bool>,
     /// True for a login. A login is audited only through the commands it submits, even if denied.
     is_login: Cell<bool>,
+    is_from_operator: Cell<bool>,
 }
 
 impl Request {
@@ -116,6 +117,7 @@ impl Request {
             denial: Cell::new(None),
             has_failed: Cell::new(false),
             is_login: Cell::new(false),
+            is_from_operator: Cell::new(false),
         })
     }
 
@@ -149,6 +151,11 @@ impl Request {
     /// Describes the request. Its object stays the resource for which it was authorized.
     pub fn set_action(&self, action: Action) {
         self.change.borrow_mut().action = action;
+    }
+
+    /// Marks a request that has not come from an application.
+    pub fn set_from_operator(&self) {
+        self.is_from_operator.set(true);
     }
 
     pub fn set_params(&self, params: String) {
@@ -185,14 +192,22 @@ impl Request {
         }
     }
 
-    fn write_log_record(&self, change: &AuditEntry, outcome: &Outcome<'_>) {
-        let RequestSource { api, route, peer, from, client_ip } = &self.source;
+    fn notify_observer(&self, entry: &AuditEntry) {
+        let RequestSource { route, from, .. } = &self.source;
         // The server's own components have no address.
         if let Some(observer) = OBSERVER.get()
-            && outcome.result == "ok"
             && !from.is_empty()
         {
-            observer.on_action(Actor { user: &self.user.borrow(), from, route }, change);
+            let is_application = !self.is_from_operator.get();
+            observer
+                .on_action(Actor { user: &self.user.borrow(), from, route, is_application }, entry);
+        }
+    }
+
+    fn write_log_record(&self, change: &AuditEntry, outcome: &Outcome<'_>) {
+        let RequestSource { api, route, peer, from, client_ip } = &self.source;
+        if outcome.result == "ok" {
+            self.notify_observer(change);
         }
         if !is_enabled() {
             return;
@@ -256,6 +271,18 @@ pub fn describe_change(action: Action, object: Object) {
 pub fn describe_action(action: Action) {
     if let Some(request) = current() {
         request.set_action(action);
+    }
+}
+
+/// Passes a logged-in operator's change of ephemeral state to the timeline. The audit log has no
+/// such records. The object is the resource for which the current request was authorized.
+pub fn observe_ephemeral(action: impl FnOnce() -> Action) {
+    if let Some(request) = current()
+        && request.is_from_operator.get()
+        && !request.user.borrow().is_empty()
+    {
+        let object = request.change.borrow().object.clone();
+        request.notify_observer(&AuditEntry { action: action(), object });
     }
 }
 

@@ -23,6 +23,9 @@ pub struct ActionFields {
     #[prost(string, repeated, tag = "4")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<String>,
+    /// Whether an SDK or a stop hook has requested it.
+    #[prost(bool, tag = "5")]
+    pub by_application: bool,
 }
 
 impl ActionFields {

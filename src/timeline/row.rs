@@ -62,6 +62,7 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         node: node_of(group).to_owned(),
         object: details.object,
         detail: details.text,
+        by_application: first.action().by_application,
         permission_namespace_id: first.action().permission_namespace.clone(),
         ..TimelineEvent::default()
     };

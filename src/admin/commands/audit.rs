@@ -45,6 +45,7 @@ fn is_recorded() -> bool {
 
 fn new_record(source: RequestSource, user: &str, object: &str) -> Rc<AuditRequest> {
     let audited = AuditRequest::new(source, true);
+    audited.set_from_operator();
     audited.set_authorization(user, &Resource::Named(object), None);
     audited
 }

@@ -3,7 +3,7 @@
 use super::input::Input;
 use super::operation::AuditEffect;
 use super::request::{X_FORWARDED_FOR, X_REAL_IP};
-use super::route::{Action, Route, RouteMatch};
+use super::route::{Action, Route, RouteMatch, Version};
 use super::{Api, permissions};
 use http::request::Parts;
 use nacre_node::audit::{self, Request, RequestSource};
@@ -20,14 +20,22 @@ fn audit_effect(route: &Route, method: &Method) -> AuditEffect {
     route.operation.effect.unwrap_or(if is_read { AuditEffect::Read } else { AuditEffect::Durable })
 }
 
-/// Whether a request may be an operator's action. Registrations and heartbeats are not.
+/// Whether a request may be an operator's action. Ephemeral registrations and heartbeats are not.
 fn is_for_timeline(route: &Route, input: &Input<'_>) -> bool {
     let is_action = match audit_effect(route, &input.method) {
         AuditEffect::Durable => true,
-        AuditEffect::MaybeDurable => input.method == Method::DELETE && !input.is_from_sdk(),
+        AuditEffect::MaybeDurable => {
+            let is_persistent = || matches!(input.flag("ephemeral"), Ok(Some(false)));
+            !input.is_from_sdk() && (input.method == Method::DELETE || is_persistent())
+        }
         _ => false,
     };
     is_action && audit::observer::is_installed()
+}
+
+/// The maintainer SDK, which uses the admin API, is an operator's tool.
+fn is_from_application(route: &Route, input: &Input<'_>) -> bool {
+    route.path.starts_with("/v3/client/") || input.is_from_sdk() && route.version() != Version::V3
 }
 
 /// Starts the audit record of a request after authorization; `None` if it is not audited.
@@ -52,6 +60,9 @@ pub(super) fn start_audit_record(
         (None, None) => String::new(),
     };
     let request = Request::new(source, effect == AuditEffect::Durable);
+    if !is_from_application(route, input) {
+        request.set_from_operator();
+    }
     if audit::is_enabled() {
         request.set_params(audit::format_params(input.form.iter()));
     }

@@ -10,6 +10,8 @@ use super::response;
 use super::route::Version;
 use super::{Api, Reply};
 use crate::changes::record_signal;
+use nacre_node::audit;
+use nacre_node::audit::action::{Action, InstanceAction, InstanceAddress};
 use nacre_node::reactor::proposal::propose;
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_proto::code::Code;
@@ -96,11 +98,19 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let ephemeral = ephemeral_param_or_default(api, input)?;
     let ip = address.ip.clone();
-    let call = match input.flag("mirrorOnly")? {
-        Some(true) => Call::DeregisterMirror { name, address },
-        _ => Call::Deregister { name, address, ephemeral },
-    };
-    api.call_write(call).await?;
+    let port = address.port;
+
+    if input.flag("mirrorOnly")? == Some(true) {
+        api.call_write(Call::DeregisterMirror { name, address }).await?;
+    } else {
+        api.call_write(Call::Deregister { name, address, ephemeral }).await?;
+        if ephemeral {
+            audit::observe_ephemeral(|| {
+                Action::Instance(InstanceAction::Deregister(InstanceAddress::new(&ip, port)))
+            });
+        }
+    }
+
     record_signal(&api.tables, &api.shard_client, SignalKind::Deregistered, &ip).await;
     Ok(response::ok_reply(input.version))
 }

@@ -104,8 +104,8 @@ fn config_readers(action: &ConfigAction, object: &Object) -> Option<Readers> {
 
 fn instance_readers(action: &InstanceAction, object: &Object) -> Option<Readers> {
     match action {
-        InstanceAction::Register(_) => None,
-        InstanceAction::Deregister(_)
+        InstanceAction::Register(_)
+        | InstanceAction::Deregister(_)
         | InstanceAction::SetHealth { .. }
         | InstanceAction::Update { .. }
         | InstanceAction::Reset(_)

@@ -28,9 +28,10 @@ struct ActionRecorder {
 }
 
 impl ActionRecorder {
-    /// Whether the event of the config itself already names the user.
-    fn is_redundant(&self, user: &str, action: &Action) -> bool {
+    /// Whether the event of the config or instance itself already says all that is known.
+    fn is_redundant(&self, Actor { user, is_application, .. }: Actor<'_>, action: &Action) -> bool {
         match action {
+            Action::Instance(InstanceAction::Register(_)) => user.is_empty() || is_application,
             Action::Config(ConfigAction::Publish { author, .. }) => {
                 user.is_empty() || author == user
             }
@@ -44,7 +45,7 @@ impl ActionRecorder {
 impl Observer for ActionRecorder {
     fn on_action(&self, actor: Actor<'_>, entry: &AuditEntry) {
         let AuditEntry { action, object } = entry;
-        if self.is_redundant(actor.user, action) {
+        if self.is_redundant(actor, action) {
             return;
         }
         let Some(readers) = Readers::from_entry(entry) else { return };
@@ -54,7 +55,11 @@ impl Observer for ActionRecorder {
             Record::new(time, Kind::OperatorAction, readers.scope, readers.name.parts());
         record.user = truncate(actor.user);
         record.source = truncate(actor.from);
-        let fields = ActionFields { addresses: named_addresses(action), ..to_fields(action) };
+        let fields = ActionFields {
+            addresses: named_addresses(action),
+            by_application: actor.is_application,
+            ..to_fields(action)
+        };
         record.details.action = Some(Box::new(fields));
 
         let text = action.render();

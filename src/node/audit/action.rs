@@ -188,7 +188,7 @@ pub enum ServerAction {
     Backup,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub enum Object {
     #[default]
     None,

@@ -11,6 +11,8 @@ pub struct Actor<'a> {
     pub user: &'a str,
     pub from: &'a str,
     pub route: &'a str,
+    /// True for an SDK or a stop hook, as opposed to a person's tool.
+    pub is_application: bool,
 }
 
 /// Its methods are called on the cores, and must not block.

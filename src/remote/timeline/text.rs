@@ -10,6 +10,7 @@ const LISTED_MAX: usize = 3;
 /// Returns the text after the time. The caller escapes it.
 pub fn describe(row: &TimelineEvent, with_namespace: bool) -> String {
     let label = match row.kind.replace('-', " ") {
+        _ if row.by_application => "client action".to_owned(),
         label if row.address_count > 1 => label.replace("instance", "instances"),
         label => label,
     };
@@ -35,6 +36,9 @@ fn details(row: &TimelineEvent) -> String {
         }
         "service-down" => format!("{subject}; subscribers: {}", row.subscribers.join(", ")),
         "service-recovered" => format!("{subject}, after {length}"),
+        "service-retired" if row.cause == "operator" => {
+            format!("{subject}: dismissed{user}, down for {length}")
+        }
         "service-retired" => format!("{subject}: no longer needed, down for {length}"),
         "config-published" | "config-removed" => {
             let gray = prefixed(", gray release ", detail);

@@ -39,8 +39,8 @@ export function EventTime({ time }: { time: number }) {
   );
 }
 
-export function KindBadge({ event }: { event: Classified }) {
-  const title = titleOf(event.kind);
+export function KindBadge({ event }: { event: Classified & { byApplication?: boolean } }) {
+  const title = event.byApplication ? t.clientAction : titleOf(event.kind);
   if (event.kind === "service-down") return <span class="badge outage-badge">{title}</span>;
   return <Badge tone={toneOf(event)}>{title}</Badge>;
 }

@@ -27,6 +27,7 @@ export const t = defineTexts(
       "quorum-restored": "Quorum restored",
       gap: "Events missing",
     },
+    clientAction: "Client action",
     causes: {
       deregistered: "deregistered",
       "connection-closed": "connection closed",
@@ -190,6 +191,7 @@ export const t = defineTexts(
       "quorum-restored": "多数派恢复",
       gap: "记录缺失",
     },
+    clientAction: "客户端操作",
     causes: {
       deregistered: "主动注销",
       "connection-closed": "连接断开",
