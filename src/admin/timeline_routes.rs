@@ -69,7 +69,8 @@ fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
         Some(claims) => identities.roles_of(&claims.user).map(str::to_owned).collect(),
         None => Reader::administrator().roles,
     };
-    Reader { roles, denied_namespaces: input.namespace_access.unreadable_namespaces() }
+    let user = input.claims.as_ref().map(|it| it.user.name.to_string()).unwrap_or_default();
+    Reader { user, roles, denied_namespaces: input.namespace_access.unreadable_namespaces() }
 }
 
 fn number(input: &Input<'_>, name: &str) -> Result<Option<u64>, CallError> {

@@ -25,6 +25,9 @@ pub struct Filter {
     pub listeners: Option<Vec<u32>>,
     /// Selects only these services or configs.
     pub names: Vec<ResourceName>,
+    /// The user who reads. One who is on call may read their own actions, whatever their scope.
+    #[serde(skip)]
+    pub reader: String,
 }
 
 /// One bit for each kind, so that a node never returns a kind that the requester does not know.
@@ -99,6 +102,7 @@ impl Filter {
             user: request.user.clone(),
             listeners: None,
             names: Vec::new(),
+            reader: String::new(),
         })
     }
 

@@ -286,6 +286,13 @@ impl<'a> RecordView<'a> {
         Some(view)
     }
 
+    /// Removes the bits of a config's MD5 from the ID, because they can reveal a short content.
+    pub fn hide_version(&mut self) {
+        if self.kind == Kind::ConfigPublished {
+            self.id &= !(0xff << 32);
+        }
+    }
+
     pub fn details(&self) -> Details {
         Details::decode(self.details).unwrap_or_default()
     }

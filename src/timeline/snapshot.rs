@@ -269,8 +269,13 @@ impl<'a> Scan<'a> {
         let is_whole = self.directory.read(segment, buffer);
         let mut rest = &buffer.records[..];
         let mut from_ms = segment.first_ms;
-        while let Some(record) = RecordView::take(&mut rest) {
+        let is_on_call = self.access.is_some_and(|access| access(Scope::OnCall, [""; 3]));
+        while let Some(mut record) = RecordView::take(&mut rest) {
             from_ms = record.time;
+            if is_on_call {
+                record.hide_version();
+            }
+
             if self.filter.matches(&record) && self.may_read(&record) {
                 on_match(record);
             }
@@ -294,6 +299,14 @@ impl<'a> Scan<'a> {
 
     fn may_read(&mut self, record: &RecordView<'_>) -> bool {
         let Some(access) = self.access else { return true };
+        let is_own = !record.user.is_empty() && record.user == self.filter.reader.as_bytes();
+        if record.kind == Kind::OperatorAction
+            && is_own
+            && access(Scope::OnCall, record.name.map(as_text))
+        {
+            return true;
+        }
+
         if let Some(decision) = self.decisions.get(record.subject) {
             return *decision;
         }

@@ -196,9 +196,10 @@ fn readers_see_only_what_they_may_read() {
     expect_rows(server, &format!("{own}&kind=instance-disabled"), &["instance-disabled operator"]);
     expect_rows(
         server,
-        &format!("accessToken={on_call}"),
-        &["node-started", "operator-action switch.set"],
+        &format!("accessToken={on_call}&kind=node,operator,instance"),
+        &["node-started", "operator-action switch.set", "operator-action config.publish"],
     );
+    expect_rows(server, &format!("accessToken={on_call}&kind=config"), &["config-published"]);
 
     let by_login = format!("accessToken={}&dataId=hidden&user=nacos", node.admin_token);
     expect_rows(server, &by_login, &["operator-action config.publish"]);

@@ -148,7 +148,7 @@ impl Converter {
         record.source = write.author.ip.to_string();
         record.details.text = write.gray.to_string();
 
-        // Eight bits of the MD5 tell writes of the same time apart, and do not reveal a content.
+        // Eight bits of the MD5 tell writes of the same time apart.
         let version = write.md5.and_then(|md5| u64::from_str_radix(&md5.to_hex()[..2], 16).ok());
         record.derive_id(version.unwrap_or(0));
         if self.has_database {

@@ -77,6 +77,7 @@ impl NodeQuery for TimelineQuery {
         let snapshot = timeline.snapshot.load_full().ok_or_else(unopened)?;
 
         let Self { reader, filter, output } = self.clone();
+        let filter = Filter { reader: reader.user.clone(), ..filter };
         let identities = cx.tables.identities().load_full();
         let node = local_address(cx);
         let now_ms = Some(cx.epoch.unix_ms());

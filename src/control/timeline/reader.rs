@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Reader {
+    /// Empty without a login.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub user: String,
     /// All roles of the user, including those from an identity provider.
     pub roles: Vec<String>,
     /// The namespaces that the policy service closes to the user.
@@ -16,7 +19,11 @@ pub struct Reader {
 
 impl Reader {
     pub fn administrator() -> Self {
-        Self { roles: vec![ROLE_ADMIN.to_owned()], denied_namespaces: Vec::new() }
+        Self {
+            user: String::new(),
+            roles: vec![ROLE_ADMIN.to_owned()],
+            denied_namespaces: Vec::new(),
+        }
     }
 
     pub(super) fn with_access<T>(
@@ -51,7 +58,8 @@ impl Reader {
         };
         match scope {
             Scope::Service => allows(ResourceKind::Naming),
-            Scope::Config => allows(ResourceKind::Config),
+            // These records have neither a content nor a comment.
+            Scope::Config => allows(ResourceKind::Config) || granted.is_on_call(),
             Scope::Namespace if namespace == "*" && granted.is_on_call() => true,
             Scope::Namespace => allows(ResourceKind::Naming) && allows(ResourceKind::Config),
             Scope::Everyone => true,

@@ -166,3 +166,16 @@ fn a_deployment_includes_its_drains_and_a_new_interface() {
         [(2, 2, 6)]
     );
 }
+
+#[test]
+fn an_on_call_user_cannot_tell_contents_apart_by_their_ids() {
+    let id_of = |version, access: Access<'_>| {
+        let mut record = config(1, "flag");
+        record.derive_id(version);
+        let (store, _directory) = store_of([record]);
+        all_pages(&[&store], oldest_first(), access).remove(0).id
+    };
+
+    assert_ne!(id_of(1, None), id_of(255, None));
+    assert_eq!(id_of(1, Some(&|_, _| true)), id_of(255, Some(&|_, _| true)));
+}
