@@ -15,6 +15,10 @@ const BURST_PAUSE_MS: u64 = 5_000;
 /// The longest pause between the steps of a deployment.
 const DEPLOYMENT_PAUSE_MS: u64 = 300_000;
 
+/// The most rows of one application that follow each other with pauses of at most this length.
+const SERIES_ROWS_MAX: usize = 20;
+const FLOOD_PAUSE_MS: u64 = 60_000;
+
 /// The longest time from a drain to the removal that it prepares.
 const DRAIN_MS: u64 = 120_000;
 
@@ -28,11 +32,13 @@ pub type Step<'a> = Vec<&'a Record>;
 pub struct Group<'a> {
     pub steps: Vec<Step<'a>>,
     pub is_deployment: bool,
+    /// Whether the steps did not happen together, but were too many for rows of their own.
+    pub is_flood: bool,
 }
 
 impl<'a> Group<'a> {
     fn new(step: Step<'a>) -> Self {
-        Self { steps: vec![step], is_deployment: false }
+        Self { steps: vec![step], is_deployment: false, is_flood: false }
     }
 
     pub fn first(&self) -> &'a Record {
@@ -69,20 +75,75 @@ pub fn group(records: &[Record]) -> Vec<Group<'_>> {
     let mut groups = Vec::from_iter(others.into_iter().map(Group::new));
 
     for steps in split_by_application(instances) {
-        let (candidates, others): (Vec<_>, Vec<_>) =
-            join_bursts(steps).into_iter().partition(|burst| may_deploy(burst.first()));
-        groups.extend(others);
-
-        for round in split_rounds(candidates) {
-            if is_deployment(&round) {
-                let steps = round.into_iter().flat_map(|burst| burst.steps).collect();
-                groups.push(Group { steps, is_deployment: true });
-            } else {
-                groups.extend(round);
-            }
-        }
+        groups.extend(fold_floods(find_deployments(steps)));
     }
     absorb_drains(groups)
+}
+
+/// Returns the rows of one application.
+fn find_deployments(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
+    let (candidates, mut rows): (Vec<_>, Vec<_>) =
+        join_bursts(steps).into_iter().partition(|burst| may_deploy(burst.first()));
+
+    for mut round in split_rounds(candidates) {
+        // The instances that have not returned keep rows of their own.
+        while !replaces_all(&round)
+            && let Some(removal) = round.pop_if(|last| last.is_removal())
+        {
+            rows.push(removal);
+        }
+
+        if is_deployment(&round) {
+            let steps = round.into_iter().flat_map(|burst| burst.steps).collect();
+            rows.push(Group { steps, is_deployment: true, is_flood: false });
+        } else {
+            rows.extend(round);
+        }
+    }
+    rows
+}
+
+/// Replaces each long series of an application's rows, as from a leak, with one row for each kind.
+fn fold_floods(mut rows: Vec<Group<'_>>) -> Vec<Group<'_>> {
+    rows.sort_by_key(|row| row.first().position());
+    let series = rows.chunk_by(|row, next| next.first().time <= row.last_ms() + FLOOD_PAUSE_MS);
+    let lengths = Vec::from_iter(series.map(<[_]>::len));
+
+    let mut rows = rows.into_iter();
+    let mut folded = Vec::new();
+    for length in lengths {
+        let series = rows.by_ref().take(length);
+        if length > SERIES_ROWS_MAX {
+            folded.extend(join_kinds(series.flat_map(|row| row.steps).collect()));
+        } else {
+            folded.extend(series);
+        }
+    }
+    folded
+}
+
+/// An address occurs once in a row, so an instance that fails repeatedly keeps its rows.
+fn join_kinds(mut steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
+    steps.sort_by_key(|step| step[0].position());
+    let mut rows: Vec<Group<'_>> = Vec::new();
+    let mut latest = AHashMap::<_, usize>::new();
+    let mut members = AHashSet::new();
+
+    for step in steps {
+        let Record { kind, address, details, .. } = step[0];
+        let key = (kind, &details.cause, &details.text, names_of(&step));
+        if let Some(&at) = latest.get(&key)
+            && members.insert((at, address))
+        {
+            rows[at].steps.push(step);
+            rows[at].is_flood = true;
+        } else {
+            latest.insert(key, rows.len());
+            members.insert((rows.len(), address));
+            rows.push(Group::new(step));
+        }
+    }
+    rows
 }
 
 /// Processes belong to one application if they share most services: a release may add some.
@@ -267,13 +328,26 @@ fn split_rounds(bursts: Vec<Group<'_>>) -> Vec<Vec<Group<'_>>> {
     rounds
 }
 
+/// Whether each removed instance has a successor. Once one has returned at its address, all must.
+fn replaces_all(round: &[Group<'_>]) -> bool {
+    let (removals, additions): (Vec<_>, Vec<_>) = round.iter().partition(|it| it.is_removal());
+    let removed = AHashSet::from_iter(removals.iter().flat_map(|it| it.addresses()));
+    let added = AHashSet::from_iter(additions.iter().flat_map(|it| it.addresses()));
+
+    if removed.is_disjoint(&added) {
+        removed.len() <= added.len()
+    } else {
+        removed.is_subset(&added)
+    }
+}
+
 /// Whether instances were replaced in a way that looks planned. If in doubt, they were not.
 fn is_deployment(round: &[Group<'_>]) -> bool {
     let (removals, additions): (Vec<_>, Vec<_>) = round.iter().partition(|it| it.is_removal());
     let removed = AHashSet::from_iter(removals.iter().flat_map(|it| it.addresses()));
     let added = AHashSet::from_iter(additions.iter().flat_map(|it| it.addresses()));
 
-    let is_balanced = added.len().max(removed.len()) <= 2 * added.len().min(removed.len());
+    let is_balanced = replaces_all(round) && added.len() <= 2 * removed.len();
     if removed.is_empty() || !is_balanced || removals.iter().any(|it| it.removes_all()) {
         return false;
     }

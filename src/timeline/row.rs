@@ -67,6 +67,12 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         ..TimelineEvent::default()
     };
 
+    if group.is_flood {
+        row.total = None;
+    }
+    if first.kind.category() == Category::Config {
+        row.count = group.records().filter_map(|it| it.details.count).reduce(u64::saturating_add);
+    }
     if first.kind.category() == Category::Gap {
         row.end_time = row.end_time.saturating_add(row.duration_ms.take().unwrap_or(0));
     }

@@ -64,7 +64,10 @@ fn details(row: &TimelineEvent) -> String {
             format!("events{place} are missing for {length}{cause}{}", prefixed(": ", detail))
         }
         kind if kind.starts_with("instance-") => {
-            let share = format!("{} of {}", row.address_count, row.total.unwrap_or(0));
+            let share = match row.total {
+                Some(total) => format!("{} of {total}", row.address_count),
+                None => format!("{} in {length}", row.address_count),
+            };
             format!("{subject}: {share}{}{cause}; {addresses}", prefixed(" to ", detail))
         }
         _ => format!("{subject}{node}"),

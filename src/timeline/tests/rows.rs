@@ -38,6 +38,10 @@ fn a_deployment_is_one_row_and_hides_no_failure() {
         ("+45 +6 -4 +7 -5", "registered deployment"),
         ("-1 +4 -2 +5 -4 +6 -5 +7", "deployment deployment"),
         ("+4 -1 +5 -2 !4", "deployment removed"),
+        ("-1 +1 -2 +2 -3", "deployment removed"),
+        ("-1 +1 -2", "removed registered removed"),
+        ("-1 -2 +2 -3 +3", "removed removed registered removed registered"),
+        ("+4 -1 -2", "deployment removed"),
         ("-123 +456", "removed registered"),
         ("!1 +4 !2 +5", "removed registered removed registered"),
         ("!12 +45", "removed registered"),
@@ -46,6 +50,27 @@ fn a_deployment_is_one_row_and_hides_no_failure() {
     ] {
         assert_eq!(kinds_after(steps), expected, "{steps}");
     }
+}
+
+#[test]
+fn a_leak_takes_one_row_for_each_kind() {
+    let life = [(0, Kind::Registered), (15_000, Kind::Unhealthy), (30_000, Kind::Removed)];
+    for interval_ms in [100, 20_000] {
+        let leaked = |host| {
+            life.map(|(age_ms, kind)| instance(host * interval_ms + age_ms, kind, "a", host))
+        };
+        let rows = to_rows((0..500).flat_map(leaked).collect());
+        assert_eq!(
+            Vec::from_iter(rows.iter().map(|it| (it.address_count, it.total))),
+            [(500, None); 3]
+        );
+    }
+}
+
+#[test]
+fn a_change_of_several_configs_counts_all_their_listeners() {
+    let rows = to_rows(vec![config(1, "a.yml"), config(1, "b.yml"), config(1, "c.yml")]);
+    assert_eq!((rows[0].config_count, rows[0].count), (3, Some(6)));
 }
 
 #[test]

@@ -52,10 +52,12 @@ function optionalFacts(event: TimelineEvent): (string | false)[] {
   const { count, total, detail, addressCount } = event;
   const duration = formatSpan(event.durationMs ?? event.endTime - event.time);
   const listeners = count !== null && t.listeners(count);
-  const instances = total ? t.instancesOf(addressCount, total) : t.instances(addressCount);
+  const instances = total
+    ? t.instancesOf(addressCount, total)
+    : t.within(t.instances(addressCount), duration);
   switch (event.kind) {
     case "instance-registered":
-      return [t.instances(addressCount), total !== null && t.inTotal(total)];
+      return total === null ? [instances] : [t.instances(addressCount), t.inTotal(total)];
     case "instance-removed":
     case "instance-unhealthy":
     case "instance-healthy":
