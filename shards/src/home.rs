@@ -16,6 +16,7 @@ pub mod config;
 pub mod conns;
 pub(crate) mod consumers;
 pub mod context;
+pub(crate) mod drain_waits;
 pub mod env;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -55,7 +56,7 @@ use crate::home::push::{Subscriptions, id};
 use crate::home::query_cache::QueryCache;
 use crate::home::queues::CoreQueues;
 use crate::home::turn::{Phase, Turn};
-use crate::key::{ConnKey, Core, CoreMap, Home, ServiceKey};
+use crate::key::{ConnKey, Core, CoreMap, Home};
 use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
@@ -84,6 +85,7 @@ pub struct HomeState {
     pub(crate) signals: signals::Signals,
     pub(crate) history: history::ClientHistory,
     pub(crate) consumers: consumers::Consumers,
+    pub(crate) drain_waits: drain_waits::DrainWaits,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
@@ -130,6 +132,7 @@ impl HomeState {
             signals: signals::Signals::default(),
             history: history::ClientHistory::default(),
             consumers: consumers::Consumers::default(),
+            drain_waits: drain_waits::DrainWaits::default(),
             ids: IdGenerator::new(core),
             hasher,
         }
@@ -421,6 +424,7 @@ impl HomeState {
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.history.record_departure(&self.cx, conn, false);
+        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, false);
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
         self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
         self.release_connection(conn, turn);
@@ -432,6 +436,8 @@ impl HomeState {
             return;
         }
         self.history.record_departure(&self.cx, conn, reason == CloseReason::Ejected);
+        let is_unresponsive = matches!(reason, CloseReason::Ejected | CloseReason::TooSlow);
+        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
         self.release_connection(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
     }

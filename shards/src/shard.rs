@@ -237,6 +237,7 @@ impl Shard {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
             self.home.consumers.expire(now.tick_ms);
+            self.home.drain_waits.expire(now.tick_ms);
             self.home.listeners.track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
             if self.home.cx.env.map.raft_core().0 == self.core {
                 self.home.cx.env.tables.recent_changes().trim();
@@ -531,6 +532,7 @@ fn handle_inspection(
         Inspection::History(query) => {
             InspectionReply::History(crate::inspect::history::respond(home, owner, now, query))
         }
+        Inspection::Acknowledgements { name, revision } => home.inspect_acks(now, &name, revision),
         inspection => inspect(home, owner, UnixTimeConverter { now, run_time_ms }, &inspection),
     };
     Some(CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) })
@@ -594,12 +596,12 @@ fn inspect(
         Inspection::ListState { name, drained, address } => {
             InspectionReply::ListState(owner.list_state(now, name, drained, address))
         }
-        Inspection::Acknowledgements { name, revision } => home.inspect_acks(name, *revision),
         Inspection::Diagnosis(query) => {
             InspectionReply::Diagnosis(crate::inspect::diagnosis::respond(home, owner, query))
         }
         Inspection::Rollout(it) => InspectionReply::Rollout(rollout::respond(home, owner, it)),
-        Inspection::Events(_)
+        Inspection::Acknowledgements { .. }
+        | Inspection::Events(_)
         | Inspection::History(_)
         | Inspection::CancelEvents
         | Inspection::ListChange { .. }

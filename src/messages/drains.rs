@@ -109,4 +109,7 @@ pub struct UnconfirmedConsumer {
     pub name: String,
     /// How long it may keep the old list; null if there is no bound.
     pub seconds: Option<u64>,
+    /// Whether the subscriber has left during the wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disconnected: bool,
 }

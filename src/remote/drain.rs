@@ -159,6 +159,7 @@ fn format_delivery(delivery: &DrainDelivery) -> String {
             "watcher" => format!("DNS or stream clients of {name}; DNS may need {seconds} s"),
             "node" => format!("node {name} is gone, and its clients have had time to move"),
             "site" => format!("sites with the role {name}, which need seconds while connected"),
+            _ if it.disconnected => format!("{name} has disconnected without acknowledging"),
             _ => format!("{name} has not acknowledged"),
         };
         text += &format!("  unconfirmed: {line}\n");

@@ -2,13 +2,11 @@
 
 use crate::durable::drain::Target;
 use crate::home::HomeState;
-use crate::home::push::subscription::Stage;
-use crate::home::push::trace::TraceEvent;
 use crate::key::ServiceKey;
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, RECONNECT_AND_RESUBSCRIBE_MS};
 use crate::message::inspection::InspectionReply;
 use crate::message::inspection::drain::{
-    Acknowledgements, DrainAddress, DrainedRow, ListState, NAMED_MAX, ServiceAtAddress,
+    DrainAddress, DrainedRow, ListState, NAMED_MAX, ServiceAtAddress,
 };
 use crate::naming::host::Host;
 use crate::naming::services::Service;
@@ -113,40 +111,15 @@ impl OwnerState {
 }
 
 impl HomeState {
-    /// Not paged: an unsubscription moves another subscriber, which a later page would miss.
-    pub(crate) fn inspect_acks(&self, name: &ServiceKey, revision: u64) -> InspectionReply {
-        // A revision that repeats the content of an earlier one is never pushed.
-        let current = self.subscriptions.current_revisions(name);
-        let revision =
-            current.filter(|it| it.contains(&revision)).map_or(revision, |it| *it.start());
-
-        // The subscribers of a busy service are rarely all idle, but the trace has their acks.
-        let events = self.cx.trace.events(self.hasher.hash_one(name));
-        let acks =
-            events.filter(|it| it.kind() == TraceEvent::Acknowledged && it.revision >= revision);
-        let traced: BTreeSet<_> = acks.map(|it| (it.slot, it.conn_id_ms)).collect();
-
-        let has_watchers = self.watchers.is_watched(name);
-        let mut all = Acknowledgements { has_watchers, ..Acknowledgements::default() };
-        for index in self.subscriptions.subscriber_page(name, 0, usize::MAX).0 {
-            let record = &self.subscriptions.records()[*index];
-            let Some(connection) = self.cx.conns.at(record.conn) else { continue };
-            all.subscribers += 1;
-
-            // An idle subscription whose last push was not acknowledged needs another.
-            let is_settled = record.stage == Stage::Idle && !self.subscriptions.needs_push(*index);
-            if is_settled && record.revision >= revision
-                || traced.contains(&(record.conn, connection.id_ms))
-            {
-                continue;
-            }
-
-            all.pending += 1;
-            if all.named.len() < NAMED_MAX {
-                let app = self.cx.conns.try_profile(connection).map_or("", |profile| &profile.app);
-                all.named.push((connection.client_ip_text(), app.to_owned()));
-            }
-        }
+    pub(crate) fn inspect_acks(
+        &mut self,
+        now: Now,
+        name: &ServiceKey,
+        revision: u64,
+    ) -> InspectionReply {
+        let mut all =
+            self.drain_waits.poll(&self.cx, &self.subscriptions, name, revision, now.tick_ms);
+        all.has_watchers = self.watchers.is_watched(name);
         InspectionReply::Acknowledgements(all)
     }
 }

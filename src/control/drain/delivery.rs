@@ -53,11 +53,23 @@ struct WatchedList {
     revision: Option<u64>,
     subscribers: usize,
     pending: usize,
+    /// The subscribers that have closed their connections without acknowledging. Those that were
+    /// disconnected because they did not respond remain in `subscribers` and `pending`.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    departed: usize,
     unconfirmed: Vec<UnconfirmedConsumer>,
 }
 
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
+
 fn consumer(kind: &str, name: String, seconds: Option<u64>) -> UnconfirmedConsumer {
-    UnconfirmedConsumer { kind: kind.to_owned(), name, seconds }
+    UnconfirmedConsumer { kind: kind.to_owned(), name, seconds, disconnected: false }
+}
+
+fn subscriber((ip, app): &(String, String)) -> UnconfirmedConsumer {
+    consumer("subscriber", format!("{ip} {app}").trim().into(), None)
 }
 
 impl NodeQuery for DeliveryQuery {
@@ -89,8 +101,8 @@ async fn local_delivery(cx: &Context, query: &DeliveryQuery) -> Result<NodeDeliv
             node.is_reconnecting |= state.is_reconnecting;
             node.lost_subscribers.extend(state.has_lost_subscribers.then_some(service));
 
-            if state.is_watched {
-                let name = ResourceName::from(name);
+            let name = ResourceName::from(name);
+            if state.is_watched || earlier.contains_key(&(service, &name)) {
                 let revision = earlier.get(&(service, &name)).copied().unwrap_or(state.revision);
                 let revision = (!state.has_address).then_some(revision);
                 let mut list = WatchedList { service, name, revision, ..WatchedList::default() };
@@ -130,18 +142,17 @@ async fn add_consumers(
     while let Some(core) = cores.next_page().await? {
         // Before the drain has arrived, every subscriber is pending, and none is to blame.
         let room = list.revision.map_or(0, |_| NAMED_MAX.saturating_sub(list.pending));
-        for (ip, app) in core.named.iter().take(room) {
-            list.unconfirmed.push(consumer(
-                "subscriber",
-                format!("{ip} {app}").trim().into(),
-                None,
-            ));
+        list.unconfirmed.extend(core.named.iter().take(room).map(subscriber));
+        for client in &core.departed.named {
+            list.unconfirmed.push(UnconfirmedConsumer { disconnected: true, ..subscriber(client) });
         }
         if core.has_watchers {
             list.unconfirmed.push(consumer("watcher", label(key), Some(DNS_TTL_SECONDS)));
         }
-        list.subscribers += core.subscribers;
-        list.pending += core.pending;
+
+        list.subscribers += core.subscribers + core.departed.unresponsive;
+        list.pending += core.pending + core.departed.unresponsive;
+        list.departed += core.departed.count - core.departed.unresponsive;
     }
     Ok(())
 }
@@ -253,7 +264,7 @@ fn summarize(replies: &Replies, missing: &[String], elapsed_ms: u64) -> DrainDel
     let unknown = reasons::texts(&gaps);
     DrainDelivery {
         verdict: Verdict::from_search(pending > 0, &unknown),
-        subscriptions,
+        subscriptions: subscriptions + lists().map(|it| it.departed).sum::<usize>(),
         acknowledged: subscriptions.saturating_sub(pending),
         unknown,
         coded_unknown: gaps,

@@ -71,4 +71,14 @@ pub struct Acknowledgements {
     pub named: Vec<(String, String)>,
     /// Whether DNS, xDS, the Consul API, the typed API or the console watches the service.
     pub has_watchers: bool,
+    pub departed: Departed,
+}
+
+/// The subscribers that have left during a wait, without acknowledging.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Departed {
+    pub count: usize,
+    /// Those that were disconnected because they did not respond, and so may still be running.
+    pub unresponsive: usize,
+    pub named: Vec<(String, String)>,
 }

@@ -86,9 +86,10 @@ function Delivery({
         </Alert>
       )}
       <p>{t.acknowledged(acknowledged, subscriptions)}</p>
-      {unconfirmed.map(({ kind, name, seconds }) => (
-        <p key={kind + name}>
-          {t.kinds[kind]} <Name>{kind === "watcher" ? joinQualified([name], me) : name}</Name>{" "}
+      {unconfirmed.map(({ kind, name, seconds, disconnected }) => (
+        <p key={[kind, name, disconnected].join()}>
+          {disconnected ? t.disconnected : t.kinds[kind]}{" "}
+          <Name>{kind === "watcher" ? joinQualified([name], me) : name}</Name>{" "}
           {seconds !== null && t.mayNeed(seconds)}
         </p>
       ))}

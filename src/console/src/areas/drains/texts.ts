@@ -41,6 +41,7 @@ export const t = defineTexts(
     denied: (names: string) => `Skipped for lack of permission: ${names}`,
     acknowledged: (count: number, total: number) =>
       `Subscriptions that have acknowledged the new list: ${count} of ${total}`,
+    disconnected: "Has disconnected without acknowledging:",
     kinds: {
       subscriber: "Has not acknowledged:",
       poller: "Polls, and cannot be confirmed:",
@@ -87,6 +88,7 @@ export const t = defineTexts(
     allPorts: (ip) => `${ip}（所有端口）`,
     denied: (names) => `因没有权限而跳过：${names}`,
     acknowledged: (count, total) => `已确认新列表的订阅：${count} / ${total}`,
+    disconnected: "未确认即断开：",
     kinds: {
       subscriber: "尚未确认：",
       poller: "轮询客户端，无法确认：",
