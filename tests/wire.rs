@@ -74,6 +74,7 @@ mod naming;
 mod node_queries;
 mod one_slow_reader;
 mod operator;
+mod outages;
 mod persistent;
 mod prometheus;
 mod proxy_protocol;

@@ -414,3 +414,36 @@ fn running_instance_with_a_lingering_drain_is_a_problem() {
     assert_contains(&output, "drained: instance 127.0.0.1:1");
     assert!(!output.contains("127.0.0.1:2"), "{output}");
 }
+
+#[test]
+fn wait_names_the_subscribers_that_leave_without_acknowledging() {
+    let server = Server::start_with(&["-D", "nacre.connection.idle-ms=1000"]);
+    let _providers = [1, 2].map(|port| register(client(&server), port));
+    let [_healthy, exiting, hung] = ["127.0.1.1", "127.0.1.2", "127.0.1.3"].map(|ip| {
+        let consumer =
+            client_as(&server, Profile { client_ip: ip.into(), ..Profile::for_module("naming") });
+        consumer.subscribe(&service("orders"), "").unwrap();
+        consumer
+    });
+    exiting.set_ack_mode(AckMode::Manual);
+    hung.set_ack_mode(AckMode::Manual);
+
+    let target = format!("{HOOK}?ip=127.0.0.1&port=1&waitSeconds=20");
+    let drain = request(&server, "POST", &target);
+    let response = std::thread::scope(|scope| {
+        let wait = scope.spawn(|| drain.send());
+        hung.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
+        hung.set_responds_to_detection(false);
+        hung.wait_closed(WAIT).unwrap();
+        exiting.kill();
+        wait.join().unwrap()
+    });
+
+    let delivery = &response.json()["data"]["delivery"];
+    let counts = [&delivery["acknowledged"], &delivery["subscriptions"]].map(|it| it.as_u64());
+    assert_eq!((response.status, counts), (504, [Some(1), Some(3)]), "{delivery}");
+    for (index, ip) in ["127.0.1.2", "127.0.1.3"].into_iter().enumerate() {
+        assert_contains(delivery["unconfirmed"][index]["name"].as_str().unwrap(), ip);
+        assert_eq!(delivery["unconfirmed"][index]["disconnected"], true);
+    }
+}

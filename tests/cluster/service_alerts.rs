@@ -4,6 +4,7 @@ use super::availability::{ALL, connect, wait_listed};
 use nacre_client::{Client, ServiceName, instance};
 use nacre_testkit::http::{self, mock::MockServer};
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
+use nacre_testkit::timeline::{expect_rows, fetch};
 use serde_json::{Value, json};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
@@ -198,4 +199,28 @@ fn a_wide_outage_is_one_event_and_counts_subscribers_of_links() {
         "available": 0, "expected": 1, "subscribers": 1,
     });
     assert_eq!((&event["count"], &event["services"][0]), (&json!(30), &first));
+}
+
+#[test]
+fn a_crash_without_a_quorum_is_reported_when_the_quorum_returns() {
+    let (mut cluster, [first, second, survivor]) = Cluster::start();
+    cluster.bed[first].kill();
+    cluster.bed[second].kill();
+
+    // No other node ever sees this provider or its consumer.
+    let consumer = cluster.subscribe(survivor, "public", "orders");
+    cluster.provide(survivor, "orders", 1).kill();
+    consumer.kill();
+    let address = cluster.bed[survivor].endpoint().http_address();
+    wait_until("the uncertainty", || fetch(address, "/outages")["unknown"] == "no-quorum");
+    expect_rows(address, "kind=instance-removed", &["instance-removed connection-closed"]);
+
+    cluster.bed[survivor].terminate();
+    cluster.bed[first].start();
+    cluster.bed[second].start();
+    cluster.bed.wait_leader(&[first, second]);
+    cluster.bed[survivor].start();
+
+    assert_eq!(cluster.expect_one("service.down")["services"][0]["service"], "orders");
+    cluster.wait_gauge(&ALL, "available_instances", "orders", 0.0);
 }

@@ -139,3 +139,39 @@ fn both_sides_record_a_partition() {
     expect_rows(http(&bed, second), quorum, &["quorum-lost", "quorum-restored"]);
     expect_rows(http(&bed, second), "serviceName=orders", &[REGISTERED]);
 }
+
+#[test]
+fn a_replaced_node_leaves_a_gap() {
+    let (mut bed, [leader, _, replaced]) = Testbed::start_cluster(&[STABLE_LEADER]);
+    flush(&bed, "before");
+    flush(&bed, "reviewed");
+    expect_rows(http(&bed, leader), "kind=gap", &[]);
+
+    bed[replaced].terminate();
+    bed[replaced].wipe();
+    bed[replaced].start();
+    bed.wait_healthy(&ALL);
+
+    for node in ALL {
+        let filter = format!("serviceName=before-{replaced}");
+        let rows = expect_rows(http(&bed, node), &filter, &["gap node-replaced"]);
+        assert_eq!(rows[0]["node"], bed[replaced].address());
+    }
+}
+
+#[test]
+fn a_clock_that_can_reorder_events_causes_a_warning() {
+    let (mut bed, [leader, _, skewed]) = Testbed::start_cluster(&[STABLE_LEADER]);
+    bed[skewed].terminate();
+    bed[skewed].clock.enable();
+    bed[skewed].start();
+    bed.wait_healthy(&ALL);
+    assert_eq!(fetch(http(&bed, leader), "")["clockOffsets"], json!([]));
+
+    bed[skewed].clock.set_offset(-30);
+    let warning = format!("the clock of node {} differs by -", bed[skewed].address());
+    wait_until("the warning", || {
+        let output = bed[leader].command(&["events", "--since", "1h"]).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains(&warning)
+    });
+}

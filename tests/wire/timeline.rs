@@ -8,7 +8,7 @@ use nacre_testkit::http::{request, send, send_ok};
 use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
 use nacre_testkit::server::{Server, binary, setting_args};
 use nacre_testkit::timeline::{ROUTE, expect_rows, fetch, summarize};
-use nacre_testkit::tool::{data_dir, run, run_tool};
+use nacre_testkit::tool::{data_dir, run, run_tool, scratch_dir};
 use serde_json::json;
 use std::process::Command;
 
@@ -353,4 +353,69 @@ fn an_operator_can_end_an_outage() {
         );
         assert_eq!(fetch(&server, "/outages")["rows"], json!([]));
     }
+}
+
+#[test]
+fn no_operator_is_blamed_for_what_applications_and_deadlines_do() {
+    let server = Server::start();
+    let provider = client(&server);
+    for ip in ["127.0.0.6", "127.0.0.7"] {
+        provider.register(&service("orders"), &instance(ip, 1, &[])).unwrap();
+    }
+    let drain = "ip=127.0.0.7&port=1&stopping=true&force=true&deadlineSeconds=1";
+    send_ok(&server, "POST", &format!("/nacos/v3/client/ns/drain?{drain}"));
+
+    let expected = [
+        REGISTERED,
+        "instance-removed replaced",
+        "instance-disabled drain",
+        "instance-enabled drain-ended",
+    ];
+    expect_rows(&server, "kind=instance", &expected);
+    let actions = expect_rows(&server, "kind=operator", &["operator-action instance.drain"]);
+    assert_eq!(actions[0]["byApplication"], true);
+}
+
+#[test]
+fn an_on_call_user_is_named_for_their_actions_and_sees_them() {
+    let node = AuthNode::start(&[]);
+    let sam = node.create_user("sam", "public:*:naming/*", "rw");
+    node.admin_ok("POST", "/v1/auth/roles?role=sre&username=sam");
+    node.admin_ok("POST", "/v1/auth/permissions?role=sre&resource=console/on-call&action=r");
+
+    let orders = INSTANCE.trim_start_matches("/nacos");
+    node.admin_ok("POST", orders);
+    for (method, target) in [
+        ("DELETE", orders),
+        ("POST", &orders.replace("orders", "billing&ephemeral=false")),
+        (
+            "POST",
+            "/v3/console/ns/drain?ip=127.0.0.7&maintenance=true&force=true&namespaceId=public",
+        ),
+    ] {
+        assert_eq!(node.send(method, target, &sam).status, 200, "{target}");
+    }
+
+    let expected = [
+        "operator-action instance.deregister",
+        "operator-action instance.register",
+        "operator-action instance.drain",
+        "operator-action host.drain",
+    ];
+    expect_rows(&node.server, &format!("accessToken={sam}&user=sam"), &expected);
+}
+
+#[test]
+fn a_restore_is_recorded_once() {
+    let mut server = Server::start();
+    let directory = scratch_dir("restore");
+    let backup = directory.path().join("backup").display().to_string();
+    run_tool(&data_dir(&server), &["backup", &backup]).expect_ok();
+    server.terminate();
+    run_tool(&data_dir(&server), &["restore", "--replace", &backup]).expect_ok();
+
+    server.start_again();
+    let rows = expect_rows(&server, "kind=operator", &["operator-action backup.restore"]);
+    assert!(rows[0]["user"].as_str().unwrap().starts_with("uid:"));
+    assert!(!data_dir(&server).join("restored").exists());
 }
