@@ -13,6 +13,7 @@ mod eviction;
 mod horizon;
 mod kind;
 pub mod losses;
+mod row_list;
 mod shares;
 pub mod since;
 

@@ -1,10 +1,10 @@
 //! The history rows of one config.
 
 use super::RowKind;
+use super::row_list::RowList;
 use super::shares::Holding;
 use crate::key::ConfigKey;
 use std::cmp::Reverse;
-use std::collections::VecDeque;
 
 /// A row's number and kind, packed into 64 bits.
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +31,7 @@ impl ChainRow {
 pub(super) struct RowChain {
     pub key: ConfigKey,
     /// Oldest first.
-    pub rows: VecDeque<ChainRow>,
+    pub rows: RowList<ChainRow>,
     pub bytes: u64,
     /// The numbers of such rows after the oldest one.
     repeats: u32,
@@ -40,7 +40,7 @@ pub(super) struct RowChain {
 
 impl RowChain {
     pub fn new(key: ConfigKey) -> Self {
-        Self { key, rows: VecDeque::new(), bytes: 0, repeats: 0, attribute_edits: 0 }
+        Self { key, rows: RowList::Empty, bytes: 0, repeats: 0, attribute_edits: 0 }
     }
 
     /// `config` is the index of this chain. Returns `None` if it has no rows.
@@ -88,9 +88,6 @@ impl RowChain {
 
         self.rows.remove(at);
         self.bytes -= u64::from(bytes);
-        if self.rows.len() < self.rows.capacity() / 4 {
-            self.rows.shrink_to(2 * self.rows.len());
-        }
     }
 
     fn count_mut(&mut self, kind: RowKind) -> Option<&mut u32> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 /// The history of one config. The greatest holding is the first to lose a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(Rust, packed)]
 pub(super) struct Holding {
     pub has_repeats: bool,
     pub bytes: u64,

@@ -101,7 +101,7 @@ impl History {
     pub fn rows_since(&self, query: &PastQuery, entry: Option<Arc<Entry>>) -> RowsToRead {
         let PastQuery { key, lookback, .. } = query;
         let chain = self.find_chain(key).map(|config| &self.chains[config]);
-        let rows = chain.into_iter().flat_map(|chain| &chain.rows);
+        let rows = chain.into_iter().flat_map(|chain| chain.rows.iter());
 
         let mut numbers = Vec::new();
         let mut is_later = false;
