@@ -133,7 +133,7 @@ impl Reactor {
         }
         self.core_state.send_compressed_output(self.engine.sends());
         let messages = self.run_phase(CORE_MESSAGES_PER_TURN_MAX, Self::handle_next_core_message)
-            + self.handle_raft_messages();
+            + self.run_phase(CORE_MESSAGES_PER_TURN_MAX, Self::handle_next_raft_message);
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
 
@@ -250,16 +250,12 @@ impl Reactor {
         }
     }
 
-    fn handle_raft_messages(&mut self) -> usize {
-        let Some(replica) = &self.replica else { return 0 };
-        let mut count = 0;
-        while count < CORE_MESSAGES_PER_TURN_MAX
-            && let Some(message) = replica.pop_message()
-        {
-            count += 1;
-            self.core_state.dispatch(self.engine.sends(), message);
-        }
-        count
+    fn handle_next_raft_message(&mut self) -> bool {
+        let Some(message) = self.replica.as_ref().and_then(|it| it.pop_message()) else {
+            return false;
+        };
+        self.core_state.dispatch(self.engine.sends(), message);
+        true
     }
 
     /// Sends pushes, changes and requests that waited for capacity.
