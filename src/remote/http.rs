@@ -3,7 +3,7 @@
 use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
-use nacre_messages::reasons::Reason;
+use nacre_messages::reasons::{Reason, ReasonCode};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::api_token;
 use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
@@ -561,7 +561,15 @@ fn parse_error(status: u16, body: &[u8], login: &Auth) -> HttpError {
     // Servers report an oversized page with a generic error code, so only the text identifies it.
     let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
     let reason = serde_json::from_value(json["reason"].clone()).ok();
+    let reason = reason.or_else(|| decode_uncoded_refusal(&text));
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, reason, exceeded }
+}
+
+/// Gives a reason code to the refusal of a risky edit by a server of 0.4.0, which sends none.
+fn decode_uncoded_refusal(text: &str) -> Option<Box<Reason>> {
+    let (risk, advice) = text.rsplit_once(": ")?;
+    let is_refusal = advice.contains("or use --force");
+    is_refusal.then(|| Box::new(Reason::new(ReasonCode::ForceRequired, risk.to_owned())))
 }
 
 /// Unwraps Nacos' `Result` (code 0) or `RestResult` (code 200) envelope, if there is one.
@@ -596,6 +604,13 @@ pub fn base_url(address: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn refusal_of_an_earlier_release_gets_a_reason_code() {
+        let reason = decode_uncoded_refusal("no export: export it first, or use --force").unwrap();
+        assert!(reason.has_code(ReasonCode::ForceRequired) && reason.text == "no export");
+        assert_eq!(decode_uncoded_refusal("invalid name: too long"), None);
+    }
 
     #[test]
     fn base_url_adds_default_scheme_and_context_path() {
