@@ -161,6 +161,7 @@ impl HomeState {
             Message::Aborted { conn } => {
                 self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
             }
+            Message::StreamEnded { conn } => consumers::record_stream_end(&mut self.cx, conn),
             Message::Disconnected { conn } => self.on_disconnected(conn, turn),
             Message::Setup { conn, client_ip, setup } => {
                 let result =
@@ -436,6 +437,9 @@ impl HomeState {
             return;
         }
         self.history.record_departure(&self.cx, conn, reason == CloseReason::Ejected);
+        if reason == CloseReason::Ejected {
+            self.consumers.record_timeout(&self.cx, conn, turn.now.tick_ms);
+        }
         let is_unresponsive = matches!(reason, CloseReason::Ejected | CloseReason::TooSlow);
         self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
         self.release_connection(conn, turn);

@@ -418,6 +418,9 @@ pub const HISTORY_LISTENERS_MAX: usize = 2_048;
 /// Services whose departed subscribers a core remembers.
 pub const HISTORY_EXITS_MAX: usize = 10_000;
 
+/// How long a core remembers an exit. Detecting a failed provider may take this long.
+pub const HISTORY_EXIT_MS: u64 = 60_000;
+
 /// Subscribers of one service that a core names, or remembers after they have left.
 pub const HISTORY_NAMES_MAX: usize = 20;
 

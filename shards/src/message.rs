@@ -71,6 +71,10 @@ pub enum Message<'a> {
     Aborted {
         conn: ConnKey,
     },
+    /// The client has ended its stream, as an SDK does that is shut down. A disconnect follows.
+    StreamEnded {
+        conn: ConnKey,
+    },
     Disconnected {
         conn: ConnKey,
     },

@@ -51,11 +51,11 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/console/nacre/timeline/changes",
         READ_CONSOLE,
     ),
-    handler!(list_outages).authenticated().exceeds_target().takes(&["namespaceId"]).route(
-        Get,
-        "/v3/console/nacre/timeline/outages",
-        READ_CONSOLE,
-    ),
+    handler!(list_outages)
+        .authenticated()
+        .exceeds_target()
+        .takes(&["namespaceId perService:b"])
+        .route(Get, "/v3/console/nacre/timeline/outages", READ_CONSOLE),
     naming!(retire_service).takes(&[SERVICE]).route(
         Delete,
         "/v3/console/nacre/timeline/outage",
@@ -172,13 +172,16 @@ async fn list_related_changes(
 
 async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>, CallError> {
     let namespace = input.string("namespaceId");
+    let merges = input.flag("perService")? != Some(true);
     let reader = ReadAccess::new(api, input);
+    let denied = input.namespace_access.unreadable_namespaces();
 
     let is_selected = move |name: [&str; 3]| {
         (namespace.is_empty() || namespace == name[0])
-            && reader.may_read(ResourceKind::Naming, name)
+            && (reader.may_read(ResourceKind::Naming, name)
+                || reader.is_on_call() && !denied.iter().any(|it| it == name[0]))
     };
-    let outages = list_open(control(api), is_selected).await;
+    let outages = list_open(control(api), merges, is_selected).await;
     Ok(run_blocking(move || Json::new(&outages)).await)
 }
 

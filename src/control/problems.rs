@@ -53,7 +53,7 @@ pub async fn collect(
     for (node, rows) in replies {
         for_each(rows, |mut problem| {
             if let Some(service) = outages::missing_service(&problem) {
-                if outages.is_dismissed(service) {
+                if outages::is_dismissed(cx, &outages, service) {
                     return;
                 }
                 problem.outage = outages.find(service).and_then(|it| it.to_message());

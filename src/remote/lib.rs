@@ -36,6 +36,7 @@ pub mod variable;
 mod watch;
 
 use args::{CommonArgs, ConfigCommand, ConnectionArgs, RemoteCommand, ServiceCommand};
+use change::admin::run_policy_command;
 use client::{Client, Session};
 use config::content::FormatCheck;
 use error::SUCCESS;
@@ -69,9 +70,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             with_session(options, false, context, |session| change::run(session, command))?;
         }
         RemoteCommand::Policy { options, command } => {
-            with_session(options, false, context, |session| {
-                change::admin::run_policy_command(session, command)
-            })?;
+            with_session(options, false, context, |session| run_policy_command(session, command))?;
         }
         RemoteCommand::Token { json, connection, command } => {
             let client = connect(connection, context)?;
@@ -94,9 +93,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             return site::run(&client, output, command, context.read_text, on_risk);
         }
         RemoteCommand::Instance { options, command } => {
-            with_session(options, false, context, |session| {
-                service::run_instance_command(session, command)
-            })?;
+            with_session(options, false, context, |it| service::run_instance_command(it, command))?;
         }
         RemoteCommand::Namespace { json, connection, command } => {
             let client = connect(connection, context)?;

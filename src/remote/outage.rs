@@ -41,7 +41,8 @@ pub fn run(
 
 /// An empty namespace selects all.
 pub fn fetch(client: &Client, namespace: &str) -> Result<OpenOutages, Error> {
-    let outages = client.get_if_supported(LIST_PATH, &[("namespaceId", namespace)])?;
+    let outages = client
+        .get_if_supported(LIST_PATH, &[("namespaceId", namespace), ("perService", "true")])?;
     outages.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
 }
 

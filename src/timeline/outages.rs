@@ -60,6 +60,9 @@ pub struct Outage {
     /// False after a crash, which may have taken the subscribers with it.
     #[serde(skip_serializing_if = "is_default")]
     ends_with_subscribers: bool,
+    /// Whether all subscribers have vanished too. A later one that leaves then ends nothing.
+    #[serde(skip_serializing_if = "is_default")]
+    is_cascade: bool,
     /// Whether it is open although no subscriber is connected.
     #[serde(skip_serializing_if = "is_default")]
     pub has_lost_subscribers: bool,
@@ -151,12 +154,18 @@ impl Outages {
         self.version = (term.max(last_term), changes.saturating_add(1));
     }
 
-    /// Returns one row for the selected services that lost the same providers, latest first.
-    pub fn to_rows(&self, is_selected: &dyn Fn([&str; 3]) -> bool) -> Vec<OpenOutage> {
+    /// Returns the selected outages, latest first. With `merges`, those of services that have lost
+    /// the same providers are one row.
+    pub fn to_rows(
+        &self,
+        is_selected: &dyn Fn([&str; 3]) -> bool,
+        merges: bool,
+    ) -> Vec<OpenOutage> {
         let mut all = Vec::from_iter(self.services.iter().filter(|it| is_selected(it.name())));
         all.sort_by_key(|it| (&it.service.namespace, it.providers, it.since_ms));
         let groups = all.chunk_by(|one, next| {
             (&one.service.namespace, one.providers) == (&next.service.namespace, next.providers)
+                && merges
                 && one.providers != 0
                 && next.since_ms - one.since_ms <= PROCESS_PAUSE_MS
         });

@@ -154,6 +154,10 @@ fn providers_viewers_and_stopping_applications_need_no_service() {
     let viewed = node.provide(&service("viewed"));
     node.run("service watch viewed --count 1").expect_ok();
 
+    node.subscribe(&service("crashing")).close().unwrap();
+    node.subscribe(&service("shut-down")).kill();
+    node.provide(&service("shut-down")).close().unwrap();
+
     job.deregister(&service("it-job"), &address).unwrap();
     stopping.deregister(&service("stopping"), &address).unwrap();
     [crashing, viewed].into_iter().for_each(Client::kill);

@@ -2,7 +2,6 @@
 //!
 //! A provider does not need its own service, and an application that is shutting down needs none.
 
-use crate::containers::slab::END;
 use crate::home::conns::connection::Connection;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -11,7 +10,8 @@ use crate::home::push::Subscriptions;
 use crate::home::push::subscription::{FORMER_PROVIDER, Subscription};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{
-    HISTORY_EXITS_MAX, HISTORY_NAMES_MAX, HISTORY_SHUTDOWN_MS, HISTORY_UNSUBSCRIBED_MS,
+    HISTORY_EXIT_MS, HISTORY_EXITS_MAX, HISTORY_NAMES_MAX, HISTORY_SHUTDOWN_MS,
+    HISTORY_UNSUBSCRIBED_MS,
 };
 use crate::message::inspection::history::ServiceState;
 use ahash::RandomState;
@@ -24,16 +24,30 @@ const NAME_BYTES_MAX: usize = 64;
 /// Once a core has found this many consumers of a service, it takes all other subscribers for some.
 const EXAMINED_MAX: u64 = 64;
 
+/// The loss that the exit of a provider has caused is examined within this time.
+const PROVIDER_EXIT_MS: u64 = 5_000;
+
 #[derive(Debug)]
 struct Exit {
     at_ms: u64,
-    /// The name of a subscriber that has vanished; `None` if it has left on purpose.
-    name: Option<Arc<str>>,
+    kind: ExitKind,
+}
+
+#[derive(Debug, Clone)]
+enum ExitKind {
+    /// The connection of the named subscriber has ended without notice.
+    Vanished(Arc<str>),
+    /// A subscriber has left on purpose.
+    Left,
+    /// A provider has shut down its SDK without deregistering.
+    ProviderStopped,
+    /// A provider has stopped responding, some time before it was disconnected.
+    ProviderTimedOut,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Consumers {
-    /// The latest exits of each service's consumers, oldest first.
+    /// The latest exits of each service's clients, oldest first.
     exits: HashMap<ServiceKey, VecDeque<Exit>, RandomState>,
     /// The exits that were dropped because of [`HISTORY_EXITS_MAX`].
     pub unnoted: u64,
@@ -69,7 +83,7 @@ impl Consumers {
             && let Some(index) = all.find(conn.slot, service)
             && !is_provider(connection, &all.records()[index], service)
         {
-            self.add_exit(service, Exit { at_ms: now_ms, name: None });
+            self.add_exit(service, Exit { at_ms: now_ms, kind: ExitKind::Left });
         }
     }
 
@@ -82,13 +96,18 @@ impl Consumers {
         now_ms: u64,
     ) {
         let Some(connection) = cx.conns.get(conn) else { return };
-        let mut index = connection.subscriptions.first;
-        if !cx.env.settings.records_history || index == END {
+        if !cx.env.settings.records_history || connection.is_being_redirected() {
             return;
         }
 
-        let is_clean = is_shutting_down(connection, now_ms);
-        let mut name: Option<Arc<str>> = None;
+        let has_ended_stream = connection.resources.as_ref().is_some_and(|it| it.has_ended_stream);
+        if has_ended_stream {
+            self.add_provider_exits(connection, &ExitKind::ProviderStopped, now_ms);
+        }
+
+        let is_clean = has_ended_stream || is_shutting_down(connection, now_ms);
+        let mut kind = is_clean.then_some(ExitKind::Left);
+        let mut index = connection.subscriptions.first;
         while let Some(subscription) = all.records().get(index) {
             index = subscription.next;
 
@@ -100,10 +119,24 @@ impl Consumers {
                 continue;
             }
 
-            if !is_clean && name.is_none() {
-                name = Some(name_of(cx, connection).into());
-            }
-            self.add_exit(&topic.key, Exit { at_ms: now_ms, name: name.clone() });
+            let kind =
+                kind.get_or_insert_with(|| ExitKind::Vanished(name_of(cx, connection).into()));
+            self.add_exit(&topic.key, Exit { at_ms: now_ms, kind: kind.clone() });
+        }
+    }
+
+    /// Call this before a connection that has stopped responding is closed.
+    pub fn record_timeout(&mut self, cx: &Context, conn: ConnKey, now_ms: u64) {
+        if cx.env.settings.records_history
+            && let Some(connection) = cx.conns.get(conn)
+        {
+            self.add_provider_exits(connection, &ExitKind::ProviderTimedOut, now_ms);
+        }
+    }
+
+    fn add_provider_exits(&mut self, connection: &Connection, kind: &ExitKind, now_ms: u64) {
+        for service in connection.resources.iter().flat_map(|it| it.published.iter()) {
+            self.add_exit(service, Exit { at_ms: now_ms, kind: kind.clone() });
         }
     }
 
@@ -122,7 +155,7 @@ impl Consumers {
 
     pub fn expire(&mut self, now_ms: u64) {
         self.exits.retain(|_, exits| {
-            exits.retain(|exit| now_ms < exit.at_ms + HISTORY_UNSUBSCRIBED_MS);
+            exits.retain(|exit| now_ms < exit.at_ms + HISTORY_EXIT_MS);
             !exits.is_empty()
         });
         self.exits.shrink_to(2 * self.exits.len());
@@ -154,12 +187,27 @@ impl Consumers {
         state.connected.count += subscriptions.len() as u64;
 
         for exit in self.exits.get(service).into_iter().flatten() {
-            match &exit.name {
-                Some(name) => state.vanished.add(names_max, || name.to_string()),
-                None => state.has_clean_exit = true,
+            let age_ms = now_ms.saturating_sub(exit.at_ms);
+            let is_recent = age_ms < HISTORY_UNSUBSCRIBED_MS;
+            match &exit.kind {
+                ExitKind::Vanished(name) if is_recent => {
+                    state.vanished.add(names_max, || name.to_string())
+                }
+                ExitKind::Vanished(name) => {
+                    state.vanished_earlier.add(names_max, || name.to_string())
+                }
+                ExitKind::Left => state.has_clean_exit |= is_recent,
+                ExitKind::ProviderStopped => state.is_withdrawn |= age_ms < PROVIDER_EXIT_MS,
+                ExitKind::ProviderTimedOut => state.has_timed_out |= age_ms < PROVIDER_EXIT_MS,
             }
         }
         state
+    }
+}
+
+pub(super) fn record_stream_end(cx: &mut Context, conn: ConnKey) {
+    if let Some(connection) = cx.conns.get_mut(conn).filter(|it| it.is_naming) {
+        connection.resources.get_or_insert_default().has_ended_stream = true;
     }
 }
 
@@ -196,11 +244,11 @@ mod tests {
         let mut consumers = Consumers::default();
         let service = |number: usize| ServiceKey::new("n", "g", &number.to_string()).unwrap();
         for number in (0..=HISTORY_EXITS_MAX).chain([0; HISTORY_NAMES_MAX]) {
-            consumers.add_exit(&service(number), Exit { at_ms: 0, name: None });
+            consumers.add_exit(&service(number), Exit { at_ms: 0, kind: ExitKind::Left });
         }
         assert_eq!((consumers.unnoted, consumers.exits[&service(0)].len()), (1, HISTORY_NAMES_MAX));
 
-        consumers.expire(HISTORY_UNSUBSCRIBED_MS);
+        consumers.expire(HISTORY_EXIT_MS);
         assert_eq!(consumers.exits.capacity(), 0);
     }
 }

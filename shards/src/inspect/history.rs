@@ -4,6 +4,8 @@ use crate::home::HomeState;
 use crate::key::ServiceKey;
 use crate::limits::HISTORY_NAMES_MAX;
 use crate::message::inspection::history::{HistoryQuery, HistoryReply, ServiceState};
+use crate::naming::history::LossCause;
+use crate::naming::host::Host;
 use crate::owner::OwnerState;
 use crate::time::Now;
 
@@ -44,7 +46,11 @@ fn state_of(
     let Some(service) = owner.service(key) else { return state };
     state.available = service.history.reported.unwrap_or(0);
     state.up_since_ms = service.history.up_since_ms;
-    state.is_withdrawn = service.history.is_withdrawn;
+    state.is_withdrawn |= service.history.loss_cause == Some(LossCause::Request);
+    state.has_timed_out |= service.history.loss_cause == Some(LossCause::Timeout);
+
+    let mut sources = service.linked.iter().flat_map(|it| it.selection.included_sources());
+    state.is_supplied = sources.any(|source| source.hosts().iter().any(Host::is_available));
 
     let pollers = service.pollers.as_ref().map_or(&[][..], |it| &it.indexes);
     let named = pollers.iter().take(names_max).filter_map(|index| owner.pollers().info(*index));

@@ -6,6 +6,14 @@ use std::net::IpAddr;
 /// Losses of instances that are closer together belong to one decline.
 const DECLINE_PAUSE_MS: u64 = 30_000;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LossCause {
+    Request,
+    Disconnect,
+    /// The instance has failed some time before that was detected.
+    Timeout,
+}
+
 #[derive(Debug, Default)]
 pub struct ServiceHistory {
     /// The sorted hashes of the ephemeral instances' addresses, once for each publisher.
@@ -21,8 +29,8 @@ pub struct ServiceHistory {
     pub is_queued: bool,
     /// Whether an available instance was removed since the last report.
     pub has_lost_instance: bool,
-    /// Whether the latest instance to become unavailable did so on request.
-    pub is_withdrawn: bool,
+    /// Why the latest instance became unavailable; `None` if only another node knows that.
+    pub loss_cause: Option<LossCause>,
     /// The Unix times of the last change, and of the last rise from no available instance.
     pub changed_ms: u64,
     pub up_since_ms: u64,

@@ -219,7 +219,7 @@ impl HistoryRecorder {
         new: &Host,
     ) {
         if old.is_available() && !new.is_available() {
-            service.history.is_withdrawn = is_requested(source);
+            service.history.loss_cause = source.map(|it| it.origin.to_loss_cause());
         }
 
         let state = |host: &Host| {
@@ -251,7 +251,7 @@ impl HistoryRecorder {
         }
         if is_removal && service.apply_override(host).is_available() {
             service.history.has_lost_instance = true;
-            service.history.is_withdrawn = is_requested(source);
+            service.history.loss_cause = source.map(|it| it.origin.to_loss_cause());
         }
         let Some(Source { now, origin, conn }) = source else { return };
 
@@ -372,10 +372,6 @@ fn origin_of_update(
     } else {
         Origin::Command
     }
-}
-
-fn is_requested(source: Option<Source>) -> bool {
-    source.is_some_and(|it| it.origin.is_request())
 }
 
 fn published(service: &Service, publisher: ClientKey) -> impl Iterator<Item = Host> {

@@ -77,7 +77,7 @@ pub fn read_health(status: &Value) -> ClusterHealth {
 
 /// Like [`collect_status`], for a caller who may read all services.
 pub async fn collect_with_outages(handler: &AdminHandler) -> NodeStatus {
-    let outages = list_open(&handler.context.control, |_| true).await;
+    let outages = list_open(&handler.context.control, false, |_| true).await;
     NodeStatus { outages: Some(outages), ..collect_status(handler).await }
 }
 

@@ -218,6 +218,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
                 // A dead service is still down after the cleanup of empty services.
                 Some(State::Open) => row.listed = true,
                 Some(State::Dismissed(_)) => return None,
+                Some(State::Unneeded) if row.instances == 0 => return None,
                 Some(State::Unneeded | State::Available) | None => {}
             }
 

@@ -134,6 +134,7 @@ impl Service for IncomingHandler<'_> {
 
     fn on_half_close(&mut self, stream: u32, method: Method) {
         if method == route::STREAM && NonZeroU32::new(stream) == *self.push_stream {
+            self.dispatch(Message::StreamEnded { conn: self.conn });
             self.postponed.stream_ended = true;
         }
         if method.id >= FIRST_TASK_METHOD {
@@ -146,7 +147,7 @@ impl Service for IncomingHandler<'_> {
 
     fn on_reset(&mut self, stream: u32, method: Method) {
         if method == route::STREAM {
-            self.on_half_close(stream, method);
+            self.postponed.stream_ended |= NonZeroU32::new(stream) == *self.push_stream;
         } else if method.id >= FIRST_TASK_METHOD {
             self.task_calls.drop_call(self.conn, stream);
         } else {

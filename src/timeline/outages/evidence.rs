@@ -30,6 +30,9 @@ impl Loss {
     pub fn add_clients(&mut self, clients: &Clients) {
         self.subscribers.include(&clients.connected);
         self.subscribers.include(&clients.vanished);
+        if clients.has_timed_out {
+            self.subscribers.include(&clients.vanished_earlier);
+        }
         self.is_withdrawn |= clients.is_withdrawn;
     }
 

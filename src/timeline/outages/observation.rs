@@ -38,6 +38,9 @@ pub struct Clients {
     /// The subscribers whose connections have just ended without notice.
     #[serde(skip_serializing_if = "is_default")]
     pub vanished: Subscribers,
+    /// Those that have vanished before them. They count only if the failure was detected late.
+    #[serde(skip_serializing_if = "is_default")]
+    pub vanished_earlier: Subscribers,
     /// Whether a subscriber has just unsubscribed, or has shut down cleanly.
     #[serde(skip_serializing_if = "is_default")]
     pub has_clean_exit: bool,
@@ -47,17 +50,35 @@ pub struct Clients {
     /// Whether the last available instance was deregistered or disabled on purpose.
     #[serde(skip_serializing_if = "is_default")]
     pub is_withdrawn: bool,
+    /// Whether that instance has failed some time before that was detected.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_timed_out: bool,
+    /// Whether a link supplies the subscribers with an available instance.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_supplied: bool,
 }
 
 impl Clients {
     /// Adds the clients of another core or node.
     pub fn add(&mut self, other: &Self) {
-        let Self { connected, vanished, has_clean_exit, has_poller, is_withdrawn } = other;
+        let Self {
+            connected,
+            vanished,
+            vanished_earlier,
+            has_clean_exit,
+            has_poller,
+            is_withdrawn,
+            has_timed_out,
+            is_supplied,
+        } = other;
         self.connected.add(connected);
         self.vanished.add(vanished);
+        self.vanished_earlier.add(vanished_earlier);
         self.has_clean_exit |= has_clean_exit;
         self.has_poller |= has_poller;
         self.is_withdrawn |= is_withdrawn;
+        self.has_timed_out |= has_timed_out;
+        self.is_supplied |= is_supplied;
     }
 }
 

@@ -143,7 +143,8 @@ impl Tracker {
         clients: &Clients,
         is_new: bool,
     ) {
-        if clients.connected.count == 0 {
+        // Withdrawing the last own instance is the ordinary way to fall back to a link.
+        if clients.connected.count == 0 || clients.is_supplied {
             self.subscribed_ms.remove(&outage.service);
             return;
         }
@@ -202,8 +203,9 @@ impl Step {
     }
 
     fn check_need(&mut self, outage: &mut Outage, clients: &Clients, is_needed: bool) {
-        if clients.has_clean_exit && clients.connected.count + clients.vanished.count == 0 {
-            outage.ends_with_subscribers = true;
+        if clients.connected.count == 0 {
+            outage.is_cascade |= clients.vanished.count > 0;
+            outage.ends_with_subscribers |= clients.has_clean_exit && !outage.is_cascade;
         }
 
         if !is_needed && (outage.ends_with_subscribers || outage.is_old(self.now)) {
@@ -253,6 +255,7 @@ impl Outage {
             providers: loss.providers,
             ends_with_subscribers: loss.is_withdrawn || loss.subscribers.count == 0,
             subscribers: loss.subscribers,
+            is_cascade: clients.connected.count == 0 && !clients.has_clean_exit,
             has_lost_subscribers: false,
             notified: earlier.notified,
         }

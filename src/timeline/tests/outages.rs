@@ -67,9 +67,29 @@ fn an_outage_outlasts_its_leader() {
 fn a_crash_of_everything_is_an_outage_for_a_day() {
     let mut node = Node::with_losses(1, false);
     assert_eq!(node.events(200, vanished()), [DOWN]);
+    assert_eq!(node.events(60_000, subscribed(1)), []);
+    assert_eq!(node.events(70_000, Clients { has_clean_exit: true, ..subscribed(0) }), []);
     assert_eq!(node.events(EXPIRY_MS, subscribed(0)), []);
     assert_eq!(node.events(2 * EXPIRY_MS, subscribed(0)), [(Kind::ServiceRetired, 2 * EXPIRY_MS)]);
     assert_eq!(node.table, Outages::default());
+}
+
+#[test]
+fn a_subscriber_counts_if_it_has_vanished_while_the_provider_hung() {
+    let earlier = Clients { vanished_earlier: subscribed(1).connected, ..Clients::default() };
+    assert_eq!(Node::with_losses(1, false).events(200, earlier.clone()), []);
+
+    let hung = Clients { has_timed_out: true, ..earlier };
+    assert_eq!(Node::with_losses(1, false).events(200, hung), [DOWN]);
+}
+
+#[test]
+fn falling_back_to_a_link_is_an_outage_only_after_a_crash() {
+    let supplied = || Clients { is_supplied: true, ..subscribed(1) };
+    assert_eq!(Node::with_losses(1, false).events(200, supplied()), [DOWN]);
+
+    let mut node = Node::with_losses(1, true);
+    assert_eq!([200, 5_000].map(|time| node.events(time, supplied())).concat(), []);
 }
 
 #[test]
@@ -132,7 +152,7 @@ fn records_are_limited_and_those_of_one_process_are_one_row() {
 
     let decision = node.decide(200, subscribed(1));
     assert_eq!((decision.events.len(), decision.omitted), (OUTAGES_MAX, 2));
-    assert_eq!(node.table.to_rows(&|_| true).len(), 1);
+    assert_eq!(node.table.to_rows(&|_| true, true).len(), 1);
 
     let mut unneeded = Node::with_losses(UNNEEDED_MAX + 3, false);
     assert_eq!(unneeded.decide(200, subscribed(0)).forgotten, 3);

@@ -91,6 +91,8 @@ pub struct ConnectionResources {
     pub listeners: SubscriptionList,
     /// A client that starts reads its configs, whereas one that reconnects only listens again.
     pub has_read_config: bool,
+    /// Whether the client has ended its stream, and so is not about to crash but to close.
+    pub has_ended_stream: bool,
     /// When the client last deregistered an instance, in wrapping milliseconds.
     pub deregistered_ms: Option<NonZeroU32>,
     /// The `Vipserver-Tag` header of the latest config listen request.

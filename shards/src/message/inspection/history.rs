@@ -3,6 +3,7 @@
 use crate::config::md5::Md5;
 use crate::durable::state::Author;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
+use crate::naming::history::LossCause;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -83,12 +84,18 @@ pub enum Origin {
 }
 
 impl Origin {
-    /// Whether someone has asked for the change, as opposed to a failure.
-    pub fn is_request(self) -> bool {
-        matches!(
-            self,
-            Self::Request | Self::Replacement | Self::Command | Self::Reregistration | Self::Drain
-        )
+    pub fn to_loss_cause(self) -> LossCause {
+        match self {
+            Self::Request
+            | Self::Replacement
+            | Self::Command
+            | Self::Reregistration
+            | Self::Drain => LossCause::Request,
+            Self::Disconnect => LossCause::Disconnect,
+            Self::Heartbeat | Self::HealthCheck | Self::ReplicatedCheck | Self::LostNode => {
+                LossCause::Timeout
+            }
+        }
     }
 
     /// Whether every node reports such a change, and not only the client's own.
@@ -160,6 +167,10 @@ pub struct ServiceState {
     pub up_since_ms: u64,
     /// Whether this node has seen the last available instance being withdrawn on purpose.
     pub is_withdrawn: bool,
+    /// Whether it has seen that instance time out.
+    pub has_timed_out: bool,
+    /// Whether a link supplies the subscribers with an available instance.
+    pub is_supplied: bool,
     /// Whether DNS, xDS, the Consul API or the typed API watch the service.
     pub is_watched: bool,
     pub has_poller: bool,
@@ -167,6 +178,8 @@ pub struct ServiceState {
     pub connected: NamedClients,
     /// Those whose connections have just ended without notice.
     pub vanished: NamedClients,
+    /// Those that have vanished before them, within the last minute.
+    pub vanished_earlier: NamedClients,
     /// Whether one has just unsubscribed, or has shut down cleanly.
     pub has_clean_exit: bool,
 }

@@ -78,6 +78,9 @@ fn add_state(sum: &mut Observation, state: ServiceState, is_own: bool) {
     sum.clients.add(&Clients {
         connected: convert(state.connected),
         vanished: convert(state.vanished),
+        vanished_earlier: convert(state.vanished_earlier),
+        has_timed_out: is_own && state.has_timed_out,
+        is_supplied: is_own && state.is_supplied,
         has_clean_exit: state.has_clean_exit,
         has_poller: state.has_poller,
         is_withdrawn: is_own && state.is_withdrawn,

@@ -53,8 +53,10 @@ impl OutageState {
 }
 
 /// Lists the open outages of the selected services.
+/// With `merges`, those of one process are one row.
 pub async fn list_open(
     cx: &Context,
+    merges: bool,
     is_selected: impl Fn([&str; 3]) -> bool + Send + 'static,
 ) -> OpenOutages {
     let timeline = cx.state::<Timeline>();
@@ -67,7 +69,7 @@ pub async fn list_open(
     };
 
     let table = cx.state::<OutageState>().table();
-    let rows = run_blocking(move || table.to_rows(&is_selected)).await;
+    let rows = run_blocking(move || table.to_rows(&is_selected, merges)).await;
     OpenOutages { enabled: timeline.is_enabled(), now: cx.epoch.unix_ms(), rows, unknown }
 }
 

@@ -74,7 +74,9 @@ function Description({ problem }: { problem: ClientProblem }) {
   );
 }
 
-function Client({ address, reportedAddress, appName, user, clientIds }: ClientProblem) {
+function Client({ address, reportedAddress, appName, user, clientIds, outage }: ClientProblem) {
+  if (!address) return <div class="name">{outage?.subscribers.join(", ")}</div>;
+
   const shown = <span class="mono">{reportedAddress || address}</span>;
   const details = [user && t.asUser(user), reportedAddress && t.via(address)];
   return (
@@ -86,11 +88,11 @@ function Client({ address, reportedAddress, appName, user, clientIds }: ClientPr
   );
 }
 
-function Occurrence({ ongoing, count, firstTime, lastTime }: ClientProblem) {
+function Occurrence({ address, ongoing, count, firstTime, lastTime }: ClientProblem) {
   return (
     <>
       {ongoing ? t.ongoing : <Time value={lastTime} />}
-      {(ongoing || count > 1) && (
+      {address && (ongoing || count > 1) && (
         <div class="muted small">
           {ongoing ? t.connected : t.times(count)} <Time value={firstTime} />
         </div>
