@@ -16,7 +16,7 @@ use nacre_timeline::record::Record;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-const COPIES_PER_MESSAGE: usize = 500;
+pub(super) const COPIES_PER_MESSAGE: usize = 500;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct SyncQuery {
@@ -124,7 +124,8 @@ pub(super) async fn exchange(cx: &Context, query: SyncQuery) -> SyncReplies {
 
 async fn send(cx: &Context, query: SyncQuery) -> SyncReplies {
     let state = cx.state::<OutageState>();
-    let query = SyncQuery { version: state.table().version, ..query };
+    let version = query.outages.as_ref().map_or(state.table().version, |it| it.version);
+    let query = SyncQuery { version, ..query };
     let (replies, missing) = gather_large_from_peers(cx, query).await.into_parts();
     for newer in replies.iter().filter_map(|(_, it)| it.newer.clone()) {
         state.keep_newer(newer);

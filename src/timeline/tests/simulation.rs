@@ -1,14 +1,15 @@
 //! Three nodes track outages through crashes, partitions, elections, restarts and dismissals.
 //!
 //! The tracker, the notifier, the evidence and their encodings are the real ones. The rounds follow
-//! `src/control/timeline/outages/leader.rs`, and a leader may crash after each of their steps.
+//! `src/control/timeline/outages/leader.rs`, with crashes between their steps. A table reaches
+//! either all nodes that the leader reaches, or none.
 
 use crate::outages::evidence::{Evidence, Loss};
 use crate::outages::notifier::{Notifier, Shortfalls};
 use crate::outages::observation::Observation;
 use crate::outages::tracker::{Observations, Tracker};
 use crate::outages::{Dismissal, Outages, Status};
-use crate::record::Kind;
+use crate::record::{Kind, Record};
 use nacre_types::{Now, ResourceName};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -34,7 +35,7 @@ struct Service {
     /// Whether it has crashed while it had a subscriber.
     has_crashed_in_use: bool,
     is_dismissed: bool,
-    /// Whether it has changed since the last quiet period.
+    /// Whether it has recovered, or has died without a subscriber, since the last quiet period.
     has_changed: bool,
     last_event: Option<Kind>,
     notified: Status,
@@ -136,7 +137,7 @@ impl Cluster {
         }
     }
 
-    /// An application or a user acts through a random node. Only the nodes that it reaches see that.
+    /// An application or a user acts through a random node. The nodes that it reaches see that.
     fn change_service(&mut self) {
         let node = self.random.random_range(0..3);
         let witnesses = self.reachable_from(node);
@@ -146,6 +147,8 @@ impl Cluster {
 
         match choice {
             _ if witnesses.is_empty() => {}
+            // Nobody can tell whether a subscriber that arrives just after a crash has preceded it.
+            0 if !service.is_up && service.has_changed => {}
             0 => service.has_subscriber = !service.has_subscriber,
             1 if service.is_down() && witnesses.len() > 1 => {
                 // The copies of the action may be lost.
@@ -164,6 +167,7 @@ impl Cluster {
                 service.is_up = false;
                 service.is_withdrawn = choice == 2;
                 service.has_crashed_in_use = !service.is_withdrawn && service.has_subscriber;
+                service.has_changed = !service.has_subscriber;
 
                 let mut loss = Loss { since_ms: self.now_ms, previous: 1, ..Loss::default() };
                 loss.add_clients(&service.observe().clients);
@@ -212,16 +216,19 @@ impl Cluster {
             }
         }
 
-        let table = self.decide(&mut leader, &evidence);
+        let (table, events) = self.decide(&mut leader, &evidence);
         if self.fault == Some(PlantedFault::ReceiptsBeforeQuorum) {
             quorum.iter().for_each(|node| self.nodes[*node].evidence.confirm(&receipts));
         }
 
-        self.nodes[leader.node].table = table;
         if self.chance(10) {
             return self.stop(leader.node);
         }
 
+        for event in events {
+            self.services.get_mut(&event.name).unwrap().last_event = Some(event.kind);
+        }
+        self.nodes[leader.node].table = table;
         self.copy_latest_table(&quorum);
         if self.chance(5) {
             return self.stop(leader.node);
@@ -231,15 +238,13 @@ impl Cluster {
         self.leader = Some(leader);
     }
 
-    fn decide(&mut self, leader: &mut Leader, evidence: &Evidence) -> Outages {
+    fn decide(&mut self, leader: &mut Leader, evidence: &Evidence) -> (Outages, Vec<Record>) {
         let now = Now { tick_ms: self.now_ms, unix_ms: self.now_ms };
         let seen: Observations =
             self.services.iter().map(|(name, it)| (name.clone(), it.observe())).collect();
         let mut table = self.nodes[leader.node].table.clone();
 
-        for event in leader.tracker.evaluate(&mut table, evidence, &seen, now).events {
-            self.services.get_mut(&event.name).unwrap().last_event = Some(event.kind);
-        }
+        let events = leader.tracker.evaluate(&mut table, evidence, &seen, now).events;
         for sent in leader.notifier.evaluate(&mut table, &Shortfalls::new(), &seen, now) {
             self.services.get_mut(&sent.service).unwrap().notified = sent.status;
         }
@@ -247,7 +252,7 @@ impl Cluster {
         if table != self.nodes[leader.node].table {
             table.raise_version(self.term);
         }
-        table
+        (table, events)
     }
 
     fn run(&mut self, seconds: u64) {

@@ -9,7 +9,7 @@ use super::state::OutageState;
 use crate::context::Context;
 use crate::query::local_address;
 use crate::timeline::state::{Round, Timeline};
-use crate::timeline::sync::{SyncQuery, exchange};
+use crate::timeline::sync::{COPIES_PER_MESSAGE, SyncQuery, exchange};
 use nacre_node::hooks::webhook::Webhooks;
 use nacre_node::hooks::webhook::event::ServiceAlert;
 use nacre_node::telemetry::members::MemberStatus;
@@ -193,19 +193,12 @@ impl Leader {
         timeline.metrics.forgotten_services.add(decision.forgotten);
 
         if let Some(table) = table.map(Arc::new) {
-            let query = SyncQuery { outages: Some(table.clone()), ..SyncQuery::default() };
+            // If the leader fails after this step, an alert is repeated instead of lost.
             let webhooks = self.webhooks.clone();
             let now_ms = cx.epoch.unix_ms();
-            let state = state.clone();
+            run_blocking(move || notify(&webhooks, &notifications, now_ms)).await;
 
-            run_blocking(move || {
-                // If the leader crashes after this step, an alert is repeated instead of lost.
-                notify(&webhooks, &notifications, now_ms);
-                state.keep_newer(table);
-                record_events(&timeline, decision.events);
-            })
-            .await;
-            if !exchange(cx, query).await.has_quorum {
+            if !replicate(cx, table, decision.events).await {
                 return false;
             }
         }
@@ -288,14 +281,31 @@ fn notify(webhooks: &Webhooks, notifications: &[Notification], now_ms: u64) {
     }
 }
 
-/// The writer also saves the table when it gets these records.
-fn record_events(timeline: &Timeline, mut records: Vec<Record>) {
-    log_outages(&records);
+/// Sends a table together with its events, and stores both once a quorum would have them. So the
+/// timeline shows no outage that the next leader does not know.
+async fn replicate(cx: &Context, table: Arc<Outages>, mut records: Vec<Record>) -> bool {
+    let timeline = cx.state::<Timeline>();
     for record in &mut records {
         timeline.assign_id(record);
-        timeline.share(record);
+        record.is_shared = true;
     }
-    timeline.submit(Round { records, ..Round::default() });
+
+    let copies = records.iter().take(COPIES_PER_MESSAGE).cloned().collect();
+    let query = SyncQuery { outages: Some(table.clone()), copies, ..SyncQuery::default() };
+    if !exchange(cx, query).await.has_quorum {
+        return false;
+    }
+
+    let state = cx.state::<OutageState>();
+    run_blocking(move || {
+        state.keep_newer(table);
+        log_outages(&records);
+        records.iter_mut().skip(COPIES_PER_MESSAGE).for_each(|record| timeline.share(record));
+        // The writer also saves the table when it gets these records.
+        timeline.submit(Round { records, ..Round::default() });
+    })
+    .await;
+    true
 }
 
 fn log_outages(records: &[Record]) {
