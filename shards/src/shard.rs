@@ -236,6 +236,9 @@ impl Shard {
         if now.tick_ms >= self.next_owner_tick_ms {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
+            if self.is_in_minority() {
+                self.home.consumers.hold_vanished(now.tick_ms);
+            }
             self.home.consumers.expire(now.tick_ms);
             self.home.drain_waits.expire(now.tick_ms);
             self.home.listeners.track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
@@ -522,19 +525,22 @@ fn handle_inspection(
 ) -> Option<CoreReply> {
     let (now, run_time_ms) = clock;
     home.listeners.track_recent_changes(run_time_ms);
-    let reply = match inspection {
-        Inspection::Events(_) | Inspection::CancelEvents => {
-            return owner.events().on_read(now, (from, waiter), inspection);
-        }
-        Inspection::ListChange { .. } | Inspection::CancelListChange => {
-            return owner.list_readers.handle(now, (from, waiter), &inspection);
-        }
-        Inspection::History(query) => {
-            InspectionReply::History(crate::inspect::history::respond(home, owner, now, query))
-        }
-        Inspection::Acknowledgements { name, revision } => home.inspect_acks(now, &name, revision),
-        inspection => inspect(home, owner, UnixTimeConverter { now, run_time_ms }, &inspection),
-    };
+    let reply =
+        match inspection {
+            Inspection::Events(_) | Inspection::CancelEvents => {
+                return owner.events().on_read(now, (from, waiter), inspection);
+            }
+            Inspection::ListChange { .. } | Inspection::CancelListChange => {
+                return owner.list_readers.handle(now, (from, waiter), &inspection);
+            }
+            Inspection::History(query) => InspectionReply::History(
+                crate::inspect::history::respond(home, owner, now, run_time_ms, query),
+            ),
+            Inspection::Acknowledgements { name, revision } => {
+                home.inspect_acks(now, &name, revision)
+            }
+            inspection => inspect(home, owner, UnixTimeConverter { now, run_time_ms }, &inspection),
+        };
     Some(CoreReply::ApiReply { waiter, result: CallResult::InspectionReply(Box::new(reply)) })
 }
 

@@ -193,7 +193,9 @@ async fn retire_service(api: &Api, input: &Input<'_>) -> Result<Json<Confirmatio
         return Err(CallError::busy("An outage cannot be dismissed without a quorum."));
     }
     if control(api).state::<OutageState>().table().find(service.parts()).is_none() {
-        let text = "the service has no open outage";
+        let [namespace, group, name] = service.parts();
+        let text =
+            format!("the service has no open outage: {group}/{name} in namespace {namespace}");
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     }
 

@@ -27,8 +27,12 @@ const EXAMINED_MAX: u64 = 64;
 /// The loss that the exit of a provider has caused is examined within this time.
 const PROVIDER_EXIT_MS: u64 = 5_000;
 
+/// The default retention of an instance while a member is unreachable.
+const RETENTION_MS: u64 = 180_000;
+
 #[derive(Debug)]
 struct Exit {
+    /// The monotonic time from which its age counts.
     at_ms: u64,
     kind: ExitKind,
 }
@@ -96,11 +100,12 @@ impl Consumers {
         now_ms: u64,
     ) {
         let Some(connection) = cx.conns.get(conn) else { return };
-        if !cx.env.settings.records_history || connection.is_being_redirected() {
+        let has_ended_stream = connection.resources.as_ref().is_some_and(|it| it.has_ended_stream);
+        let has_moved = has_ended_stream && connection.is_being_redirected();
+        if !cx.env.settings.records_history || has_moved {
             return;
         }
 
-        let has_ended_stream = connection.resources.as_ref().is_some_and(|it| it.has_ended_stream);
         if has_ended_stream {
             self.add_provider_exits(connection, &ExitKind::ProviderStopped, now_ms);
         }
@@ -150,6 +155,16 @@ impl Consumers {
             self.exits.insert(service.clone(), VecDeque::from([exit]));
         } else {
             self.unnoted += 1;
+        }
+    }
+
+    /// Call this while the node has no quorum. It then retains the instances of its clients, so a
+    /// provider that has died with its subscribers is lost only after the quorum has returned.
+    pub fn hold_vanished(&mut self, now_ms: u64) {
+        for exit in self.exits.values_mut().flatten() {
+            if matches!(exit.kind, ExitKind::Vanished(_)) {
+                exit.at_ms = now_ms + RETENTION_MS;
+            }
         }
     }
 
@@ -238,6 +253,19 @@ fn name_of(cx: &Context, connection: &Connection) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_vanished_subscriber_outlasts_the_retention_after_a_lost_quorum() {
+        let mut consumers = Consumers::default();
+        let service = ServiceKey::new("n", "g", "s").unwrap();
+        for kind in [ExitKind::Left, ExitKind::Vanished("cart".into())] {
+            consumers.add_exit(&service, Exit { at_ms: 0, kind });
+        }
+
+        consumers.hold_vanished(1_000);
+        consumers.expire(RETENTION_MS);
+        assert_eq!(consumers.exits[&service].len(), 1);
+    }
 
     #[test]
     fn exits_are_limited_and_expire() {

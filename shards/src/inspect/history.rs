@@ -13,6 +13,7 @@ pub(crate) fn respond(
     home: &mut HomeState,
     owner: &mut OwnerState,
     now: Now,
+    run_time_ms: u64,
     query: HistoryQuery,
 ) -> HistoryReply {
     match query {
@@ -25,7 +26,7 @@ pub(crate) fn respond(
         HistoryQuery::Services(services) => {
             let states = services
                 .iter()
-                .map(|(key, with_names)| state_of(home, owner, now, key, *with_names));
+                .map(|(key, with_names)| state_of(home, owner, now, run_time_ms, key, *with_names));
             HistoryReply::Services(states.collect())
         }
     }
@@ -35,6 +36,7 @@ fn state_of(
     home: &HomeState,
     owner: &OwnerState,
     now: Now,
+    run_time_ms: u64,
     key: &ServiceKey,
     with_names: bool,
 ) -> ServiceState {
@@ -53,9 +55,17 @@ fn state_of(
     state.is_supplied = sources.any(|source| source.hosts().iter().any(Host::is_available));
 
     let pollers = service.pollers.as_ref().map_or(&[][..], |it| &it.indexes);
-    let named = pollers.iter().take(names_max).filter_map(|index| owner.pollers().info(*index));
-    state.connected.names.extend(named.map(|poller| poller.to.ip().to_string()));
-    state.connected.count += pollers.len() as u64;
+    let changed_ago_ms = now.tick_ms.saturating_sub(service.changed_ms);
+    for poller in pollers.iter().filter_map(|index| owner.pollers().info(*index)) {
+        // A poller's subscription outlasts its process, so only a poll after the loss shows a need.
+        let has_polled = run_time_ms.saturating_sub(poller.seen_ms) <= changed_ago_ms;
+        let clients = if has_polled || state.available > 0 {
+            &mut state.connected
+        } else {
+            &mut state.vanished
+        };
+        clients.add(names_max, || poller.to.ip().to_string());
+    }
     state.has_poller = !pollers.is_empty();
     state
 }

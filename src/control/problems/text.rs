@@ -63,6 +63,9 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::PolicyDenied => format!("the policy service does not let {user} {verb} {resource}"),
         Kind::UnknownNamespace => format!("namespace {namespace} was never created"),
         Kind::MissingConfig => format!("{subject} does not exist"),
+        Kind::NoProviders if problem.address.is_empty() => {
+            format!("{subject} has no available instance of its own")
+        }
         Kind::NoProviders => format!("{subject} has no available instance"),
         Kind::ForbiddenTarget => {
             format!("instance {detail} of {subject} is not an allowed health check target")

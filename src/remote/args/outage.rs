@@ -10,8 +10,8 @@ Example:
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum OutageCommand {
-    /// List the services that are down, in all namespaces unless one is given; exit code 1 if there
-    /// are any
+    /// List the services that are down, in all namespaces unless --namespace is given; exit code 1
+    /// if there are any
     List,
     /// End the outage of a service that is gone for good
     Dismiss(ServiceName),
