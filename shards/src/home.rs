@@ -424,8 +424,7 @@ impl HomeState {
     /// Handles a closed transport: withdraws the connection's publications and subscriptions.
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        self.history.record_departure(&self.cx, conn, false);
-        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, false);
+        self.record_exit(conn, None, turn.now.tick_ms);
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
         self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
         self.release_connection(conn, turn);
@@ -436,21 +435,30 @@ impl HomeState {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
         }
-        self.history.record_departure(&self.cx, conn, reason == CloseReason::Ejected);
-        if reason == CloseReason::Ejected {
-            self.consumers.record_timeout(&self.cx, conn, turn.now.tick_ms);
-        }
-        let is_unresponsive = matches!(reason, CloseReason::Ejected | CloseReason::TooSlow);
-        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
+        self.record_exit(conn, Some(reason), turn.now.tick_ms);
         self.release_connection(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
+    }
+
+    /// Notes who a client was, while its connection still has its publications and subscriptions.
+    /// `reason` is set if this node closes the connection.
+    fn record_exit(&mut self, conn: ConnKey, reason: Option<CloseReason>, now_ms: u64) {
+        let has_timed_out = reason == Some(CloseReason::Ejected);
+        self.history.record_departure(&self.cx, conn, has_timed_out);
+
+        self.consumers.record_disconnect(&self.cx, &self.subscriptions, conn, now_ms);
+        if has_timed_out {
+            self.consumers.record_timeout(&self.cx, conn, now_ms);
+        }
+
+        let is_unresponsive = has_timed_out || reason == Some(CloseReason::TooSlow);
+        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
     }
 
     /// Withdraws the connection's publications and subscriptions; a redirected client's instances
     /// are retained instead. The connection record remains in state `Closing`.
     fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
         self.subscriptions.report_oversized_lists(&self.cx, conn, turn);
-        self.consumers.record_disconnect(&self.cx, &self.subscriptions, conn, turn.now.tick_ms);
         let Some((resources, is_redirected)) =
             self.cx.conns.detach_resources(&mut self.cx.env, conn, turn)
         else {

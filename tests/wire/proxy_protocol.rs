@@ -6,6 +6,7 @@ use nacre_client::{Client, Profile, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::request;
 use nacre_testkit::server::{Server, free_port, setting_args};
+use nacre_testkit::timeline::expect_rows;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread;
@@ -92,6 +93,24 @@ fn header_sets_the_address_of_http_and_grpc_clients() {
     }
     assert_eq!(request(&server, "GET", CONFIG).send().text(), "formal");
     assert_eq!(metric(&server, &header_count("accepted")), 6.0);
+}
+
+#[test]
+fn provider_behind_a_proxy_does_not_need_its_own_service() {
+    let server = start(&[TRUST_LOOPBACK, OPTIONAL]);
+    let consumer = client(&server);
+    consumer.subscribe(&service("needed"), "").expect("subscribe");
+
+    let relay = relay_once(server.grpc_address(), TEXT_HEADER);
+    let provider = Client::connect(relay, Profile::default()).expect("connect");
+    for name in ["own", "needed"] {
+        provider.register(&service(name), &instance("127.0.0.1", 1, &[])).expect("register");
+        provider.subscribe(&service(name), "").expect("subscribe");
+    }
+    provider.kill();
+
+    let outage = &expect_rows(&server, "kind=outage", &["service-down"])[0];
+    assert_eq!([&outage["serviceCount"], &outage["count"]], [1, 1]);
 }
 
 #[test]
