@@ -2,6 +2,7 @@
 //!
 //! Each test uses its own loopback address, so all of them can use the default ports.
 
+use nacre_testkit::guard::local_only;
 use nacre_testkit::http::{Response, send};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, binary};
@@ -24,7 +25,7 @@ impl Sandbox {
     }
 
     fn command(&self) -> Command {
-        let mut command = Command::new(binary());
+        let mut command = local_only(binary());
         command.env_clear().arg("--data").arg(self.directory.path().join("data"));
         command.args(["--host", &self.host]).stdin(Stdio::null());
         command

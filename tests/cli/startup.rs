@@ -3,6 +3,7 @@
 use crate::cli::support::{Cli, RunningCommand, assert_contains};
 use nacre_client::{Client, Profile};
 use nacre_testkit::certificates::{Certificates, as_strs};
+use nacre_testkit::guard::local_only;
 use nacre_testkit::http::{request, send};
 use nacre_testkit::server::{Directory, Server, binary, free_port};
 use nacre_testkit::tool::run_tool;
@@ -94,7 +95,7 @@ fn a_blocked_standard_output_does_not_delay_the_shutdown() {
     let (home, port) = (Directory::new("blocked-stdout"), free_port());
     let log = home.path().join("log");
     // `timeout` passes SIGTERM on, and kills a node that ignores it.
-    let mut node = Command::new("timeout");
+    let mut node = local_only("timeout");
     node.args(["--foreground", "--signal=KILL", "120"]).arg(binary());
     node.args(["--port", &port.to_string()]).args(NO_CONSOLE_PORT.split(' '));
     node.current_dir(home.path()).stdout(OwnedFd::from(stdout));

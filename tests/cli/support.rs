@@ -1,6 +1,7 @@
 //! Runs `nacre` in a temporary working directory, with only the given environment variables.
 
 pub use crate::agent::support::assert_contains;
+use nacre_testkit::guard::local_only;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, binary};
@@ -9,7 +10,7 @@ use serde_json::Value;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 /// Runs a command on a pseudo-terminal, types the first argument if the command asks a question,
 /// and prints the screen to standard error.
@@ -91,7 +92,7 @@ impl Cli {
         fs::write(path("stdin"), input).unwrap();
 
         let program = [self.wrapper.clone(), vec![binary().into()]].concat();
-        let child = Command::new(&program[0])
+        let child = local_only(&program[0])
             .args(&program[1..])
             .args(line.split(' '))
             .current_dir(self.home.path())
