@@ -212,7 +212,8 @@ impl View<'_> {
             (has_no_links || GROUPS.iter().all(has_group)).then_some(all)
         });
 
-        let sees_all = self.user.is_on_call && ["nacre/problems?", "ns/drain?"].contains(&path);
+        let for_on_call = ["nacre/problems?", "ns/drain?", "nacre/timeline?kind=config"];
+        let sees_all = self.user.is_on_call && for_on_call.contains(&path);
         expected.retain(|[namespace, group, _]| sees_all || self.user.may_read(namespace, group));
         let Some(own) = own else {
             return assert!(expected.is_empty() && namespace != self.user.namespace, "{what}");
