@@ -7,7 +7,7 @@ use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
-use nacre_control::timeline::outages::state::{OutageState, has_quorum, list_open};
+use nacre_control::timeline::outages::state::{OutageState, has_quorum, prepare_list};
 use nacre_control::timeline::queries::{self, run_off_core};
 use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
@@ -29,6 +29,9 @@ use std::ops::Range;
 const FILTER: &str = "namespaceId groupName serviceName dataId address user kind";
 const PERIOD: &str = "since!:i until:i";
 const DEFAULT_BUCKETS: u64 = 60;
+
+/// More outages are not listed on a core.
+const INLINE_OUTAGES_MAX: usize = 100;
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(list_events)
@@ -181,8 +184,13 @@ async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>,
             && (reader.may_read(ResourceKind::Naming, name)
                 || reader.is_on_call() && !denied.iter().any(|it| it == name[0]))
     };
-    let outages = list_open(control(api), merges, is_selected).await;
-    Ok(run_blocking(move || Json::new(&outages)).await)
+    let list = prepare_list(control(api), merges, is_selected);
+
+    // `nacre status` reads this, and the helper thread may be waiting for a disk that hangs.
+    if control(api).state::<OutageState>().table().services.len() <= INLINE_OUTAGES_MAX {
+        return Ok(Json::new(&list()));
+    }
+    Ok(run_blocking(move || Json::new(&list())).await)
 }
 
 /// Ends the outage of a service that is gone for good. The record of this action is the evidence

@@ -5,7 +5,7 @@ pub mod text;
 use super::expiry;
 use super::handler::{AdminContext, AdminHandler};
 use nacre_control::enforcement::unenforced_namespaces;
-use nacre_control::timeline::outages::state::list_open;
+use nacre_control::timeline::outages::state::prepare_list;
 use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth, WEBHOOK_DELIVERY_CHECK};
 use nacre_messages::status::{
     CoreCounts, CoreStatus, Invitation, LimitUsage, MemberState, NodeStatus, STATE_UP, StoreMember,
@@ -77,7 +77,8 @@ pub fn read_health(status: &Value) -> ClusterHealth {
 
 /// Like [`collect_status`], for a caller who may read all services.
 pub async fn collect_with_outages(handler: &AdminHandler) -> NodeStatus {
-    let outages = list_open(&handler.context.control, false, |_| true).await;
+    // The core's helper thread may be waiting for a disk that hangs.
+    let outages = prepare_list(&handler.context.control, false, |_| true)();
     NodeStatus { outages: Some(outages), ..collect_status(handler).await }
 }
 

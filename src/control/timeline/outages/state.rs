@@ -52,13 +52,13 @@ impl OutageState {
     }
 }
 
-/// Lists the open outages of the selected services.
-/// With `merges`, those of one process are one row.
-pub async fn list_open(
+/// Returns a function that lists the open outages of the selected services, on any thread. With
+/// `merges`, those of one process are one row.
+pub fn prepare_list<F: Fn([&str; 3]) -> bool + Send>(
     cx: &Context,
     merges: bool,
-    is_selected: impl Fn([&str; 3]) -> bool + Send + 'static,
-) -> OpenOutages {
+    is_selected: F,
+) -> impl FnOnce() -> OpenOutages + Send + use<F> {
     let timeline = cx.state::<Timeline>();
     let unknown = if !timeline.tracks_outages() {
         Some(OutageUncertainty::NotTracked)
@@ -69,8 +69,9 @@ pub async fn list_open(
     };
 
     let table = cx.state::<OutageState>().table();
-    let rows = run_blocking(move || table.to_rows(&is_selected, merges)).await;
-    OpenOutages { enabled: timeline.is_enabled(), now: cx.epoch.unix_ms(), rows, unknown }
+    let enabled = timeline.is_enabled();
+    let now = cx.epoch.unix_ms();
+    move || OpenOutages { enabled, now, rows: table.to_rows(&is_selected, merges), unknown }
 }
 
 /// Without a quorum, no outage begins or ends, so the table may be outdated.
