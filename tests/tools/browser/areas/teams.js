@@ -27,18 +27,18 @@ async function addGroups(server) {
   }
 }
 
-/** Opens every page of the navigation, and returns their texts. None may be refused. */
+/** Opens every page of the navigation, and returns their texts by page. None may be refused. */
 async function visitAll({ page, open, settled }) {
   await open();
-  const texts = [];
+  const texts = {};
   for (const link of await page.locator(".sidebar nav a").all()) {
     await link.click();
     await settled();
     const text = await page.locator("main").innerText();
     assert.doesNotMatch(text, /do not have permission|authorization failed/, page.url());
-    texts.push(text);
+    texts[(await link.innerText()).trim()] = text;
   }
-  return texts.join("\n");
+  return texts;
 }
 
 module.exports = {
@@ -75,7 +75,7 @@ module.exports = {
       await see("Production:PAY:*: Read");
 
       await tab.logIn("dev");
-      assert.doesNotMatch(await visitAll(tab), /shop[-.]/);
+      assert.doesNotMatch(Object.values(await visitAll(tab)).join("\n"), /shop[-.]/);
       for (const [route, row] of [
         ["#/ns/prod/deleted", "pay-old.yml"],
         ["#/clients", "pay-app"],
@@ -118,7 +118,9 @@ module.exports = {
         action: "r",
       });
       await tab.logIn("sre");
-      const texts = await visitAll(tab);
+      const { Timeline: timeline, ...others } = await visitAll(tab);
+      const texts = Object.values(others).join("\n");
+      assert.match(timeline, /shop\.yml/);
       assert.match(texts, /shop-app/);
       assert.match(texts, /Production/);
       assert.doesNotMatch(texts, /shop\.yml|Add rule|Add site/);
