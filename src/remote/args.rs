@@ -2,22 +2,24 @@
 
 pub mod access;
 pub mod auth;
+mod config;
 pub mod drain;
 pub mod keys;
+mod namespace;
 pub mod outage;
 pub mod rollback;
 pub mod sharing;
 pub mod site;
 
-use crate::change::args::{ChangeCommand, PolicyCommand, ProposalArgs, TokenCommand};
+pub use config::*;
+pub use namespace::*;
+
+use crate::change::args::{ChangeCommand, PolicyCommand, TokenCommand};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, value_parser};
-use nacre_shards::config::md5::Md5;
 use nacre_shards::key::DEFAULT_GROUP;
 use std::net::IpAddr;
 use std::path::PathBuf;
-
-const TYPES: [&str; 7] = ["text", "yaml", "properties", "json", "xml", "html", "toml"];
 
 const SECONDS_MAX: u64 = 86_400;
 
@@ -222,20 +224,17 @@ impl RemoteCommand {
 
     /// Whether the command can change something on the server.
     pub fn is_write(&self) -> bool {
-        use ConfigCommand::{Apply, Delete, Put, Rollback};
         use sharing::SharingCommand;
 
         match self {
-            Self::Config { command: ConfigCommand::Key(command), .. } => command.is_write(),
-            Self::Config { command: Rollback(it), .. } => it.since.is_none() || it.yes,
-            Self::Config { command, .. } => matches!(command, Put(_) | Delete { .. } | Apply(_)),
+            Self::Config { command, .. } => command.is_write(),
             Self::Change { command, .. } => {
                 !matches!(command, ChangeCommand::List { .. } | ChangeCommand::Show { .. })
             }
             Self::Policy { command, .. } => *command != PolicyCommand::List,
             Self::Token { command, .. } => *command != TokenCommand::List,
             Self::Instance { command, .. } => !matches!(command, InstanceCommand::List(_)),
-            Self::Namespace { command, .. } => *command != NamespaceCommand::List,
+            Self::Namespace { command, .. } => command.is_write(),
             Self::Sharing { command, .. } => {
                 !matches!(command, SharingCommand::List | SharingCommand::Sources(_))
             }
@@ -263,10 +262,7 @@ impl RemoteCommand {
     /// Whether the command deletes data that it does not name item by item.
     pub fn is_destructive(&self) -> bool {
         match self {
-            Self::Config { command: ConfigCommand::Apply(it), .. } => {
-                it.changes.prune && !it.mode.dry_run
-            }
-            Self::Config { command: ConfigCommand::Rollback(it), .. } => it.yes,
+            Self::Config { command, .. } => command.is_destructive(),
             Self::Namespace { command, .. } => {
                 matches!(command, NamespaceCommand::Delete { dry_run: false, .. })
             }
@@ -342,200 +338,6 @@ pub struct CommonArgs {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum ConfigCommand {
-    /// Print a config's content; with --json also its metadata
-    Get {
-        #[command(flatten)]
-        name: ConfigName,
-        /// If the namespace does not have the config, print the one that a link supplies
-        #[arg(long)]
-        linked: bool,
-    },
-    /// Publish a file as a config. Metadata that is not specified stays unchanged
-    Put(PutArgs),
-    /// Delete a config
-    Delete {
-        #[command(flatten)]
-        name: ConfigName,
-        #[command(flatten)]
-        write: ConditionalWriteArgs,
-    },
-    /// List the configs of a namespace
-    #[command(visible_alias = "ls")]
-    List(ListFilter),
-    /// List the changes of a config. An entry stores the content that was created, replaced or
-    /// deleted
-    History {
-        #[command(flatten)]
-        name: ConfigName,
-        /// Print the content stored in this entry
-        #[arg(long)]
-        id: Option<u64>,
-        /// Maximum number of entries
-        #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..))]
-        limit: u32,
-    },
-    /// Publish an earlier content again, restore a deleted config, or return all configs to an
-    /// earlier time
-    #[command(after_help = rollback::EXAMPLE)]
-    Rollback(rollback::RollbackArgs),
-    /// Print a config as a client on this host receives it, now and after each change
-    Watch {
-        #[command(flatten)]
-        name: ConfigName,
-        /// Exit after this many versions, including the first
-        #[arg(long, value_parser = value_parser!(u64).range(1..))]
-        count: Option<u64>,
-    },
-    /// Write the configs of a namespace to DIRECTORY/GROUP/DATA_ID, keeping local edits
-    Pull(PullArgs),
-    /// Show what apply would change, and record the server's versions for it; exit code 1 if there
-    /// are differences
-    Diff(DiffArgs),
-    /// Publish the files of a directory, unless a config has changed since the last pull or diff
-    Apply(ApplyArgs),
-    #[command(flatten)]
-    Key(keys::KeyCommand),
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ConfigName {
-    /// Data ID of the config
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
-    pub data_id: String,
-    /// Group of the config
-    #[arg(long, short, default_value = DEFAULT_GROUP)]
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
-    pub group: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ListFilter {
-    /// Only this group
-    #[arg(long, short)]
-    pub group: Option<String>,
-    /// Only names that contain this text
-    #[arg(long, value_name = "TEXT")]
-    pub name: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct PutArgs {
-    #[command(flatten)]
-    pub name: ConfigName,
-    /// File with the content, or - for standard input
-    pub file: PathBuf,
-    /// Format [default: unchanged; for a new config, by the extension of the data ID]
-    #[arg(long = "type", value_name = "TYPE", value_parser = TYPES)]
-    pub config_type: Option<String>,
-    /// Description
-    #[arg(long, value_name = "TEXT")]
-    pub description: Option<String>,
-    /// Tags, separated by commas
-    #[arg(long)]
-    pub tags: Option<String>,
-    /// Application name
-    #[arg(long, value_name = "NAME")]
-    pub app: Option<String>,
-    /// Comment for the history
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
-    /// Fail if the config exists
-    #[arg(long, conflicts_with = "if_md5")]
-    pub if_absent: bool,
-    /// Skip the checks of the name and the format
-    #[arg(long)]
-    pub no_validate: bool,
-    #[command(flatten)]
-    pub write: ConditionalWriteArgs,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ConditionalWriteArgs {
-    /// Fail unless the config has this MD5
-    #[arg(long, value_name = "MD5", value_parser = parse_md5)]
-    pub if_md5: Option<String>,
-    #[command(flatten)]
-    pub mode: WriteModeArgs,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct WriteModeArgs {
-    /// Validate and report, but change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Wait until every listener has the new version; exit code 6 after the timeout
-    #[arg(long, conflicts_with = "dry_run")]
-    pub wait: bool,
-    /// Timeout of --wait
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "wait")]
-    #[arg(value_parser = value_parser!(u64).range(1..=SECONDS_MAX))]
-    pub wait_timeout: u64,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct DirectoryScope {
-    /// Directory with one subdirectory per group
-    pub directory: PathBuf,
-    /// Only this group
-    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
-    pub group: Option<String>,
-    /// Name under which the server records what this directory applied [default: its Git remote and
-    /// path, or else its absolute path]
-    #[arg(long, value_name = "NAME", value_parser = parse_source)]
-    pub source: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct PullArgs {
-    #[command(flatten)]
-    pub scope: DirectoryScope,
-    /// Delete the files of configs that were deleted on the server
-    #[arg(long)]
-    pub prune: bool,
-    /// Discard local edits
-    #[arg(long)]
-    pub force: bool,
-    /// Report, but change nothing
-    #[arg(long)]
-    pub dry_run: bool,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct DiffArgs {
-    #[command(flatten)]
-    pub scope: DirectoryScope,
-    /// Include the deletion of configs that this source applied or pulled, and that have no file
-    #[arg(long)]
-    pub prune: bool,
-    /// Skip the checks of names and formats
-    #[arg(long)]
-    pub no_validate: bool,
-    /// ID of the directory's version, which tells a revert from a rerun [default: its Git commit]
-    #[arg(long, value_name = "ID", value_parser = parse_revision)]
-    pub revision: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ApplyArgs {
-    #[command(flatten)]
-    pub changes: DiffArgs,
-    /// Number of configs that --prune may delete [default: half of this source's]
-    #[arg(long, value_name = "COUNT", requires = "prune")]
-    pub max_deletions: Option<usize>,
-    /// Comment for the history of each published config
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
-    /// Overwrite configs that have changed on the server, and take over those of other sources
-    #[arg(long)]
-    pub force: bool,
-    #[command(flatten)]
-    pub mode: WriteModeArgs,
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum ServiceCommand {
     /// List the services of a namespace
     #[command(visible_alias = "ls")]
@@ -601,65 +403,11 @@ pub struct InstanceSelector {
     pub cluster: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum NamespaceCommand {
-    /// List the namespaces with their IDs and names
-    #[command(visible_alias = "ls")]
-    List,
-    /// Create a namespace; exit code 5 if it exists
-    Create {
-        /// The ID by which clients and --namespace select it
-        id: String,
-        /// Display name [default: the ID]
-        #[arg(long)]
-        name: Option<String>,
-        /// Description
-        #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
-        description: String,
-        /// Validate and report, but change nothing
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// Delete a namespace that has no configs and no services
-    Delete {
-        /// ID of the namespace
-        id: String,
-        /// Proceed even if it is not empty; its configs and services are kept and still served
-        #[arg(long)]
-        force: bool,
-        /// Validate and report, but change nothing
-        #[arg(long)]
-        dry_run: bool,
-    },
-}
-
-fn parse_md5(text: &str) -> Result<String, &'static str> {
-    let text = text.to_ascii_lowercase();
-    Md5::parse(&text).map(|_| text).ok_or("expected 32 hexadecimal digits")
-}
-
 fn parse_address(text: &str) -> Result<(String, u16), &'static str> {
     let parts = text.rsplit_once(':').filter(|(ip, _)| !ip.is_empty());
     parts
         .and_then(|(ip, port)| Some((ip.trim_matches(['[', ']']).to_owned(), port.parse().ok()?)))
         .ok_or("expected IP:PORT, such as 10.0.0.1:8080")
-}
-
-fn parse_source(text: &str) -> Result<String, String> {
-    use nacre_shards::limits::SOURCE_BYTES_MAX;
-    match text.trim().is_empty() || text.len() > SOURCE_BYTES_MAX || text.contains(char::is_control)
-    {
-        true => Err(format!("expected 1 to {SOURCE_BYTES_MAX} bytes without control characters")),
-        false => Ok(text.to_owned()),
-    }
-}
-
-fn parse_revision(text: &str) -> Result<String, String> {
-    const BYTES_MAX: usize = 128;
-    match (1..=BYTES_MAX).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_graphic()) {
-        true => Ok(text.to_owned()),
-        false => Err(format!("expected 1 to {BYTES_MAX} ASCII characters without spaces")),
-    }
 }
 
 fn parse_comment(text: &str) -> Result<String, String> {
