@@ -4,10 +4,13 @@ use crate::home::HomeState;
 use crate::key::ServiceKey;
 use crate::limits::HISTORY_NAMES_MAX;
 use crate::message::inspection::history::{HistoryQuery, HistoryReply, ServiceState};
-use crate::naming::history::LossCause;
+use crate::naming::history::{LossCause, hash_ip};
 use crate::naming::host::Host;
 use crate::owner::OwnerState;
 use crate::time::Now;
+
+/// How long a provider may still poll after it has deregistered.
+const SHUTDOWN_MS: u64 = 15_000;
 
 pub(crate) fn respond(
     home: &mut HomeState,
@@ -54,18 +57,23 @@ fn state_of(
     let mut sources = service.linked.iter().flat_map(|it| it.selection.included_sources());
     state.is_supplied = sources.any(|source| source.hosts().iter().any(Host::is_available));
 
-    let pollers = service.pollers.as_ref().map_or(&[][..], |it| &it.indexes);
+    let Some(pollers) = &service.pollers else { return state };
     let changed_ago_ms = now.tick_ms.saturating_sub(service.changed_ms);
-    for poller in pollers.iter().filter_map(|index| owner.pollers().info(*index)) {
+    for poller in pollers.indexes.iter().filter_map(|index| owner.pollers().info(*index)) {
         // A poller's subscription outlasts its process, so only a poll after the loss shows a need.
-        let has_polled = run_time_ms.saturating_sub(poller.seen_ms) <= changed_ago_ms;
-        let clients = if has_polled || state.available > 0 {
-            &mut state.connected
-        } else {
-            &mut state.vanished
-        };
-        clients.add(names_max, || poller.to.ip().to_string());
+        let after_loss_ms = changed_ago_ms.checked_sub(run_time_ms.saturating_sub(poller.seen_ms));
+
+        // A provider polls its own service, also while it shuts down.
+        let may_be_provider = pollers.lost_hosts.contains(&hash_ip(poller.to.ip()));
+        let shutdown_ms = if may_be_provider && state.is_withdrawn { SHUTDOWN_MS } else { 0 };
+
+        let name = || poller.to.ip().to_string();
+        if state.available > 0 || after_loss_ms >= Some(shutdown_ms) {
+            state.connected.add(names_max, name);
+        } else if !may_be_provider {
+            state.vanished.add(names_max, name);
+        }
     }
-    state.has_poller = !pollers.is_empty();
+    state.has_poller = !pollers.indexes.is_empty();
     state
 }

@@ -51,6 +51,8 @@ pub struct ServicePollers {
     pub indexes: Vec<u32>,
     /// The latest revision that all of them have, or are scheduled to get.
     pub revision: u64,
+    /// The hashed hosts of the latest lost instances, whose pollers may be their providers.
+    pub lost_hosts: Vec<u32>,
 }
 
 /// The replicated state of a service, and the owner core's bookkeeping for it. Boxed in

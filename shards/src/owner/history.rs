@@ -16,7 +16,7 @@ use crate::message::event::Cause;
 use crate::message::inspection::history::{
     CoreChanges, InstanceChange, LevelChange, Origin, Transition,
 };
-use crate::naming::history::hash_address;
+use crate::naming::history::{hash_address, hash_host};
 use crate::naming::host::{Host, Publication};
 use crate::naming::replicated::{Checker, Entry, PersistentInstance};
 use crate::naming::services::{Service, ServiceId, Services};
@@ -25,6 +25,9 @@ use ahash::RandomState;
 use limiter::Limiter;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
+
+/// The pollers on the hosts of earlier losses count as subscribers.
+const LOST_HOSTS_MAX: usize = 64;
 
 /// The longest host name in DNS. Longer ones are cut.
 const HOST_BYTES_MAX: usize = 255;
@@ -248,6 +251,7 @@ impl HistoryRecorder {
         let is_removal = transition == Transition::Removed;
         if is_removal || !host.is_available() {
             service.history.failed = service.history.failed.max(address);
+            note_lost_host(service, host);
         }
         if is_removal && service.apply_override(host).is_available() {
             service.history.has_lost_instance = true;
@@ -397,4 +401,13 @@ fn without_common_ends<'a>(
     let ends = own[start..].iter().rev().zip(other[start..].iter().rev());
     let end = ends.take_while(|(own, other)| Arc::ptr_eq(own, other)).count();
     &own[start..own.len() - end]
+}
+
+fn note_lost_host(service: &mut Service, host: &Host) {
+    let Some(pollers) = &mut service.pollers else { return };
+    let hash = hash_host(host.ip());
+
+    pollers.lost_hosts.retain(|it| *it != hash);
+    pollers.lost_hosts.insert(0, hash);
+    pollers.lost_hosts.truncate(LOST_HOSTS_MAX);
 }

@@ -32,7 +32,11 @@ impl Pollers {
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
         match self.add(id, poller, filter, cx.env.tables.sharing().epoch(), run_time_ms, cx.wheel) {
             AddOutcome::New(at) => {
-                let first = ServicePollers { indexes: Vec::new(), revision: service.revision };
+                let first = ServicePollers {
+                    indexes: Vec::new(),
+                    revision: service.revision,
+                    lost_hosts: Vec::new(),
+                };
                 service.pollers.get_or_insert_with(|| Box::new(first)).indexes.push(at);
             }
             AddOutcome::Existing => {}
