@@ -5,7 +5,7 @@
 
 use super::DnsSettings;
 use super::limits::{
-    ABSENT_CACHE_MS, EVICTION_PROBES_MAX, FAILED_CACHE_MS, IDLE_REFRESHES_MAX,
+    ABSENT_CACHE_MS, CONSUMER_AFTER_MS, EVICTION_PROBES_MAX, FAILED_CACHE_MS, IDLE_REFRESHES_MAX,
     INLINE_PARSE_BYTES_MAX, LOG_INTERVAL_MS, LOOKUP_TIMEOUT, NAMES_MAX, REFRESH_INTERVAL,
 };
 use super::records::ServiceRecords;
@@ -27,6 +27,7 @@ use nacre_shards::naming::view::{Filter, View};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
@@ -53,6 +54,8 @@ struct Entry {
     until_ms: u64,
     /// Number of refreshes since the name was last queried.
     idle_refreshes: u8,
+    /// The monotonic times of the first and the latest query.
+    queried_ms: Range<u64>,
     waiters: Vec<Waker>,
     /// The task that keeps this entry up to date. Cancelled on drop.
     _task: Task<()>,
@@ -105,11 +108,13 @@ impl NameCache {
         label: &ServiceLabels,
         read: impl FnOnce(&LookupState) -> T,
     ) -> T {
+        let now_ms = self.now_ms();
         let mut names = self.names.borrow_mut();
         if let Some(at) = names.by_key.get(label.cache_key()).copied() {
             let entry = &mut names.entries[at];
             entry.idle_refreshes = 0;
-            if entry.until_ms > self.now_ms() {
+            entry.queried_ms.end = now_ms;
+            if entry.until_ms > now_ms {
                 return read(&entry.state);
             }
             names.remove(at);
@@ -128,6 +133,7 @@ impl NameCache {
             state,
             until_ms,
             idle_refreshes: 0,
+            queried_ms: now_ms..now_ms,
             waiters,
             _task: task,
         });
@@ -250,7 +256,7 @@ impl NameCache {
                 name: RawName::from_key(key),
                 after,
                 merges: false,
-                is_consumer: true,
+                is_consumer: self.has_consumer(at),
             };
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
@@ -264,6 +270,13 @@ impl NameCache {
                 Some(_) => return None,
             }
         }
+    }
+
+    /// An application repeats its query, unlike a person who looks up a name.
+    fn has_consumer(&self, at: u32) -> bool {
+        let names = self.names.borrow();
+        let entry = names.entries.get(at);
+        entry.is_some_and(|it| it.queried_ms.end >= it.queried_ms.start + CONSUMER_AFTER_MS)
     }
 
     fn set_state(&self, at: u32, state: LookupState, until_ms: u64) {

@@ -54,6 +54,9 @@ pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// A name is evicted after this many refreshes without a query.
 pub const IDLE_REFRESHES_MAX: u8 = 6;
 
+/// A name has a consumer, and so can have an outage, once its queries are this far apart.
+pub const CONSUMER_AFTER_MS: u64 = 5_000;
+
 pub const ABSENT_CACHE_MS: u64 = 1_000;
 
 pub const FAILED_CACHE_MS: u64 = 100;
