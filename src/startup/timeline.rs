@@ -15,7 +15,7 @@ pub(super) fn start(
 ) -> Result<Option<WriterThread>, FatalError> {
     let has_database = shared.settings.database.is_some();
     if shared.settings.tracks_outages() {
-        record_actions(shared.states.get(), shared.epoch, has_database);
+        record_actions(&shared.states, shared.epoch, has_database);
     }
 
     if let Err(error) = record_restore(

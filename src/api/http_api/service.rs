@@ -16,6 +16,7 @@ use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::private::HiddenItems;
 use nacre_shards::auth::resource::for_service;
+use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, RawCluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
@@ -61,7 +62,16 @@ pub(super) async fn keep_persistent(api: &Api, name: &RawName) -> Result<(), Cal
 pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     // A service without settings is deleted without a command.
     audit::describe_action(AuditAction::Service(ServiceAction::Delete));
-    api.call_write(Call::Delete { name: input.service_name()? }).await?;
+    let name = input.service_name()?;
+    let key = ServiceKey::new(&name.namespace, &name.group, &name.service);
+    let has_outage =
+        key.is_ok_and(|it| audit::observer::has_outage([it.namespace(), it.group(), it.service()]));
+
+    match api.call_write(Call::Delete { name }).await {
+        // The cleanup of empty services has left only the outage.
+        Err(error) if error.code == Code::ServiceNotExist && has_outage => {}
+        result => result?,
+    }
     Ok(response::ok_reply(input.version))
 }
 

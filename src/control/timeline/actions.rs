@@ -1,7 +1,9 @@
 //! Converts operators' actions and the steps of rollouts to records.
 
 use super::action_readers::Readers;
+use super::outages::state::OutageState;
 use super::state::Timeline;
+use crate::context::SharedStates;
 use nacre_node::audit::action::{
     AccessAction, Action, AuditEntry, ConfigAction, InstanceAction, InstanceAddress,
     NamespaceAction, ServerAction, ServiceAction, SharingAction,
@@ -15,14 +17,21 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Starts to record actions, which also end outages. Call it once, before the cores start.
-pub fn record_actions(timeline: Arc<Timeline>, epoch: Epoch, has_database: bool) {
+pub fn record_actions(states: &SharedStates, epoch: Epoch, has_database: bool) {
+    let timeline = states.get::<Timeline>();
     timeline.tracks_outages.store(true, Ordering::Relaxed);
     timeline.next_id.store(rand::random(), Ordering::Relaxed);
-    observer::install(Box::new(ActionRecorder { timeline, epoch, has_database }));
+    observer::install(Box::new(ActionRecorder {
+        timeline,
+        outages: states.get(),
+        epoch,
+        has_database,
+    }));
 }
 
 struct ActionRecorder {
     timeline: Arc<Timeline>,
+    outages: Arc<OutageState>,
     epoch: Epoch,
     has_database: bool,
 }
@@ -76,6 +85,10 @@ impl Observer for ActionRecorder {
             record.details.text = format!("author={}", truncate(author));
         }
         self.timeline.publish(record);
+    }
+
+    fn has_outage(&self, service: [&str; 3]) -> bool {
+        self.outages.table().find(service).is_some()
     }
 
     fn on_transition(&self, change: &Change, event: &ChangeEvent) {

@@ -21,6 +21,8 @@ pub trait Observer: Send + Sync {
     fn on_action(&self, actor: Actor<'_>, entry: &AuditEntry);
 
     fn on_transition(&self, change: &Change, event: &ChangeEvent);
+
+    fn has_outage(&self, service: [&str; 3]) -> bool;
 }
 
 pub(super) static OBSERVER: OnceLock<Box<dyn Observer>> = OnceLock::new();
@@ -33,4 +35,9 @@ pub fn install(observer: Box<dyn Observer>) {
 #[inline]
 pub fn is_installed() -> bool {
     OBSERVER.get().is_some()
+}
+
+/// Whether the service has an open outage, which its deletion would end.
+pub fn has_outage(service: [&str; 3]) -> bool {
+    OBSERVER.get().is_some_and(|it| it.has_outage(service))
 }
