@@ -23,6 +23,12 @@ use std::collections::BTreeSet;
 /// The most open outages, and also the most losses that wait for the leader.
 pub const OUTAGES_MAX: usize = 5_000;
 
+/// Beyond [`OUTAGES_MAX`], a namespace may still have this many, so that no tenant hides another's.
+pub const RESERVED_PER_NAMESPACE: usize = 100;
+
+/// The most outages that are opened beyond [`OUTAGES_MAX`].
+pub const RESERVED_MAX: usize = 1_000;
+
 /// How long a dead service is remembered without a subscriber.
 pub const EXPIRY_MS: u64 = 86_400_000;
 

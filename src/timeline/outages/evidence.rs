@@ -6,6 +6,7 @@ use crate::record::is_default;
 use ahash::AHashSet;
 use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Two nodes' losses of a service are the same one if their times are closer than this.
@@ -140,9 +141,14 @@ impl Evidence {
         let excess = self.0.len().saturating_sub(OUTAGES_MAX);
         if excess > 0 {
             let mut all = Vec::from_iter(std::mem::take(&mut self.0));
-            all.sort_by_key(|(_, entry)| {
+            let mut counts = BTreeMap::<String, usize>::new();
+            for (service, _) in &all {
+                *counts.entry(service.namespace.clone()).or_default() += 1;
+            }
+
+            all.sort_by_cached_key(|(service, entry)| {
                 let is_unused = entry.loss.as_ref().is_some_and(|it| it.subscribers.count == 0);
-                (!is_unused, entry.latest_ms())
+                (!is_unused, Reverse(counts[&service.namespace]), entry.latest_ms())
             });
             self.0.extend(all.into_iter().skip(excess));
         }

@@ -2,7 +2,10 @@
 
 use super::evidence::{Entry, Evidence, Loss};
 use super::observation::{Clients, Observation};
-use super::{Dismissal, EXPIRY_MS, OUTAGES_MAX, Outage, Outages, State, Status};
+use super::{
+    Dismissal, EXPIRY_MS, OUTAGES_MAX, Outage, Outages, RESERVED_MAX, RESERVED_PER_NAMESPACE,
+    State, Status,
+};
 use crate::record::{Kind, Record, Scope};
 use nacre_types::{Now, ResourceName};
 use std::collections::BTreeMap;
@@ -58,8 +61,7 @@ impl Tracker {
         observations: &Observations,
         now: Now,
     ) -> Decision {
-        let mut step =
-            Step { now, open_count: table.services.len(), decision: Decision::default() };
+        let mut step = Step::new(table, now);
         let mut records = table.take_records();
 
         for (service, observation) in observations {
@@ -169,13 +171,32 @@ impl Tracker {
 struct Step {
     now: Now,
     open_count: usize,
+    open_by_namespace: BTreeMap<String, usize>,
     decision: Decision,
 }
 
 impl Step {
+    fn new(table: &Outages, now: Now) -> Self {
+        let namespaces = table.services.chunk_by(|one, next| one.name()[0] == next.name()[0]);
+        Self {
+            now,
+            open_count: table.services.len(),
+            open_by_namespace: namespaces
+                .map(|it| (it[0].service.namespace.clone(), it.len()))
+                .collect(),
+            decision: Decision::default(),
+        }
+    }
+
+    fn namespace_count(&mut self, outage: &Outage) -> &mut usize {
+        self.open_by_namespace.entry(outage.service.namespace.clone()).or_default()
+    }
+
     /// At the limit, the record stays closed until another outage has ended.
     fn open(&mut self, outage: &mut Outage) {
-        if self.open_count >= OUTAGES_MAX {
+        let has_reserve = *self.namespace_count(outage) < RESERVED_PER_NAMESPACE;
+        let limit = if has_reserve { OUTAGES_MAX + RESERVED_MAX } else { OUTAGES_MAX };
+        if self.open_count >= limit {
             self.decision.omitted += 1;
             return;
         }
@@ -186,6 +207,7 @@ impl Step {
 
         outage.state = State::Open;
         self.open_count += 1;
+        *self.namespace_count(outage) += 1;
         self.decision.events.push(event);
     }
 
@@ -194,6 +216,7 @@ impl Step {
         if outage.state == State::Open {
             event.details.duration_ms = Some(event.time - outage.since_ms);
             self.open_count -= 1;
+            *self.namespace_count(outage) -= 1;
             self.decision.events.push(event);
         }
 
@@ -246,6 +269,8 @@ impl Outage {
     ) -> Self {
         let earlier = earlier.unwrap_or_default();
         loss.add_clients(clients);
+        let is_cascade =
+            loss.subscribers.count > 0 && clients.connected.count == 0 && !clients.has_clean_exit;
 
         Self {
             service: service.clone(),
@@ -255,7 +280,7 @@ impl Outage {
             providers: loss.providers,
             ends_with_subscribers: loss.is_withdrawn || loss.subscribers.count == 0,
             subscribers: loss.subscribers,
-            is_cascade: clients.connected.count == 0 && !clients.has_clean_exit,
+            is_cascade,
             has_lost_subscribers: false,
             notified: earlier.notified,
         }

@@ -159,6 +159,20 @@ fn records_are_limited_and_those_of_one_process_are_one_row() {
 }
 
 #[test]
+fn a_namespace_that_fills_the_table_hides_no_outage_of_another() {
+    let other = ResourceName::new("shop", "G", "orders");
+    let mut node = Node::with_losses(OUTAGES_MAX + 1, false);
+    node.evidence.add_loss(other.clone(), Loss::default());
+
+    let mut limited = node.evidence.clone();
+    limited.enforce_limits(200);
+    assert!(limited.contains(&other));
+
+    assert_eq!(node.decide(200, subscribed(1)).omitted, 1);
+    assert!(node.table.find(other.parts()).is_some());
+}
+
+#[test]
 fn the_table_and_the_evidence_keep_their_json() {
     let fixture = include_str!("outages-2.json");
     let (table, evidence): (Outages, Evidence) = serde_json::from_str(fixture).unwrap();
