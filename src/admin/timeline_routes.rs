@@ -12,7 +12,7 @@ use nacre_control::timeline::queries::{self, run_off_core};
 use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
 use nacre_messages::timeline::{
-    AvailabilityHistory, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
+    AvailabilityHistory, OpenOutage, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
     TimelineRequest,
 };
 use nacre_node::audit;
@@ -21,10 +21,12 @@ use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, ResourceKind};
+use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use std::ops::Range;
+use std::sync::Arc;
 
 const FILTER: &str = "namespaceId groupName serviceName dataId address user kind";
 const PERIOD: &str = "since!:i until:i";
@@ -179,12 +181,29 @@ async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>,
     let reader = ReadAccess::new(api, input);
     let denied = input.namespace_access.unreadable_namespaces();
 
-    let is_selected = move |name: [&str; 3]| {
+    let is_selected = Arc::new(move |name: [&str; 3]| {
         (namespace.is_empty() || namespace == name[0])
             && (reader.may_read(ResourceKind::Naming, name)
                 || reader.is_on_call() && !denied.iter().any(|it| it == name[0]))
+    });
+    let rules = api.tables.sharing().rules();
+    let is_linked = {
+        let is_selected = Arc::clone(&is_selected);
+        move |name: [&str; 3]| {
+            !is_selected(name)
+                && rules.dependents(Kind::Service, name).into_iter().any(&*is_selected)
+        }
     };
-    let list = prepare_list(control(api), merges, is_selected);
+
+    let list_own = prepare_list(control(api), merges, move |name| is_selected(name));
+    let list_linked = prepare_list(control(api), merges, is_linked);
+    let list = move || {
+        // The consumers of a link may not see the other subscribers.
+        let linked = list_linked().rows.into_iter();
+        let mut outages = list_own();
+        outages.rows.extend(linked.map(|row| OpenOutage { subscribers: Vec::new(), ..row }));
+        outages
+    };
 
     // `nacre status` reads this, and the helper thread may be waiting for a disk that hangs.
     if control(api).state::<OutageState>().table().services.len() <= INLINE_OUTAGES_MAX {

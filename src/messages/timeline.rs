@@ -197,6 +197,8 @@ pub struct OpenOutages {
 pub enum OutageUncertainty {
     NotTracked,
     NoQuorum,
+    IncompleteLists,
+    LimitReached,
 }
 
 impl OpenOutages {
@@ -205,6 +207,8 @@ impl OpenOutages {
         Some(match self.unknown? {
             OutageUncertainty::NotTracked => "outages are not tracked; see nacre.timeline.enabled",
             OutageUncertainty::NoQuorum => "no outage begins or ends while the node has no quorum",
+            OutageUncertainty::IncompleteLists => "the node does not have all instances yet",
+            OutageUncertainty::LimitReached => "further outages may exceed the limit",
         })
     }
 
@@ -215,7 +219,7 @@ impl OpenOutages {
         });
         let listed = Vec::from_iter(names.by_ref().take(SUMMARY_NAMES_MAX)).join(", ");
         if listed.is_empty() {
-            return None;
+            return self.uncertainty().map(|reason| format!("outages unknown: {reason}"));
         }
 
         Some(match names.count() {

@@ -8,11 +8,13 @@ use crate::http::Method;
 use crate::namespace;
 use crate::output::{Output, format_time, note, pluralize, table};
 use crate::service::service_query_params;
-use nacre_messages::timeline::{OpenOutage, OpenOutages, ServiceOutage, TimelineName};
+use nacre_messages::timeline::{
+    OpenOutage, OpenOutages, OutageUncertainty, ServiceOutage, TimelineName,
+};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 const LIST_PATH: &str = "/v3/console/nacre/timeline/outages";
@@ -41,9 +43,17 @@ pub fn run(
 
 /// An empty namespace selects all.
 pub fn fetch(client: &Client, namespace: &str) -> Result<OpenOutages, Error> {
-    let outages = client
-        .get_if_supported(LIST_PATH, &[("namespaceId", namespace), ("perService", "true")])?;
-    outages.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
+    let pairs = [("namespaceId", namespace), ("perService", "true")];
+    let mut json: Value = client
+        .get_if_supported(LIST_PATH, &pairs)?
+        .ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))?;
+
+    // Release 0.5.0 lacks this field, and tracks outages only with the timeline.
+    if json.get("unknown").is_none() && json["enabled"] == false {
+        json["unknown"] = to_json(&OutageUncertainty::NotTracked);
+    }
+    serde_json::from_value(json)
+        .map_err(|error| Error::Request(format!("invalid list of outages: {error}")))
 }
 
 /// Exits with 1 if a service is down, and with 2 if the server cannot tell.
@@ -84,7 +94,8 @@ fn list_subscribers(count: u64, names: &[String]) -> String {
 fn find(session: &Session, name: &ServiceName) -> Result<Option<OpenOutage>, Error> {
     let wanted = TimelineName { group_name: name.group.clone(), name: name.service.clone() };
     let outages = fetch(&session.client, &session.namespace)?;
-    Ok(outages.rows.into_iter().find(|row| row.services.contains(&wanted)))
+    let mut own = outages.rows.into_iter().filter(|row| row.namespace_id == session.namespace);
+    Ok(own.find(|row| row.services.contains(&wanted)))
 }
 
 /// Returns when the outage has ended.

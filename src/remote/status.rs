@@ -90,7 +90,11 @@ pub fn run(
     // Problems of clients do not make the cluster unhealthy. Earlier releases do not report them.
     let problems = members.as_ref().and_then(|_| diagnosis::fetch_problems(client, &[]).ok());
     let problems = problems.map(|problems| problems.total);
-    let outages = outage::fetch(client, "").ok();
+    let outages = outage::fetch(client, "");
+    let outage_line = match &outages {
+        Ok(outages) => outages.summary(),
+        Err(error) => Some(format!("outages unknown: {error}")),
+    };
 
     let reported = fetch_health(client, members.is_some())?;
     let health = assess(reported, nodes.as_ref(), &servers, members.as_deref());
@@ -99,7 +103,7 @@ pub fn run(
         "findings": health.findings,
         "clusterId": cluster_id, "servers": servers, "members": members,
         "nodes": nodes.as_ref().map(|nodes| &nodes.json), "clientProblems": problems,
-        "outages": outages,
+        "outages": outages.ok(),
     });
     output.print(&status, || {
         let verdict = match health.verdict {
@@ -126,7 +130,7 @@ pub fn run(
         for finding in &health.findings {
             text += &format!("{}\n", escape::one_line(&finding.to_string()));
         }
-        if let Some(line) = outages.and_then(|it| it.summary()) {
+        if let Some(line) = outage_line {
             text += &format!("\n{}\n", escape::one_line(&line));
         }
         if let Some(count @ 1..) = problems {

@@ -190,7 +190,7 @@ export type MergePiece =
       mine: string;
       theirs: string;
     };
-export type OutageUncertainty = "not-tracked" | "no-quorum";
+export type OutageUncertainty = "not-tracked" | "no-quorum" | "incomplete-lists" | "limit-reached";
 export type TraceSummary =
   | {
       healthy: number | null;

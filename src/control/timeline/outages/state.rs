@@ -6,9 +6,9 @@ use arc_swap::ArcSwap;
 use nacre_messages::timeline::{OpenOutages, OutageUncertainty};
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_runtime::executor::run_blocking;
-use nacre_timeline::outages::Outages;
 use nacre_timeline::outages::evidence::{Evidence, Receipt};
 use nacre_timeline::outages::notifier::Shortfalls;
+use nacre_timeline::outages::{OUTAGES_MAX, Outages};
 use std::sync::Arc;
 
 pub use nacre_timeline::outages::State;
@@ -60,15 +60,19 @@ pub fn prepare_list<F: Fn([&str; 3]) -> bool + Send>(
     is_selected: F,
 ) -> impl FnOnce() -> OpenOutages + Send + use<F> {
     let timeline = cx.state::<Timeline>();
+    let table = cx.state::<OutageState>().table();
     let unknown = if !timeline.tracks_outages() {
         Some(OutageUncertainty::NotTracked)
     } else if !has_quorum(cx) {
         Some(OutageUncertainty::NoQuorum)
+    } else if !has_complete_lists(cx) {
+        Some(OutageUncertainty::IncompleteLists)
+    } else if table.services.len() >= OUTAGES_MAX {
+        Some(OutageUncertainty::LimitReached)
     } else {
         None
     };
 
-    let table = cx.state::<OutageState>().table();
     let enabled = timeline.is_enabled();
     let now = cx.epoch.unix_ms();
     move || OpenOutages { enabled, now, rows: table.to_rows(&is_selected, merges), unknown }
