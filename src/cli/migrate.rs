@@ -15,7 +15,7 @@ use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
 use nacre_migrate::passwords::PasswordHashes;
 use nacre_migrate::side::PUBLIC;
-use nacre_migrate::source::{ExportArchive, Source};
+use nacre_migrate::source::{ConfigFile, Source};
 use nacre_migrate::state::StateError;
 use nacre_proto::list;
 use nacre_remote::risk::OnRisk;
@@ -38,8 +38,8 @@ const DELETIONS_MAX: usize = 10;
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum MigrationCommand {
     /// Copy namespaces, configs, persistent services, users and permissions from a running Nacos
-    /// 1.x, 2.x or 3.x, or from a zip file of configs, into a running nacre; exit code 0: complete,
-    /// 1: an item differs or was rejected, 2: a server is unreachable
+    /// 1.x, 2.x or 3.x, or configs from a zip file or an SQL dump, into a running nacre; exit code
+    /// 0: complete, 1: an item differs or was rejected, 2: a server is unreachable
     Import(ImportCommand),
     /// Synchronize the old and the new server during a migration, until interrupted: instances and
     /// config changes are copied in both directions; an item changed on both sides is a conflict
@@ -70,7 +70,8 @@ fn parse_config_name(text: &str) -> Result<Name, &'static str> {
 /// The options of `nacre import`.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ImportCommand {
-    /// Address of the old server, such as http://old:8848, or an exported zip file
+    /// Address of the old server, such as http://old:8848, an exported zip file, or a MySQL or
+    /// PostgreSQL dump
     pub source: String,
     #[command(flatten)]
     pub servers: ServerAccess,
@@ -80,7 +81,8 @@ pub struct ImportCommand {
     /// Action if an item exists with different content; `abort` writes nothing
     #[arg(long, value_enum, default_value_t = Conflict::Abort, ignore_case = true)]
     pub conflict: Conflict,
-    /// Only this namespace, or several separated by commas; for a file, the target namespace
+    /// Only this namespace, or several separated by commas; for a file with one namespace, the
+    /// target
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     pub namespace: Vec<String>,
     /// History versions to copy per new config; they are dated with the time of the import
@@ -203,8 +205,9 @@ fn import(
     };
     let hashes =
         &command.password_hashes.as_deref().map(read_hashes).transpose()?.unwrap_or_default();
-    let source = match Path::new(&command.source).is_file() {
-        true => Source::File(read_archive(Path::new(&command.source), &options.namespaces)?),
+    let path = Path::new(&command.source);
+    let source = match path.is_file() || path.extension().is_some_and(|it| it == "sql") {
+        true => Source::File(read_configs(path, &options.namespaces)?),
         false => {
             let old = command.servers.source.remote(&command.source, environment)?;
             Source::Server(Box::new(old.connect(limits, clock)?))
@@ -249,15 +252,23 @@ fn import(
     Ok((report, u8::from(!is_complete)))
 }
 
-/// Reads an exported zip file into a single namespace, `public` by default.
-fn read_archive(path: &Path, namespaces: &[String]) -> Result<ExportArchive, Error> {
+/// Reads an SQL dump, or an exported zip file into a single namespace, `public` by default.
+fn read_configs(path: &Path, namespaces: &[String]) -> Result<ConfigFile, Error> {
     let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
+    let bytes = read_file(path)?;
+    if !bytes.starts_with(b"PK") && path.extension().is_none_or(|it| it != "zip") {
+        let mut file =
+            nacre_migrate::dump::read(&bytes).map_err(|error| failed(error.to_string()))?;
+        file.select(namespaces).map_err(failed)?;
+        return Ok(file);
+    }
+
     let namespace = match namespaces {
         [] => PUBLIC,
         [one] => one,
         _ => return Err(failed("a file can be imported into only one namespace".to_owned())),
     };
-    ExportArchive::read(&read_file(path)?, namespace).map_err(|error| failed(error.to_string()))
+    ConfigFile::from_archive(&bytes, namespace).map_err(|error| failed(error.to_string()))
 }
 
 fn read_hashes(path: &Path) -> Result<PasswordHashes, Error> {

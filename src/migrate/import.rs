@@ -152,7 +152,10 @@ impl Import<'_> {
                 let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
                 plan.warnings.extend(extra.map(|item| format!("only on the new server: {item}")));
             }
-            Source::File(file) => plan.unsupported.extend(file.unrecognized.iter().cloned()),
+            Source::File(file) => {
+                plan.unsupported.extend_from_slice(&file.skipped);
+                plan.failures.extend_from_slice(&file.failures);
+            }
         }
         self.plan_diffs(&mut plan)?;
         Ok(plan)
@@ -399,7 +402,7 @@ impl Import<'_> {
         };
         let side = match self.source {
             Source::Server(side) => side,
-            Source::File(file) => return Ok(vec![named(&file.namespace)]),
+            Source::File(file) => return Ok(file.list_namespaces()),
         };
         let (mut found, selected) = (side.list_namespaces()?, &self.options.namespaces);
         // Clients may use a namespace that was never created.

@@ -1,26 +1,64 @@
-//! The source of the configs to migrate: a running server or an exported file.
+//! The source of the configs to migrate: a running server or a file.
 
 use super::configs::{Config, ConfigRow, ListScope, Name, PAGE_ROWS};
 use super::http::HttpError;
-use super::side::Server;
+use super::side::{Namespace, Server};
 use nacre_admin::archive::{self, ArchiveError};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The configs read from an exported zip file, all in one namespace.
+/// What an exported zip file or an SQL dump contains.
 #[derive(Debug, Default)]
-pub struct ExportArchive {
-    pub namespace: String,
-    configs: BTreeMap<Name, Config>,
-    /// The archive's entries that are not configs, each with the reason.
-    pub unrecognized: Vec<String>,
+pub struct ConfigFile {
+    /// The namespaces that the file describes, by ID. Its configs may be in others too.
+    pub(crate) namespaces: BTreeMap<String, Namespace>,
+    pub(crate) configs: BTreeMap<Name, Config>,
+    /// What is left out by design, each with the reason.
+    pub(crate) skipped: Vec<String>,
+    /// What could not be read, which makes the import incomplete.
+    pub(crate) failures: Vec<String>,
 }
 
-impl ExportArchive {
+impl ConfigFile {
+    /// Keeps only these namespaces, unless there are none. If all configs are in one namespace, a
+    /// single ID names their target instead. Fails if the file lacks a namespace.
+    pub fn select(&mut self, ids: &[String]) -> Result<(), String> {
+        let used = BTreeSet::from_iter(self.configs.keys().map(|it| it.namespace.clone()));
+        let is_known = |id: &&String| used.contains(*id) || self.namespaces.contains_key(*id);
+
+        match (ids, ids.iter().find(|id| !is_known(id))) {
+            ([], _) => return Ok(()),
+            ([target], _) if used.len() == 1 => {
+                let moved = |(name, config)| (Name { namespace: target.clone(), ..name }, config);
+                self.configs = std::mem::take(&mut self.configs).into_iter().map(moved).collect();
+            }
+            (_, Some(id)) => {
+                let available = Vec::from_iter(used).join(", ");
+                return Err(format!("the dump has no namespace {id}; available: {available}"));
+            }
+            _ => self.configs.retain(|name, _| ids.contains(&name.namespace)),
+        }
+        self.namespaces.retain(|id, _| ids.contains(id));
+        Ok(())
+    }
+
+    pub(crate) fn list_namespaces(&self) -> Vec<Namespace> {
+        let mut all = self.namespaces.clone();
+        for Name { namespace: id, .. } in self.configs.keys() {
+            all.entry(id.clone()).or_insert_with(|| Namespace {
+                id: id.clone(),
+                name: id.clone(),
+                description: String::new(),
+                configs: 0,
+            });
+        }
+        all.into_values().collect()
+    }
+
     /// Reads an exported zip file.
     ///
     /// # Errors
     /// Fails if the data is not a zip file, is too large, or has unreadable metadata.
-    pub fn read(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
+    pub fn from_archive(bytes: &[u8], namespace: &str) -> Result<Self, ArchiveError> {
         let unpacked = archive::unpack(bytes, true)?;
         let named = |item: archive::Item| {
             let name =
@@ -37,16 +75,16 @@ impl ExportArchive {
         };
         let unrecognized = unpacked.unrecognized.into_iter();
         Ok(Self {
-            namespace: namespace.to_owned(),
             configs: unpacked.items.into_iter().map(named).collect(),
-            unrecognized: unrecognized.map(|one| format!("{}: {}", one.name, one.reason)).collect(),
+            skipped: unrecognized.map(|one| format!("{}: {}", one.name, one.reason)).collect(),
+            ..Self::default()
         })
     }
 }
 
 pub enum Source {
     Server(Box<Server>),
-    File(ExportArchive),
+    File(ConfigFile),
 }
 
 impl Source {
@@ -68,7 +106,11 @@ impl Source {
             md5: config.md5(),
             kind: Some(config.kind.clone()),
         };
-        let rows: Vec<ConfigRow> = archive.configs.iter().map(row).collect();
+        let first =
+            Name { namespace: namespace.to_owned(), group: String::new(), data_id: String::new() };
+        let configs =
+            archive.configs.range(first..).take_while(|(name, _)| name.namespace == namespace);
+        let rows: Vec<ConfigRow> = configs.map(row).collect();
         for part in rows.chunks(PAGE_ROWS) {
             page(part.to_vec(), rows.len() as u64)?;
         }

@@ -1,0 +1,115 @@
+//! Reads configs and namespaces from a MySQL or PostgreSQL dump of Nacos' tables.
+//!
+//! Nothing is executed. [`script`] splits the dump as the database's client would, [`statement`]
+//! parses the statements about Nacos' tables with `sqlparser`, and [`tables`] collects their rows.
+
+mod literal;
+mod script;
+mod statement;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+use crate::source::ConfigFile;
+use script::Script;
+use std::borrow::Cow;
+use tables::Tables;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    MySql,
+    PostgreSql,
+}
+
+/// Has a line number, but no text of the dump, which may contain passwords.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DumpError {
+    #[error("expected a zip file of configs, or an SQL dump with rows of Nacos' table config_info")]
+    NoConfigs,
+    #[error("the file is compressed or binary; unpack it, or convert it to SQL with pg_restore -f")]
+    Binary,
+    #[error("line {0}: the SQL is not UTF-8; convert the file, for example with iconv -f GBK")]
+    Encoding(usize),
+    #[error("line {0}: the SQL statement does not end; the dump may be truncated")]
+    Truncated(usize),
+    #[error("line {0}: cannot read the SQL statement; expected rows of literal values")]
+    Syntax(usize),
+    #[error("line {0}: the values do not match the table's columns; dump them with column names")]
+    Columns(usize),
+    #[error("line {0}: the dump changes the meaning of backslashes, which is not supported")]
+    Escapes(usize),
+    #[error("line {0}: the SQL statement has too many values; dump fewer rows per statement")]
+    TooLong(usize),
+}
+
+/// Reads a dump in linear time and memory. Fails unless it has a config or a namespace.
+pub fn read(bytes: &[u8]) -> Result<ConfigFile, DumpError> {
+    let text = decode(bytes)?;
+    if let Some(dialect) = detect_dialect(&text) {
+        return read_tables(&text, dialect)?.into_file();
+    }
+
+    // The dialects differ in backslashes, and the column `md5` shows which reading is right.
+    let mysql = read_tables(&text, Dialect::MySql);
+    let verified = mysql.as_ref().map_or(0, |tables| tables.verified);
+    match read_tables(&text, Dialect::PostgreSql) {
+        Ok(tables) if tables.verified > verified => tables.into_file(),
+        _ => mysql?.into_file(),
+    }
+}
+
+fn read_tables(text: &[u8], dialect: Dialect) -> Result<Tables, DumpError> {
+    let mut tables = Tables::default();
+    let mut script = Script::new(text, dialect);
+    while let Some(source) = script.next_statement()? {
+        statement::read(&source, dialect, &mut tables)?;
+    }
+    Ok(tables)
+}
+
+/// Removes a byte order mark. PowerShell redirects the output of a dump tool as UTF-16.
+fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>, DumpError> {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let text: Result<String, _> = char::decode_utf16(units).collect();
+        text.map(|it| Cow::Owned(it.into_bytes())).map_err(|_| DumpError::Encoding(1))
+    };
+
+    match bytes {
+        [0x1f, 0x8b, ..] | [b'P', b'G', b'D', b'M', b'P', ..] => Err(DumpError::Binary),
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => Ok(Cow::Borrowed(rest)),
+    }
+}
+
+/// Looks for syntax that only one database accepts, before the first string of each statement.
+fn detect_dialect(text: &[u8]) -> Option<Dialect> {
+    const STATEMENTS_MAX: usize = 100;
+    const MYSQL: [&str; 4] = ["`", "auto_increment", "longtext", "lock tables"];
+    const POSTGRESQL: [&str; 7] = [
+        "pg_catalog",
+        "client_encoding",
+        "bigserial",
+        "comment on",
+        "create sequence",
+        "from stdin",
+        "\"public\".",
+    ];
+
+    let mut script = Script::new(text, Dialect::MySql);
+    let mut has_quoted_names = false;
+    for source in std::iter::from_fn(|| script.next_statement().ok()?).take(STATEMENTS_MAX) {
+        let head = source.head();
+        let head = head.split('\'').next()?.split("values").next()?;
+        if MYSQL.iter().any(|it| head.contains(it)) {
+            return Some(Dialect::MySql);
+        }
+        if POSTGRESQL.iter().any(|it| head.contains(it)) {
+            return Some(Dialect::PostgreSql);
+        }
+        has_quoted_names |=
+            head.contains("\"config_info\"") || head.contains(" public.config_info");
+    }
+    has_quoted_names.then_some(Dialect::PostgreSql)
+}
