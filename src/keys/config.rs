@@ -7,10 +7,12 @@ use crate::{name, read};
 use std::collections::HashSet;
 
 /// Limits the spellings of one key that are compared, so that a lookup takes bounded time.
-const SPELLINGS_MAX: usize = 16;
+pub const SPELLINGS_MAX: usize = 16;
 
 pub struct Config<'a> {
     pub(crate) tree: Tree<'a>,
+    /// Empty if unknown.
+    pub(crate) namespace: &'a str,
     keys: Vec<Key>,
     /// The profile of each document.
     profiles: Vec<String>,
@@ -38,7 +40,12 @@ impl<'a> Config<'a> {
 
         let mut sorted = Vec::from_iter(0..keys.len());
         sorted.sort_unstable_by_key(|at| sort_key(&keys[*at]));
-        Ok(Self { tree, keys, profiles, sorted })
+        Ok(Self { tree, namespace: "", keys, profiles, sorted })
+    }
+
+    /// Names the config's namespace. A profile of the same name counts as the active one.
+    pub fn in_namespace(self, namespace: &'a str) -> Self {
+        Self { namespace, ..self }
     }
 
     pub fn format(&self) -> Format {
@@ -65,7 +72,9 @@ impl<'a> Config<'a> {
     pub fn find(&self, profile: &str, name: &str) -> Option<&Key> {
         let canonical = name::canonical(name);
         let exact = self.lookup((profile, &canonical, name));
-        exact.or_else(|| self.spellings(profile, &canonical).first().copied())
+        exact.or_else(|| {
+            self.spellings(profile, &canonical).into_iter().find(|it| name::is_same(&it.name, name))
+        })
     }
 
     /// Finds the key that has exactly the profile and the name of another config's key.
@@ -77,7 +86,9 @@ impl<'a> Config<'a> {
     pub(crate) fn counterpart(&self, key: &Key, other: &Config<'_>) -> Option<&Key> {
         self.same_key(key).or_else(|| {
             let spellings = self.spellings(&key.profile, &key.canonical);
-            spellings.into_iter().find(|it| other.same_key(it).is_none())
+            spellings
+                .into_iter()
+                .find(|it| other.same_key(it).is_none() && name::is_same(&it.name, &key.name))
         })
     }
 

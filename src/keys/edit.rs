@@ -3,10 +3,11 @@
 use crate::config::Config;
 use crate::error::Error;
 use crate::flatten::{Key, is_profile_key};
+use crate::part::selector;
 use crate::scalar::{Kind, Scalar, Style, is_json_number};
 use crate::tree::{Format, NodeId, TEXT_BYTES_MAX};
 use crate::value::Value;
-use crate::write::{Layout, NewKey, Writer, is_logger};
+use crate::write::{Layout, NewKey, PartEdit, Writer, is_logger};
 use crate::{name, read, secrets};
 
 /// The value of typed text that replaces `old`. A quoted value stays a string.
@@ -25,11 +26,12 @@ pub fn typed(format: Format, text: &str, old: Option<&Scalar>) -> Scalar {
     }
 }
 
-/// Each edit returns the new text. Names match in any relaxed spelling.
+/// Each edit returns the new text. Names match in any relaxed spelling, and may lead into a list,
+/// as `routes[id=orders].uri` and `hosts[0]` do.
 impl Config<'_> {
     /// Sets a key to a text, which stays one value whatever characters it has.
     pub fn set(&self, profile: &str, name: &str, text: &str) -> Result<String, Error> {
-        let old = self.find(profile, name).map(|key| key.value.as_scalar().ok_or(Error::IsList));
+        let old = self.value_of(profile, name).map(|it| it.as_scalar().ok_or(Error::IsList));
         self.set_value(profile, name, &Value::Scalar(typed(self.format(), text, old.transpose()?)))
     }
 
@@ -44,6 +46,10 @@ impl Config<'_> {
 
     /// Copies a key with its type. If its profile has no document here, one is appended.
     pub fn copy(&self, source: &Config<'_>, profile: &str, name: &str) -> Result<String, Error> {
+        if let Some(part) = source.resolve(profile, name)? {
+            return self.copy_part(source, &part);
+        }
+
         let key = source.require(profile, name)?;
         if !profile.is_empty() && self.documents(profile).is_empty() {
             let text = self.append_profile(source, profile)?;
@@ -55,32 +61,51 @@ impl Config<'_> {
 
         let old = self.counterpart(key, source);
         let old_scalar = old.and_then(|old| old.value.as_scalar());
-        let value = match source.format() {
-            Format::Properties => key.value.map_scalars(&|it| {
+        let value = self.convert(source, &key.value, old_scalar);
+        match old {
+            Some(old) => self.update(old, &value),
+            None => self.insert_copy(source, key, &value),
+        }
+    }
+
+    pub(crate) fn insert_copy(
+        &self,
+        source: &Config<'_>,
+        key: &Key,
+        value: &Value,
+    ) -> Result<String, Error> {
+        self.insert(&key.profile, &NewKey { value, ..source.as_new_key(key) }, Some(source))
+    }
+
+    /// Gives a value of `source` the types that mean the same in this format.
+    pub(crate) fn convert(
+        &self,
+        source: &Config<'_>,
+        value: &Value,
+        old_scalar: Option<&Scalar>,
+    ) -> Value {
+        match source.format() {
+            Format::Properties => value.map_scalars(&|it| {
                 let typed = typed(self.format(), &it.text, old_scalar);
                 if typed.resolved() == it.text { typed } else { it.clone() }
             }),
             // Spring reads YAML's null as an empty text, but JSON's as no value.
             Format::Yaml if self.format() == Format::Json => {
-                key.value.map_scalars(&|it| match it.kind {
+                value.map_scalars(&|it| match it.kind {
                     Kind::Null => Scalar::string("", Style::Plain),
                     _ => it.clone(),
                 })
             }
-            _ => key.value.clone(),
-        };
-
-        match old {
-            Some(old) => self.update(old, &value),
-            None => {
-                let new = NewKey { value: &value, ..source.as_new_key(key) };
-                self.insert(profile, &new, Some(source))
-            }
+            _ => value.clone(),
         }
     }
 
     /// Removes every definition of a key, and the YAML sections that become empty.
     pub fn remove(&self, profile: &str, name: &str) -> Result<String, Error> {
+        if let Some(part) = self.resolve(profile, name)? {
+            return self.edit_part(part.existing()?, PartEdit::Remove);
+        }
+
         let key = self.require(profile, name)?;
         let definitions = || key.definitions.iter().chain(&key.overridden);
         if key.selects_profile() {
@@ -95,9 +120,8 @@ impl Config<'_> {
 
         // Without its anchor the text would not parse, so the check below could not name the key.
         let value_node = |key: &Key| self.tree.member(key.definitions[0].member).value;
-        let is_alias = |it: &&Key| {
-            !is_same_key(it, key) && self.tree.resolve(value_node(it)) == value_node(key)
-        };
+        let is_alias =
+            |it: &&Key| !it.is_same(key) && self.tree.resolve(value_node(it)) == value_node(key);
         if let Some(alias) = self.keys().iter().find(is_alias) {
             return Err(Error::OtherKey(alias.name.clone()));
         }
@@ -107,7 +131,7 @@ impl Config<'_> {
         let text = writer.finish();
 
         let result = self.reread(&text)?;
-        self.check_others(&result, &|it| is_same_key(it, key))?;
+        self.check_others(&result, &|it| it.is_same(key))?;
         // A merged key takes effect when the one that overrides it is removed.
         if result.same_key(key).is_some() { Err(Error::Alias) } else { Ok(text) }
     }
@@ -133,9 +157,15 @@ impl Config<'_> {
         })
     }
 
+    fn value_of(&self, profile: &str, name: &str) -> Option<&Value> {
+        let whole = self.find(profile, name).map(|key| &key.value);
+        whole.or_else(|| Some(self.find_part(profile, name)?.value))
+    }
+
     fn set_value(&self, profile: &str, name: &str, value: &Value) -> Result<String, Error> {
         let old = self.find(profile, name);
-        let old_masks = old.map_or(0, |old| secrets::count_masks(&old.value.display()));
+        let old_masks =
+            self.value_of(profile, name).map_or(0, |old| secrets::count_masks(&old.display()));
         if secrets::count_masks(&value.display()) > old_masks {
             return Err(Error::Mask);
         }
@@ -143,14 +173,21 @@ impl Config<'_> {
             return Err(Error::ProfileKey);
         }
 
+        if let Some(part) = self.resolve(profile, name)? {
+            return self.set_part(&part, value);
+        }
+
         match old {
+            // A mistyped list must not become a map with the key `id=orders`.
+            None if name::segments(name).any(|it| selector(it).is_some()) => Err(Error::NoKey),
+            _ if matches!(value, Value::Map(_)) => Err(Error::InvalidValue),
             Some(old) => self.update(old, value),
             None if !name::is_valid(name) => Err(Error::InvalidKey),
             None => self.insert(profile, &NewKey { name, value, joined: usual_joins(name) }, None),
         }
     }
 
-    fn update(&self, key: &Key, value: &Value) -> Result<String, Error> {
+    pub(crate) fn update(&self, key: &Key, value: &Value) -> Result<String, Error> {
         self.check_one_spelling(key)?;
         if self.holds(key, value) {
             return Ok(self.tree.text.to_owned());
@@ -166,7 +203,7 @@ impl Config<'_> {
             Ok(())
         };
 
-        match self.write_checked(&key.profile, &new, &write, &|it| is_same_key(it, key)) {
+        match self.write_checked(&key.profile, &new, &write, &|it| it.is_same(key)) {
             // Keys with indexes cannot hold a list of another shape.
             Err(Error::Layout) if first.name != key.name => {
                 let text = self.remove(&key.profile, &key.name)?;
@@ -182,6 +219,17 @@ impl Config<'_> {
         new: &NewKey<'_>,
         source: Option<&Config<'_>>,
     ) -> Result<String, Error> {
+        if new.name.is_empty() && self.format() == Format::Json && self.tree.text.is_empty() {
+            return self.reread("[\n]\n")?.set_value("", "", new.value);
+        }
+        if new.name.is_empty() || self.find("", "").is_some_and(|it| it.value.kind() == Kind::List)
+        {
+            return Err(Error::InsideList(String::new()));
+        }
+        if let Some(other) = self.keys().iter().find(|it| name::collides(&it.name, new.name)) {
+            return Err(Error::Collision(other.name.clone()));
+        }
+
         let canonical = name::canonical(new.name);
         let is_empty_section = |key: &Key| {
             key.value.kind() == Kind::Null && name::is_below(&canonical, &key.canonical)
@@ -261,7 +309,7 @@ impl Config<'_> {
     }
 
     /// Returns the first layout in which the key has its new value, and nothing else has changed.
-    fn write_checked(
+    pub(crate) fn write_checked(
         &self,
         profile: &str,
         new: &NewKey<'_>,
@@ -287,7 +335,7 @@ impl Config<'_> {
     }
 
     /// Which of two spellings an application receives depends on how it reads them.
-    fn check_one_spelling(&self, key: &Key) -> Result<(), Error> {
+    pub(crate) fn check_one_spelling(&self, key: &Key) -> Result<(), Error> {
         let spellings = self.spellings(&key.profile, &key.canonical);
         let other = spellings.iter().find(|it| it.name != key.name);
         other.map_or(Ok(()), |other| Err(Error::Ambiguous(other.name.clone())))
@@ -315,10 +363,6 @@ impl Config<'_> {
         let other = changed.chain(added).find(|key| !is_intended(key));
         other.map_or(Ok(()), |other| Err(Error::OtherKey(other.name.clone())))
     }
-}
-
-fn is_same_key(left: &Key, right: &Key) -> bool {
-    left.profile == right.profile && left.name == right.name
 }
 
 fn contains_item(list: &Key, canonical: &str) -> bool {

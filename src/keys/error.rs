@@ -33,9 +33,17 @@ pub enum Error {
     Section(String),
     #[error("this is a section; name its keys, such as {0}")]
     IsSection(String),
-    #[error("a list is one value; edit {0} as a whole")]
+    #[error("name an item of the list, as in {0}[0] or {0}[id=NAME]")]
     InsideList(String),
-    #[error("the value is a list; give the new one as JSON")]
+    #[error("the list has no such element; add it as a whole, including its identifier")]
+    NoElement,
+    #[error("several elements match; name one by its index, such as {0}")]
+    SeveralElements(String),
+    #[error(
+        "the name is ambiguous: Spring cannot tell it from {0}; write the keys of a map in brackets"
+    )]
+    Collision(String),
+    #[error("the value is a list or an element; give the new one as JSON")]
     IsList,
     #[error("the key is also spelled {0}; remove one of them")]
     Ambiguous(String),
@@ -55,6 +63,10 @@ pub enum Error {
     RollingOut(u64),
     #[error("write permission is missing")]
     ReadOnly,
+    #[error("a gray release still has the text; publish it again, or stop it")]
+    GrayRelease,
+    #[error("clients receive the text through a link; replace it in namespace {0}")]
+    Linked(String),
 }
 
 impl Error {
@@ -76,6 +88,11 @@ impl Error {
             Self::OtherKey(_) => "other-key",
             Self::Section(_) | Self::IsSection(_) => "section",
             Self::InsideList(_) => "inside-list",
+            Self::NoElement => "no-element",
+            Self::SeveralElements(_) => "several-elements",
+            Self::GrayRelease => "gray-release",
+            Self::Linked(_) => "linked",
+            Self::Collision(_) => "collision",
             Self::IsList => "is-list",
             Self::Ambiguous(_) => "ambiguous",
             Self::InvalidKey => "invalid-key",

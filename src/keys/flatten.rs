@@ -22,10 +22,13 @@ pub const PROFILE_BYTES_MAX: usize = 256;
 pub struct Key {
     /// Empty in a document that is always active.
     pub profile: String,
+    /// Empty for the array at the top level of a JSON config.
     pub name: String,
     pub(crate) canonical: String,
     pub(crate) value: Value,
     pub(crate) line: usize,
+    /// The line of each element, if the value is a list of maps.
+    pub(crate) item_lines: Vec<usize>,
     /// Whether another name marks it as secret: that of an alias, or the one before a `value`.
     pub(crate) is_named_secret: bool,
     /// Where the value is written. Only a list with indexes in its keys has several definitions.
@@ -56,6 +59,7 @@ impl Key {
         Self {
             profile: String::new(),
             canonical: name::canonical(&name),
+            item_lines: item_lines(tree, &name, &definitions),
             name,
             value,
             line: member.line,
@@ -65,9 +69,26 @@ impl Key {
         }
     }
 
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.profile == other.profile && self.name == other.name
+    }
+
     pub(crate) fn selects_profile(&self) -> bool {
         is_profile_key(&self.canonical) && !self.profile.is_empty()
     }
+}
+
+fn item_lines(tree: &Tree<'_>, list: &str, definitions: &[Definition]) -> Vec<usize> {
+    let mut lines = BTreeMap::new();
+    for definition in definitions {
+        let member = tree.member(definition.member);
+        let Some(index) = name::index(name::split_first(&definition.name[list.len()..]).0) else {
+            let line = |item: &NodeId| tree.members(*item).first().unwrap_or(member).line;
+            return tree.items(member.value).iter().map(line).collect();
+        };
+        lines.entry(index).or_insert(member.line);
+    }
+    lines.into_values().collect()
 }
 
 pub fn is_profile_key(canonical: &str) -> bool {

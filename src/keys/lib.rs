@@ -7,12 +7,18 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod config;
+mod diff;
 mod edit;
+mod elements;
 mod error;
 mod flatten;
+mod list_edit;
 mod lists;
 mod name;
 pub mod pairing;
+mod part;
+mod placeholders;
+mod profiles;
 mod read;
 mod replace;
 pub mod report;

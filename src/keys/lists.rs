@@ -11,7 +11,7 @@ pub type Part<'a> = (&'a str, &'a Value);
 /// The position of the first index in the name of a member. A name that is only an index is a
 /// numeric key of a YAML map.
 pub fn index_position(member: &str) -> Option<usize> {
-    let mut brackets = member.match_indices('[').take(DEPTH_MAX).map(|(at, _)| at);
+    let mut brackets = name::bracket_positions(member);
     brackets.find(|at| *at > 0 && name::index(name::split_first(&member[*at..]).0).is_some())
 }
 

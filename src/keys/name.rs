@@ -1,5 +1,7 @@
 //! Dotted names, and Spring's relaxed spellings of them.
 
+use crate::tree::DEPTH_MAX;
+
 /// Appends the name of a member to the path of its map.
 pub fn push(path: &mut String, name: &str) {
     if !path.is_empty() && !name.starts_with('[') {
@@ -42,22 +44,58 @@ pub fn index(segment: &str) -> Option<usize> {
     digits.parse().ok().filter(|index: &usize| index.to_string() == digits)
 }
 
-/// The bytes that all spellings of a name share. Outside brackets, case, `-` and `_` are ignored.
-pub fn canonical_bytes(name: &str) -> impl Iterator<Item = u8> {
+/// The positions at which a name may enter a list.
+pub fn bracket_positions(name: &str) -> impl Iterator<Item = usize> {
+    name.match_indices('[').take(DEPTH_MAX).map(|(at, _)| at)
+}
+
+/// A byte of a canonical name, and whether the author has begun a word with it.
+type Letter = (u8, bool);
+
+fn letters(name: &str) -> impl Iterator<Item = Letter> {
     let mut is_literal = false;
-    let mut previous = b'.';
+    let mut last = b'.';
     name.bytes().filter_map(move |byte| {
-        let follows_dot = std::mem::replace(&mut previous, byte) == b'.';
+        let previous = std::mem::replace(&mut last, byte);
         match byte {
             b'[' | b']' => {
                 is_literal = byte == b'[';
-                (is_literal && !follows_dot).then_some(b'.')
+                (is_literal && previous != b'.').then_some((b'.', false))
             }
-            _ if is_literal => Some(byte),
+            _ if is_literal => Some((byte, false)),
             b'-' | b'_' => None,
-            _ => Some(byte.to_ascii_lowercase()),
+            _ => {
+                let is_hump = byte.is_ascii_uppercase() && previous.is_ascii_lowercase();
+                Some((byte.to_ascii_lowercase(), is_hump || matches!(previous, b'-' | b'_')))
+            }
         }
     })
+}
+
+/// The bytes by which Spring compares names. Outside brackets, case, `-` and `_` are ignored.
+pub fn canonical_bytes(name: &str) -> impl Iterator<Item = u8> {
+    letters(name).map(|(byte, _)| byte)
+}
+
+/// Whether Spring confuses two names, or their sections, although they have different words:
+/// `shop-11-2` and `shop-1-12`. A spelling may only join words, and never two numbers.
+pub fn collides(left: &str, right: &str) -> bool {
+    let [left, right] = [left, right].map(|name| letters(name).chain([(b'.', false)]));
+    let mut splits_alone = [false; 2];
+    let mut previous = b'.';
+
+    for ((byte, left), (_, right)) in left.zip(right).take_while(|(left, right)| left.0 == right.0)
+    {
+        if byte == b'.' && std::mem::take(&mut splits_alone) == [true; 2] {
+            return true;
+        }
+        if left != right {
+            splits_alone[usize::from(right)] = true;
+            splits_alone[usize::from(left)] |= byte.is_ascii_digit() && previous.is_ascii_digit();
+        }
+        previous = byte;
+    }
+    false
 }
 
 pub fn canonical(name: &str) -> String {
@@ -66,7 +104,15 @@ pub fn canonical(name: &str) -> String {
 
 /// Whether two names are spellings of one key.
 pub fn is_same(left: &str, right: &str) -> bool {
-    canonical_bytes(left).eq(canonical_bytes(right))
+    canonical_bytes(left).eq(canonical_bytes(right)) && !collides(left, right)
+}
+
+/// Whether `name` is a spelling of `scope`, or lies below it.
+pub fn is_within(name: &str, scope: &str) -> bool {
+    let mut bytes = canonical_bytes(name);
+    canonical_bytes(scope).all(|it| bytes.next() == Some(it))
+        && bytes.next().is_none_or(|it| it == b'.')
+        && !collides(name, scope)
 }
 
 /// Whether `name` lies in the section `parent`. Both are canonical.

@@ -27,7 +27,9 @@ const ENVIRONMENTS: [&str; 21] = [
     "online",
 ];
 
-const PRODUCTION: [&str; 5] = ["pro", "prd", "prod", "production", "online"];
+pub(crate) const DEVELOPMENT: [&str; 6] =
+    ["local", "dev", "develop", "development", "test", "testing"];
+pub(crate) const PRODUCTION: [&str; 5] = ["pro", "prd", "prod", "production", "online"];
 
 /// A group and a data ID.
 pub type Name<'a> = (&'a str, &'a str);

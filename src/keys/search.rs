@@ -4,12 +4,17 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::flatten::{Key, PROFILE_KEYS};
 use crate::name;
+use crate::part::selector;
+use crate::report::{self, Masking};
 use crate::tree::{DEPTH_MAX, Format, VALUES_MAX};
 use memchr::memmem::Finder;
+use nacre_messages::keys::KeyEntry;
 
 pub struct Query {
     /// The canonical prefix.
     prefix: String,
+    /// The whole name, if it selects an element. `prefix` is then the list.
+    part: Option<String>,
     /// The segments that a text with such a key contains.
     words: Vec<Finder<'static>>,
 }
@@ -37,14 +42,18 @@ fn may_exceed_limits(text: &str) -> bool {
 impl Query {
     /// Matches the keys that begin with `prefix` in any relaxed spelling. A final `*` is ignored.
     pub fn new(prefix: &str) -> Self {
-        let prefix = name::canonical(prefix.trim().trim_end_matches('*'));
+        let name = prefix.trim().trim_end_matches('*');
+        let selects = |at: &usize| selector(name::split_first(&name[*at..]).0).is_some();
+        let list_end = name::bracket_positions(name).find(selects);
+        let part = list_end.map(|_| name.to_owned());
+        let prefix = name::canonical(&name[..list_end.unwrap_or(name.len())]);
 
         // An index is not in the text, and `[true]` may be written `on`.
         let words = prefix.split(['.', '\'']).filter(|word| {
             !word.starts_with(|it: char| it.is_ascii_digit()) && !matches!(*word, "true" | "false")
         });
         let words = words.take(8).map(|word| Finder::new(&fold(word)).into_owned()).collect();
-        Self { prefix, words }
+        Self { prefix, part, words }
     }
 
     /// Whether a text contains the segments of the prefix, in any order.
@@ -69,8 +78,19 @@ impl Query {
         Config::parse_paths(format, text, &wanted)
     }
 
+    /// Describes what matches in a config.
+    pub fn entries(&self, config: &Config<'_>, masking: Masking) -> Vec<KeyEntry> {
+        let Some(name) = &self.part else {
+            let keys = config.keys().iter().filter(|key| self.matches(key));
+            return keys.map(|key| report::entry(key, masking)).collect();
+        };
+
+        let parts = config.profiles().into_iter().filter_map(|it| config.find_part(&it, name));
+        parts.map(|part| report::part_entry(name, &part, masking)).collect()
+    }
+
     /// A list also matches by the names of its items.
-    pub fn matches(&self, key: &Key) -> bool {
+    pub(crate) fn matches(&self, key: &Key) -> bool {
         let has_item = || {
             let leaves = key.value.leaves(&key.name);
             leaves.iter().any(|leaf| name::canonical(&leaf.name).starts_with(&self.prefix))

@@ -50,7 +50,13 @@ pub fn count_masks(text: &str) -> usize {
 
 /// Whether a name says that its value is secret.
 pub fn is_secret_name(name: &str) -> bool {
-    let name = name.trim_end_matches(']').to_ascii_lowercase();
+    let name = name.trim_end_matches(']');
+    let before_sk = name.strip_suffix("Sk").or_else(|| name.strip_suffix("SK"));
+    if before_sk.is_some_and(|it| it.ends_with(char::is_lowercase)) || names_private_key(name) {
+        return true;
+    }
+
+    let name = name.to_ascii_lowercase();
     let ends_with_any = |text: &str, endings: &[&str]| endings.iter().any(|it| text.ends_with(it));
     let before_key = name.strip_suffix("key").or_else(|| name.strip_suffix("keys"));
     let before_key = before_key.map(|it| it.trim_end_matches(['_', '.', '-']));
@@ -61,6 +67,35 @@ pub fn is_secret_name(name: &str) -> bool {
             .strip_suffix("sk")
             .is_some_and(|it| !it.ends_with(|it: char| it.is_ascii_alphabetic()))
         || before_key.is_some_and(|it| !it.is_empty() && !ends_with_any(it, &HARMLESS_KEYS))
+}
+
+/// As in `privateKeyStr`, unless the rest of the name says that the value only describes the key.
+fn names_private_key(name: &str) -> bool {
+    const DESCRIPTIONS: [&str; 8] =
+        ["path", "file", "location", "type", "alias", "id", "size", "algorithm"];
+
+    let name = name::canonical(name).replace('.', "");
+    ["privatekey", "privkey", "prikey", "私钥"].iter().any(|it| name.contains(it))
+        && !DESCRIPTIONS.iter().any(|it| name.ends_with(it))
+}
+
+/// Whether a text has a private key in Base64. Unlike a public key or a certificate, its DER
+/// sequence begins with a version number.
+fn has_private_key(text: &str) -> bool {
+    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"+/".contains(it));
+    words.any(|word| match word.as_bytes() {
+        short if short.len() < 16 => false,
+        [b'M', b'I', b'I', _, _, _, b'I', b'B', b'A', ..]
+        | [b'M', b'I', _, _, b'A', b'g', b'E', b'A' | b'B', ..]
+        | [b'M', _, _, b'C', b'A', b'Q', b'A' | b'E', ..] => true,
+        // OpenSSH's format.
+        _ => word.starts_with("b3BlbnNzaC1rZXk"),
+    })
+}
+
+/// Whether a map names the secret in its `value`, as `name: DB_PASSWORD` does in Kubernetes.
+pub fn names_secret(members: &[(String, Value)]) -> bool {
+    members.iter().filter_map(|(_, it)| it.as_scalar()).any(|it| is_secret_name(&it.text))
 }
 
 /// Also checks the sections of a key. One called `auth` has mostly plain settings.
@@ -130,9 +165,7 @@ pub fn mask(path: &str, value: &Value, is_secret: bool, hidden: &mut Vec<String>
             Value::List(items.iter().map(|it| mask(path, it, is_secret, hidden)).collect())
         }
         Value::Map(members) => {
-            // As in Kubernetes: `name: DB_PASSWORD`, and `value: …`.
-            let mut scalars = members.iter().filter_map(|(_, it)| it.as_scalar());
-            let names_secret = scalars.any(|it| is_secret_name(&it.text));
+            let names_secret = names_secret(members);
             let member = |(name, value): &(String, Value)| {
                 let is_secret = is_secret || names_secret && name == "value";
                 (name.clone(), mask(&name::join(&[path, name]), value, is_secret, hidden))
@@ -144,8 +177,8 @@ pub fn mask(path: &str, value: &Value, is_secret: bool, hidden: &mut Vec<String>
 
 /// Masks the secrets that are recognized by their form; `None` if there are none.
 pub fn mask_inside(text: &str, hidden: &mut Vec<String>) -> Option<String> {
-    // A gateway's filter separates a header from its value with a comma.
-    if text.contains("PRIVATE KEY-----") || text.contains("Authorization,") {
+    if text.contains("PRIVATE KEY-----") || has_private_key(text) || text.contains("Authorization,")
+    {
         hidden.push(text.to_owned());
         return Some(MASK.to_owned());
     }
@@ -168,7 +201,7 @@ pub fn url_passwords(text: &str) -> Vec<Range<usize>> {
 
 fn secret_ranges(text: &str) -> Vec<Range<usize>> {
     let mut ranges: Vec<Range<usize>> = Vec::new();
-    for (at, sign) in text.match_indices(['@', '=', ':', '>']) {
+    for (at, sign) in text.match_indices(['@', '=', ':', '>', ',']) {
         if ranges.last().is_some_and(|last| at < last.end) {
             continue;
         }
@@ -177,9 +210,12 @@ fn secret_ranges(text: &str) -> Vec<Range<usize>> {
         let after = &text[at + 1..];
         let found = match sign {
             "@" => url_password_len(before, after).map(|length| at - length..at),
+            "," => names_secret_header(before).then_some(at + 1..text.len()),
             _ => named_secret_len(before, after).map(|length| at + 1..at + 1 + length),
         };
-        let Some(mut range) = found.filter(|it| !is_harmless(&text[it.clone()])) else { continue };
+        let Some(mut range) = found.filter(|it| !is_harmless(text[it.clone()].trim_start())) else {
+            continue;
+        };
 
         // A password may contain `@`.
         while let Some(earlier) = ranges.pop_if(|earlier| earlier.end >= range.start) {
@@ -188,6 +224,14 @@ fn secret_ranges(text: &str) -> Vec<Range<usize>> {
         ranges.push(range);
     }
     ranges
+}
+
+/// A gateway's filter has a comma before the value: `AddRequestHeader=X-Api-Key, …`.
+fn names_secret_header(before: &str) -> bool {
+    let before = before.trim_end();
+    let (filter, name) = before.split_at(before.trim_end_matches(is_name_char).len());
+    ["Header=", "Parameter=", "Query="].iter().any(|it| filter.trim_end().ends_with(it))
+        && is_secret_name(name)
 }
 
 /// The length of the password before an `@`.

@@ -1,4 +1,6 @@
 mod edits;
+mod lists;
 mod random;
+mod random_lists;
 mod reading;
 mod spring;

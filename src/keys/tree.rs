@@ -198,6 +198,11 @@ impl<'a> Tree<'a> {
         if let Body::Map(members) = &self[node].body { members } else { &[] }
     }
 
+    /// The items of a list; none for another node.
+    pub fn items(&self, node: NodeId) -> &[NodeId] {
+        if let Body::List(items) = &self[node].body { items } else { &[] }
+    }
+
     pub fn member(&self, id: MemberId) -> &Member<'a> {
         &self.members(id.map)[id.index]
     }

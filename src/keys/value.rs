@@ -27,6 +27,20 @@ impl Value {
         if let Self::Scalar(scalar) = self { Some(scalar) } else { None }
     }
 
+    /// The items of a list. Spring also binds an empty value as a list.
+    pub fn as_list(&self) -> Option<&[Value]> {
+        match self {
+            Self::List(items) => Some(items),
+            Self::Scalar(scalar) if scalar.resolved().is_empty() => Some(&[]),
+            _ => None,
+        }
+    }
+
+    /// The members of a map; none for another value.
+    pub fn members(&self) -> &[(String, Value)] {
+        if let Self::Map(members) = self { members } else { &[] }
+    }
+
     pub fn has_children(&self) -> bool {
         match self {
             Self::Scalar(_) => false,
@@ -62,15 +76,15 @@ impl Value {
         }
 
         let [left, right] = [self, other].map(|value| {
-            let leaves = value.leaves("").into_iter();
-            let mut leaves = Vec::from_iter(leaves.map(|it| match with_types {
-                true => (it.name, it.text, Some(it.kind)),
-                false => (name::canonical(&it.name), it.text, None),
-            }));
-            leaves.sort_by(|left, right| left.0.cmp(&right.0));
+            let mut leaves = value.leaves("");
+            leaves.sort_by_cached_key(|it| (name::canonical(&it.name), it.name.clone()));
             leaves
         });
-        left == right
+        let is_equal = |(left, right): (&Leaf<'_>, &Leaf<'_>)| match with_types {
+            true => (&left.name, left.text, left.kind) == (&right.name, right.text, right.kind),
+            false => left.text == right.text && name::is_same(&left.name, &right.name),
+        };
+        left.len() == right.len() && left.iter().zip(&right).all(is_equal)
     }
 
     pub fn map_scalars(&self, map: &dyn Fn(&Scalar) -> Scalar) -> Self {

@@ -1,6 +1,7 @@
 //! Computes the splices of an edit. Nothing here is trusted: `edit` checks the result.
 
 mod insert;
+mod items;
 mod properties;
 mod remove;
 mod render;
@@ -12,6 +13,7 @@ use std::cell::Cell;
 use std::ops::Range;
 
 pub use insert::{NewKey, is_logger};
+pub use items::PartEdit;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Layout {

@@ -54,6 +54,7 @@ pub struct KeyProblem {
         "too-many-aliases", "client-encrypted", "no-key", "no-profile", "profile-key", "alias",
         "other-key", "section", "inside-list", "is-list", "invalid-key", "invalid-value", "mask",
         "ambiguous", "encrypted-source", "layout", "mirrored", "rolling-out", "read-only",
+        "no-element", "several-elements", "collision", "gray-release", "linked",
     ])))]
     pub code: String,
     /// The reason in English.
@@ -61,7 +62,7 @@ pub struct KeyProblem {
     pub line: Option<usize>,
     /// The key whose edit is refused.
     pub key: Option<String>,
-    /// The key that is in the way, or that would change too.
+    /// The key that is in the way, or that would change too. For `linked`, a namespace.
     pub other_key: Option<String>,
 }
 
@@ -73,7 +74,9 @@ pub struct KeyValue {
     pub text: String,
     /// The value with its secrets masked; null if it has none.
     pub masked: Option<String>,
-    #[cfg_attr(test, schemars(extend("enum" = ["string", "number", "boolean", "null", "list"])))]
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "string", "number", "boolean", "null", "list", "map",
+    ])))]
     pub kind: String,
     pub line: usize,
 }
@@ -83,6 +86,18 @@ pub struct KeyValue {
 #[serde(rename_all = "camelCase")]
 pub struct KeyEntry {
     pub profile: String,
+    pub key: String,
+    pub value: KeyValue,
+    /// The elements, if the value is a list of maps that have an identifier.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub elements: Vec<KeyElement>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct KeyElement {
+    /// Such as `routes[id=orders]`.
     pub key: String,
     pub value: KeyValue,
 }
@@ -108,6 +123,48 @@ pub struct KeyChange {
     /// Whether the masked parts of the two values differ.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub secret_changed: bool,
+    /// The key of the list, if `key` names an element or one of its fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub list: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub items: Option<KeyItems>,
+}
+
+/// How two lists differ, apart from the elements that have changes of their own.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct KeyItems {
+    pub added: Vec<KeyValue>,
+    pub removed: Vec<KeyValue>,
+    pub is_reordered: bool,
+}
+
+/// A write that has changed a key.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct KeyRevision {
+    /// The ID of the entry in the config's history.
+    pub id: String,
+    pub time: u64,
+    pub user: String,
+    pub address: String,
+    pub comment: String,
+    pub changes: Vec<KeyChange>,
+    /// Set if one of the two versions has no keys, so that the effect is unknown.
+    pub problem: Option<KeyProblem>,
+}
+
+/// One page of the history of a key, newest first.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct KeyHistory {
+    pub revisions: Vec<KeyRevision>,
+    /// The number of writes that this page covers.
+    pub searched: usize,
+    pub next: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -189,6 +246,9 @@ pub struct KeyEditResult {
     /// The item for a change or a batch, with the new content, which is never masked. Null if
     /// something is refused, or if nothing changes.
     pub item: Option<ItemRequest>,
+    /// The placeholders in copied values that the config does not define.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unresolved: Vec<String>,
 }
 
 /// One page of a search by key.
@@ -225,7 +285,8 @@ pub struct KeyReplaceRequest {
 #[serde(rename_all = "camelCase")]
 pub struct KeyReplacement {
     pub configs: Vec<KeyEditResult>,
-    /// The configs that may contain the text, but cannot be read as keys.
+    /// The configs that may contain the text but cannot be read as keys, and those whose clients
+    /// receive it from a gray release or through a link.
     pub skipped: Vec<KeyFile>,
     pub searched: usize,
     pub next: Option<String>,

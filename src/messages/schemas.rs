@@ -73,6 +73,7 @@ messages! {
     keys::KeyDiff,
     keys::KeyEditResult,
     keys::KeyList,
+    keys::KeyHistory,
     keys::KeyReplacement,
     keys::KeySearchResult,
     limits::LimitChange,

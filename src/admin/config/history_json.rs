@@ -110,7 +110,7 @@ pub struct RenderedConfig {
     md5: String,
     pub content: String,
     data_key: String,
-    is_ciphertext: bool,
+    pub is_ciphertext: bool,
     ext_info: String,
 }
 

@@ -5,6 +5,8 @@
 
 mod compare;
 mod edit;
+mod history;
+mod leftovers;
 mod scan;
 mod source;
 
@@ -43,6 +45,10 @@ pub static OPERATIONS: &[Operation] = &[
         .effect(AuditEffect::Read)
         .takes(&["{} showSecrets:b"])
         .route(Post, "/v3/console/nacre/keys/edit", READ_CONSOLE),
+    reader!(history::list_revisions)
+        .authenticated()
+        .takes(&["dataId! groupName! namespaceId key! from showSecrets:b"])
+        .route(Get, "/v3/console/nacre/keys/history", READ_CONSOLE),
     reader!(scan::search)
         .authenticated()
         .takes(&["key! namespaceId groupName from showSecrets:b"])

@@ -25,13 +25,20 @@ const OPTIONS: ParseOptions = ParseOptions {
 
 pub fn parse(text: &str) -> Result<Tree<'_>, Error> {
     let mut tree = Tree::new(Format::Json, text);
-    if let Some(root) = read_root(&mut tree)? {
-        tree.add_document(root)?;
+    let Some(mut root) = read_root(&mut tree)? else { return Ok(tree) };
+
+    // An array, such as Sentinel's rules, is the value of a key without a name.
+    if matches!(tree[root].body, Body::List(_)) {
+        let span = tree[root].span.clone();
+        let name_span = span.start..span.start;
+        let member = Member { name: "".into(), name_span, line: 1, value: root, is_merge: false };
+        root = tree.add(span, Body::Map(vec![member]), true)?;
     }
+    tree.add_document(root)?;
     Ok(tree)
 }
 
-/// Reads a value that a user has typed. A map is a section, and no value.
+/// Reads a value that a user has typed.
 pub fn parse_value(text: &str) -> Result<Value, Error> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Error::TooLarge);
@@ -39,7 +46,7 @@ pub fn parse_value(text: &str) -> Result<Value, Error> {
 
     let mut tree = Tree::new(Format::Json, text);
     match read_root(&mut tree) {
-        Ok(Some(root)) if !tree.is_map(root) => Ok(tree.value(root)),
+        Ok(Some(root)) => Ok(tree.value(root)),
         Err(error) if error.is_limit() => Err(error),
         _ => Err(Error::InvalidValue),
     }

@@ -9,11 +9,17 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import org.springframework.boot.context.properties.bind.Bindable;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
+import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
 import org.springframework.core.env.EnumerablePropertySource;
+import org.springframework.core.env.PropertySource;
 
 /**
  * Loads configs as a Spring Cloud Alibaba application does, which uses Spring Boot's loaders for
- * YAML and properties. For each line [format, text], it prints the documents, or null.
+ * YAML and properties. For each line [format, text, reader], it prints the documents, or null.
+ * With the reader "binder", the values in lists come from Spring's Binder.
  */
 public class Loader {
     public static void main(String[] arguments) throws Exception {
@@ -26,14 +32,34 @@ public class Loader {
         for (String line = input.readLine(); line != null; line = input.readLine()) {
             var request = json.readValue(line, String[].class);
             try {
-                output.println(json.writeValueAsString(load(request[0], request[1])));
+                var documents = load(request[0], request[1], request[2].equals("binder"));
+                output.println(json.writeValueAsString(documents));
             } catch (Exception rejected) {
                 output.println("null");
             }
         }
     }
 
-    static List<Map<String, String>> load(String format, String text) throws Exception {
+    /** Binds each list as a whole, which fails at a gap in its indexes, and then its values. */
+    static void bindLists(PropertySource<?> source, Map<String, String> document) {
+        var binder = new Binder(ConfigurationPropertySources.from(source));
+        for (var entry : document.entrySet()) {
+            var name = ConfigurationPropertyName.adapt(entry.getKey(), '.');
+            for (int at = 1; at < name.getNumberOfElements(); at++) {
+                if (!name.isNumericIndex(at) || entry.getValue().isEmpty()) {
+                    continue;
+                }
+
+                if (name.getElement(at, ConfigurationPropertyName.Form.UNIFORM).equals("0")) {
+                    binder.bind(name.chop(at), Bindable.listOf(Object.class)).get();
+                }
+                entry.setValue(binder.bind(name, Bindable.of(String.class)).get());
+            }
+        }
+    }
+
+    static List<Map<String, String>> load(String format, String text, boolean binds)
+            throws Exception {
         var documents = new ArrayList<Map<String, String>>();
         for (var source : NacosDataParserHandler.getInstance().parseNacosData("a", text, format)) {
             var document = new LinkedHashMap<String, String>();
@@ -43,6 +69,9 @@ public class Loader {
                 if (!(value instanceof Map)) {
                     document.put(name, value == null || value instanceof List ? "" : value.toString());
                 }
+            }
+            if (binds) {
+                bindLists(source, document);
             }
             documents.add(document);
         }

@@ -92,7 +92,7 @@ fn unsafe_edits_are_refused_with_their_reason() {
         ("a: &x {c: 1}\nb: {<<: *x, c: 2}\n", "b.c", Error::Alias),
         ("a: {b: 1}\n", "a=2", Error::Section("a.b".into())),
         ("a: 1\n", "a.b=2", Error::Section("a".into())),
-        ("a: [1]\n", "a[0]=2", Error::InsideList("a".into())),
+        ("a: [1]\n", "a.b=2", Error::InsideList("a".into())),
         ("a: [1]\n", "a=2", Error::IsList),
         ("a-b: 1\naB: 2\n", "a-b=3", Error::Ambiguous("aB".into())),
         ("a: 1\n", "a=redis://:******@h", Error::Mask),
@@ -166,4 +166,21 @@ fn a_host_name_matches_neither_a_driver_nor_a_part_of_a_password() {
     let replacement = Replacement::new("mysql", "db", "").unwrap();
     let new = replacement.apply(&Config::parse(Properties, &old).unwrap());
     assert_eq!(new, Ok(Some(text.replace('%', "db"))));
+}
+
+#[test]
+fn a_scheme_matches_only_if_the_text_includes_it() {
+    for (find, value) in [
+        ("redis", "redis://%:6379,redis://%"),
+        ("redis", "${URL:redis\\://%\\:1} ${HOST:%}"),
+        ("mongodb", "mongodb+srv://%/a"),
+        ("mysql", "r2dbc:pool:mysql://%:1 jdbc:p6spy:mysql://% %:3306"),
+        ("oracle", "jdbc:log4jdbc:oracle:thin:@%:1521:a"),
+        ("nacos", "optional:nacos:a.yml,nacos:b.yml,nacos://%:8848"),
+        ("redis://redis", "%:6379"),
+    ] {
+        let [old, new] = [find, "x"].map(|host| format!("a={}", value.replace('%', host)));
+        let replacement = Replacement::new(find, "x", "").unwrap();
+        assert_eq!(replacement.apply(&Config::parse(Properties, &old).unwrap()), Ok(Some(new)));
+    }
 }

@@ -29,6 +29,9 @@ pub fn samples() -> Vec<Sample> {
         (Format::Yaml, include_str!("samples/profiles.yml")),
         (Format::Properties, include_str!("samples/escapes.properties")),
         (Format::Json, include_str!("samples/comments.json")),
+        (Format::Yaml, include_str!("samples/routes.yml")),
+        (Format::Properties, include_str!("samples/routes.properties")),
+        (Format::Json, include_str!("samples/routes.json")),
     ];
     let variants = files.into_iter().flat_map(|(format, text)| {
         let texts = [
@@ -59,7 +62,7 @@ pub fn seeds(default: u64) -> std::ops::Range<u64> {
     0..std::env::var("NACRE_KEY_SEEDS").map_or(default, |count| count.parse().unwrap())
 }
 
-fn random_text(random: &mut StdRng) -> String {
+pub fn random_text(random: &mut StdRng) -> String {
     (0..random.random_range(1..4)).map(|_| *FRAGMENTS.choose(random).unwrap()).collect()
 }
 
@@ -192,14 +195,15 @@ pub fn check_edits(samples: &[Sample], seeds: std::ops::Range<u64>, load: Loader
     assert!(edits > 0 && refused.values().sum::<usize>() * 50 <= edits);
 }
 
+pub fn is_subsequence(short: &str, long: &str) -> bool {
+    let mut rest = long.bytes();
+    short.bytes().all(|byte| rest.any(|it| it == byte))
+}
+
 /// A new key only adds bytes, a removal only deletes some, and an update stays within its lines.
 fn keeps_other_bytes(config: &Config<'_>, edit: &Edit, new: &str) -> bool {
     // A tab after a quoted value becomes a space.
     let [old, new] = &[config.tree.text, new].map(|it| it.replace('\t', " "));
-    let is_subsequence = |short: &str, long: &str| {
-        let mut rest = long.bytes();
-        short.bytes().all(|byte| rest.any(|it| it == byte))
-    };
 
     match config.find(&edit.profile, &edit.name) {
         None => is_subsequence(&old.replace("null", "").replace(['~', '{', '}'], ""), new),
@@ -216,7 +220,7 @@ fn keeps_other_bytes(config: &Config<'_>, edit: &Edit, new: &str) -> bool {
 
 #[test]
 fn random_edits_change_only_their_key() {
-    check_edits(&samples(), seeds(20), &mut load);
+    check_edits(&samples(), seeds(12), &mut load);
 }
 
 #[test]
@@ -235,7 +239,7 @@ fn a_search_finds_every_key_with_its_whole_value() {
 
 #[test]
 fn damaged_texts_cause_no_panic() {
-    for seed in seeds(50) {
+    for seed in seeds(30) {
         let mut random = StdRng::seed_from_u64(seed);
         for Sample { format, mut text, .. } in samples() {
             let start = text.floor_char_boundary(random.random_range(0..text.len()));

@@ -1,6 +1,7 @@
 //! Compares the keys, and the effect of edits, with Spring's own loaders.
 
 use super::random::{Properties, Sample, check_edits, differences, load, samples, seeds};
+use super::random_lists::check_list_edits;
 use crate::Format;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -66,12 +67,14 @@ fn spring_sees_the_same_keys_and_edits() {
         .expect("start java");
     let mut requests = java.stdin.take().unwrap();
     let mut responses = BufReader::new(java.stdout.take().unwrap()).lines();
-    let mut spring = |format: Format, text: &str| {
-        let request = format!("{}\n", serde_json::json!([format.name(), text]));
+    let mut call = |format: Format, text: &str, reader: &str| {
+        let request = format!("{}\n", serde_json::json!([format.name(), text, reader]));
         requests.write_all(request.as_bytes()).unwrap();
         let response = responses.next().expect("run tests/tools/prepare spring").unwrap();
         serde_json::from_str::<Option<_>>(&response).unwrap().map(merge)
     };
+
+    let mut spring = |format: Format, text: &str| call(format, text, "loader");
 
     let mut files =
         env::var("NACRE_KEY_FILES").map_or_else(|_| samples(), |it| read_directory(&it));
@@ -91,6 +94,7 @@ fn spring_sees_the_same_keys_and_edits() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 
     check_edits(&files, seeds(40), &mut spring);
+    check_list_edits(&files, seeds(20), &mut |format, text| call(format, text, "binder"));
     drop(requests);
     assert!(java.wait().unwrap().success());
 }

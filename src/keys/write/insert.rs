@@ -99,6 +99,8 @@ impl Writer<'_, '_> {
         let indentation = indentation(self.text, last.start);
         if !tree[map].is_flow {
             let member = self.block_member(name, value);
+            // The first member of an element follows a dash.
+            let indentation = &self.spaces_to(last.start);
             return match self.layout {
                 Layout::Natural => self.insert_below(last.end, &member, indentation),
                 Layout::Cautious => self.insert_above(last.start, &member, indentation),

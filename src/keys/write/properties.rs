@@ -90,7 +90,12 @@ impl Writer<'_, '_> {
         }
     }
 
-    fn insert_beside(&mut self, neighbour: &Member<'_>, leaves: &[Leaf<'_>], is_below: bool) {
+    pub(super) fn insert_beside(
+        &mut self,
+        neighbour: &Member<'_>,
+        leaves: &[Leaf<'_>],
+        is_below: bool,
+    ) {
         let value = &self.tree[neighbour.value].span;
         let separator = &self.text[neighbour.name_span.end..value.start];
         let is_usual = matches!(separator, " = " | ": " | ":");

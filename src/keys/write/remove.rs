@@ -4,6 +4,7 @@ use super::Writer;
 use crate::text::{line_end, starts_line};
 use crate::tree::{Format, MemberId};
 use std::collections::{BTreeSet, HashMap};
+use std::ops::Range;
 
 impl Writer<'_, '_> {
     pub fn remove(&mut self, mut pending: Vec<MemberId>) {
@@ -29,7 +30,18 @@ impl Writer<'_, '_> {
 
             let member = tree.member(id);
             if tree[id.map].is_flow {
-                self.remove_from_flow(id, trailing.contains(&id));
+                let previous = tree.members(id.map)[..id.index].last();
+                let previous_end = previous.map(|it| tree[it.value].span.end);
+                self.remove_from_flow(
+                    tree.member_span(member),
+                    previous_end,
+                    trailing.contains(&id),
+                );
+            } else if tree.format == Format::Yaml && self.follows_dash(member.name_span.start) {
+                // The next member moves up, unless a comment is in between.
+                let end =
+                    self.text.len() - self.text[tree[member.value].span.end..].trim_start().len();
+                self.splice(member.name_span.start..end, String::new());
             } else if tree.is_map(member.value) && !tree[member.value].is_flow {
                 // The comments inside the section stay.
                 self.delete_lines(member.name_span.start..self.colon_end(id));
@@ -39,20 +51,35 @@ impl Writer<'_, '_> {
         }
     }
 
-    fn remove_from_flow(&mut self, id: MemberId, is_trailing: bool) {
-        let text = self.text;
-        let members = self.tree.members(id.map);
-        let mut span = self.tree.member_span(&members[id.index]);
+    fn follows_dash(&self, at: usize) -> bool {
+        self.text[..at].trim_end_matches(' ').ends_with('-')
+    }
 
+    fn rest_of_line(&self, at: usize) -> &str {
+        self.text[at..line_end(self.text, at)].trim_start_matches([' ', '\t', ','])
+    }
+
+    /// Whether at most a comma and a comment follow on the line.
+    pub(super) fn ends_line(&self, at: usize) -> bool {
+        let rest = self.rest_of_line(at);
+        rest.is_empty() || rest.starts_with('#') || rest.starts_with("//")
+    }
+
+    pub(super) fn remove_from_flow(
+        &mut self,
+        mut span: Range<usize>,
+        previous_end: Option<usize>,
+        is_trailing: bool,
+    ) {
+        let text = self.text;
         let own_comma = self.comma_after(span.end);
-        let previous = members[..id.index].last().filter(|_| is_trailing);
-        let previous_comma = previous.and_then(|it| self.comma_after(self.tree[it.value].span.end));
+        let previous_comma =
+            previous_end.filter(|_| is_trailing).and_then(|it| self.comma_after(it));
         for comma in own_comma.into_iter().chain(previous_comma) {
             self.splice(comma..comma + 1, String::new());
         }
 
-        let rest = text[span.end..line_end(text, span.end)].trim_start_matches([' ', '\t', ',']);
-        let ends_line = rest.is_empty() || rest.starts_with('#') || rest.starts_with("//");
+        let ends_line = self.ends_line(span.end);
         if ends_line && starts_line(text, span.start) {
             return self.delete_lines(span);
         }
@@ -60,7 +87,7 @@ impl Writer<'_, '_> {
         match is_trailing || ends_line {
             true if starts_line(text, span.start) => {}
             true => span.start = text[..span.start].trim_end_matches(' ').len(),
-            false => span.end = line_end(text, span.end) - rest.len(),
+            false => span.end = line_end(text, span.end) - self.rest_of_line(span.end).len(),
         }
         self.splice(span, String::new());
     }

@@ -13,6 +13,7 @@ use nacre_messages::keys::{KeyComparison, KeyDiff, KeyDiffRequest};
 use nacre_node::memory;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::result::CallError;
+use std::collections::BTreeSet;
 
 /// The memory that pairing needs for one name.
 const NAME_BYTES: usize = 512;
@@ -71,7 +72,12 @@ fn diff(job: &Job, before: &mut Source, after: &mut Source) -> KeyDiff {
         let compare =
             if before.is_stored && after.is_stored { report::differences } else { report::changes };
         diff.changes = compare(&old, &new, job.masking(&[before, after]));
-        diff.same = new.keys().len() - diff.changes.iter().filter(|it| it.after.is_some()).count();
+
+        let differing = diff.changes.iter().filter(|it| it.after.is_some() || it.list.is_some());
+        let differing =
+            differing.filter_map(|it| new.find(&it.profile, it.list.as_ref().unwrap_or(&it.key)));
+        diff.same = new.keys().len()
+            - BTreeSet::from_iter(differing.map(|it| (&it.profile, &it.name))).len();
     }
     diff
 }

@@ -60,7 +60,7 @@ pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encode
         target.adopt_type(source.as_ref());
 
         let outcome = apply_edits(job, &target, source.as_ref(), &edits);
-        Ok(preview(job, &target, &target.parse(), outcome))
+        Ok(preview(job, &target, source.as_ref(), &target.parse(), outcome))
     })
     .await
 }
@@ -70,6 +70,13 @@ fn apply_edits(job: &Job, target: &Source, source: Option<&Source>, edits: &[Key
     if source.is_some_and(Source::is_encrypted) && !stays_encrypted {
         return Err(refusal(Error::EncryptedSource));
     }
+
+    // A text without keys can only be copied as a whole.
+    let text = source.filter(|it| !it.is_ciphertext && edits.is_empty() && !target.file.exists);
+    if let Some(source) = text.filter(|it| it.parse().is_err()) {
+        return Ok(source.text.clone());
+    }
+
     let format = target.format().map_err(refusal)?;
     let origin =
         source.map_or_else(|| Config::parse(format, ""), Source::parse).map_err(refusal)?;
@@ -87,7 +94,8 @@ fn apply_edits(job: &Job, target: &Source, source: Option<&Source>, edits: &[Key
     for KeyEdit { action, profile, key, value } in
         edits.iter().take_while(|_| !job.deadline.has_passed())
     {
-        let config = Config::parse(format, &text).map_err(refusal)?;
+        let config =
+            Config::parse(format, &text).map_err(refusal)?.in_namespace(&target.file.namespace_id);
         let value = value.as_deref().unwrap_or_default();
         let edited = match action {
             KeyAction::Set => config.set(profile, key, value),
@@ -112,6 +120,7 @@ fn copies_all(edits: &[KeyEdit], source: &Config<'_>) -> bool {
 pub fn preview(
     job: &Job,
     target: &Source,
+    source: Option<&Source>,
     old: &Result<Config<'_>, Error>,
     outcome: Outcome,
 ) -> KeyEditResult {
@@ -125,20 +134,26 @@ pub fn preview(
     if let Ok(old) = old
         && let Ok(new) = Config::parse(old.format(), &content)
     {
-        result.changes = report::changes(old, &new, job.masking(&[target]));
+        let new = new.in_namespace(&target.file.namespace_id);
+        let masking = job.masking(&[target]);
+        result.changes = report::changes(old, &new, masking);
+        if let Some(Ok(source)) = source.map(Source::parse) {
+            result.unresolved = report::unresolved_placeholders(&source, [old, &new], masking);
+        }
     }
 
     let is_mirror = job.tables.sharing().rules().mirror(&target.file.namespace_id).is_some();
     match result.file.rollout {
         _ if is_mirror && target.is_stored => result.refused = refusal(Error::Mirrored),
         Some(change) => result.refused = refusal(Error::RollingOut(change)),
-        None => result.item = Some(change_item(target, content)),
+        None => result.item = Some(change_item(target, source, content)),
     }
     result
 }
 
-/// A publish replaces the attributes too, so the item repeats them.
-fn change_item(target: &Source, content: String) -> ItemRequest {
+/// A publish replaces the attributes too, so the item repeats them. A new config takes those
+/// of its source.
+fn change_item(target: &Source, source: Option<&Source>, content: String) -> ItemRequest {
     let mut item = ItemRequest {
         group_name: target.file.group_name.clone(),
         data_id: target.file.data_id.clone(),
@@ -146,14 +161,16 @@ fn change_item(target: &Source, content: String) -> ItemRequest {
         ..ItemRequest::default()
     };
 
-    let mut attributes = ConfigAttributes::default();
-    if target.file.linked_from.is_none()
-        && let Some(entry) = &target.entry
-        && let Some(formal) = &entry.formal
-    {
+    let is_own = target.file.exists && target.file.linked_from.is_none();
+    if is_own {
         item.base_md5 = target.file.md5.clone();
-        attributes = formal.details().attributes();
     }
+
+    let model =
+        if is_own { Some(target) } else { source.filter(|it| it.file.linked_from.is_none()) };
+    let formal = model.and_then(|it| it.entry.as_ref()?.formal.as_ref());
+    let mut attributes =
+        formal.map_or_else(ConfigAttributes::default, |it| it.details().attributes());
     attributes.config_type = &target.config_type;
     // The new content is plain text.
     attributes.encrypted_data_key = "";

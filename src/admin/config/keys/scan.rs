@@ -1,30 +1,45 @@
 //! Searches all readable configs for a key, or for a value to replace.
 
 use super::edit::{preview, refusal};
+use super::leftovers;
 use super::source::{Job, PageBudget, Source, parse_cursor, run_job};
 use crate::controllers::RequestCaller;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::reader::ReadAccess;
+use nacre_api::http_api::config::search::scan_configs;
 use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
-use nacre_keys::{Error, Query, Replacement, report};
+use nacre_keys::{Error, Query, Replacement};
 use nacre_messages::keys::{KeyList, KeyReplaceRequest, KeyReplacement, KeySearchResult};
 use nacre_shards::auth::resource::{for_all, for_config_name};
 use nacre_shards::auth::{Action, ResourceKind};
+use nacre_shards::key::ConfigKey;
 use nacre_shards::message::result::CallError;
 use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 
-struct Scope {
+pub struct Scope {
     /// Empty for all namespaces.
     namespaces: BTreeSet<String>,
     /// Empty for all groups.
     group: String,
-    from: ResourceName,
+    pub from: ResourceName,
 }
 
 impl Scope {
+    pub fn has_namespace(&self, namespace: &str) -> bool {
+        self.namespaces.is_empty() || self.namespaces.contains(namespace)
+    }
+
+    /// Whether the request selects a config, and the caller may read it.
+    pub fn covers(&self, job: &Job, key: &ConfigKey) -> bool {
+        self.has_namespace(key.name().namespace)
+            && (self.group.is_empty() || self.group == key.name().group)
+            && job.reader.may_read_config(key)
+            && job.is_user_config(key)
+    }
+
     fn authorize(&self, api: &Api, input: &Input<'_>) -> HandlerResult<()> {
         let reader = ReadAccess::new(api, input);
         for namespace in &self.namespaces {
@@ -64,11 +79,8 @@ impl Scope {
 
         let mut budget = PageBudget::start();
         let mut searched = 0;
-        for key in keys.filter(|key| job.reader.may_read_config(key) && job.is_user_config(key)) {
+        for key in keys.filter(|key| self.covers(job, key)) {
             let name = key.name();
-            if !self.group.is_empty() && self.group != name.group {
-                continue;
-            }
             if searched > 0 && budget.is_spent() {
                 return Ok((searched, Some([name.namespace, name.group, name.data_id].join("/"))));
             }
@@ -122,9 +134,7 @@ fn search_config(
         Err(_) => return None,
     };
 
-    let masking = job.masking(&[source]);
-    let keys = config.keys().iter().filter(|key| query.matches(key));
-    let keys = Vec::from_iter(keys.map(|key| report::entry(key, masking)));
+    let keys = query.entries(config, job.masking(&[source]));
     let count = Some(keys.len()).filter(|count| *count > 0)?;
     page.configs.push(KeyList { file: job.describe(source, &parsed), keys });
     Some(count)
@@ -149,6 +159,8 @@ pub async fn preview_replacement(
     scope.authorize(api, input)?;
     let granted =
         input.claims.as_ref().map(|it| api.tables.identities().load().permissions_of(&it.user));
+    let mut with_grays = scan_configs(api, |entry| !entry.grays.is_empty()).await?;
+    with_grays.retain(|entry| scope.has_namespace(entry.key.name().namespace));
 
     run_job(api, input, move |job| {
         let may_write = |source: &Source| {
@@ -158,7 +170,15 @@ pub async fn preview_replacement(
         let mut page = KeyReplacement::default();
         let mut visit =
             |it: &Source| replace_in_config(job, &replacement, it, may_write(it), &mut page);
-        let (searched, next) = scope.scan(job, &mut visit)?;
+        let (searched, mut next) = match scope.from.namespace.starts_with(leftovers::CURSOR_PREFIX)
+        {
+            true => (0, None),
+            false => scope.scan(job, &mut visit)?,
+        };
+
+        if next.is_none() {
+            next = leftovers::find(job, &scope, &replacement, &with_grays, &mut page.skipped)?;
+        }
         Ok(KeyReplacement { searched, next, ..page })
     })
     .await
@@ -185,7 +205,7 @@ fn replace_in_config(
         Err(_) => return None,
     };
 
-    let mut result = preview(job, source, &parsed, outcome);
+    let mut result = preview(job, source, None, &parsed, outcome);
     if !may_write && result.item.take().is_some() {
         result.refused = refusal(Error::ReadOnly);
     }

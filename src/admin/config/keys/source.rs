@@ -19,7 +19,7 @@ use nacre_proto::code::Code;
 use nacre_runtime::heap::Reservation;
 use nacre_shards::auth::resource::for_config_name;
 use nacre_shards::auth::{Action, Denial};
-use nacre_shards::config::entry::Entry;
+use nacre_shards::config::entry::{Entry, Variant};
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -58,7 +58,7 @@ pub struct Job {
     pub tables: Arc<Tables>,
     pub reader: ReadAccess,
     pub deadline: Deadline,
-    namespaces: NamespaceAccess,
+    pub namespaces: NamespaceAccess,
     shows_secrets: bool,
     limits_reached: Cell<u64>,
 }
@@ -141,8 +141,23 @@ pub async fn run_job<T: Message>(
     Ok(Encoded::new(response::ok_envelope(&json?)))
 }
 
+impl AuthorizedSource {
+    pub fn key(&self) -> Result<ConfigKey, CallError> {
+        let KeySource { namespace_id, group_name, data_id, .. } = &self.0;
+        Ok(ConfigKey::new(ConfigName { namespace: namespace_id, group: group_name, data_id })?)
+    }
+}
+
 impl Source {
-    fn new(name: ConfigName<'_>, text: String, config_type: &str) -> Result<Self, CallError> {
+    pub fn from_variant(name: ConfigName<'_>, variant: &Variant) -> Result<Self, CallError> {
+        let text = encryption::try_plaintext(name.data_id, variant)?.into_owned();
+        let mut source = Self::new(name, text, variant.config_type())?;
+        source.file.md5 = variant.md5.to_hex();
+        source.is_ciphertext = encryption::is_client_encrypted_variant(name.data_id, variant);
+        Ok(Self { is_stored: true, ..source })
+    }
+
+    pub fn new(name: ConfigName<'_>, text: String, config_type: &str) -> Result<Self, CallError> {
         let copies = if text.len() <= TEXT_BYTES_MAX { PARSED_COPIES } else { 1 };
         let file = KeyFile {
             namespace_id: name.namespace.to_owned(),
@@ -176,7 +191,7 @@ impl Source {
     }
 
     pub fn parse(&self) -> Result<Config<'_>, Error> {
-        Config::parse(self.format()?, &self.text)
+        Ok(Config::parse(self.format()?, &self.text)?.in_namespace(&self.file.namespace_id))
     }
 
     pub fn is_encrypted(&self) -> bool {
@@ -190,6 +205,8 @@ impl Source {
         }
         if let Some(format) = self.format().ok().or_else(|| other?.format().ok()) {
             self.config_type = format.name().to_owned();
+        } else if let Some(other) = other {
+            self.config_type.clone_from(&other.config_type);
         }
     }
 }
@@ -227,12 +244,9 @@ impl Job {
             return Err(denial_to_error(Denial::Forbidden));
         }
 
-        let text = encryption::try_plaintext(name.data_id, formal)?.into_owned();
-        let mut source = Source::new(name, text, formal.config_type())?;
-        source.file.md5 = formal.md5.to_hex();
+        let mut source = Source::from_variant(name, formal)?;
         source.file.linked_from = is_linked.then(|| stored.namespace.to_owned());
-        source.is_ciphertext = encryption::is_client_encrypted_variant(name.data_id, formal);
-        Ok(Source { entry, is_stored: true, ..source })
+        Ok(Source { entry, ..source })
     }
 
     /// False for the configs that the AI registry maintains.
