@@ -25,3 +25,5 @@ mod startup;
 mod support;
 mod targets;
 mod teams;
+mod transfers;
+mod writes;

@@ -1,6 +1,6 @@
 //! The rollback of a namespace's configs to an earlier time: `/v3/admin/cs/change/rollback`.
 
-use crate::changes::Change;
+use crate::changes::{Change, RolloutPlan};
 use serde::{Deserialize, Serialize};
 
 /// One page of what a rollback would do.
@@ -61,6 +61,12 @@ impl RollbackItem {
 pub struct RollbackRequest {
     pub items: Vec<RollbackTarget>,
     pub comment: Option<String>,
+    /// Saves the change as a draft, and publishes nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub propose: bool,
+    /// By default, the minimum plan of the policy, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<RolloutPlan>,
 }
 
 /// An item of a plan that the caller has confirmed.

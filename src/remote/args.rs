@@ -77,7 +77,7 @@ pub enum RemoteCommand {
         #[command(subcommand)]
         command: InstanceCommand,
     },
-    /// List, create and delete the namespaces of a server
+    /// List, create, copy, export and delete the namespaces of a server
     Namespace {
         /// Print JSON
         #[arg(long, global = true)]
@@ -263,9 +263,7 @@ impl RemoteCommand {
     pub fn is_destructive(&self) -> bool {
         match self {
             Self::Config { command, .. } => command.is_destructive(),
-            Self::Namespace { command, .. } => {
-                matches!(command, NamespaceCommand::Delete { dry_run: false, .. })
-            }
+            Self::Namespace { command, .. } => command.is_destructive(),
             Self::Site { command, .. } => matches!(command, site::SiteCommand::Unmirror { .. }),
             _ => false,
         }

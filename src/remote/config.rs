@@ -3,19 +3,21 @@
 pub mod api;
 pub mod content;
 pub mod delivery;
+mod revert;
 pub mod since;
+mod single;
 
 use crate::args::rollback::RollbackArgs;
-use crate::args::{ConditionalWriteArgs, ConfigName, ListFilter, PutArgs, WriteModeArgs};
+use crate::args::{ConditionalWriteArgs, ConfigName, HistoryArgs, ListFilter, PutArgs};
 use crate::client::Session;
 use crate::error::Error;
 use crate::links;
 use crate::output::{format_time, note, table};
 use api::{Config, HistoryEntry, Key, Metadata};
 use content::{ContentValidator, FormatCheck};
-use delivery::{ExpectedVersion, LongPollSnapshot};
 use nacre_shards::key::DEFAULT_GROUP;
 use serde_json::{Value, json};
+use single::SingleWrite;
 use std::fs::File;
 use std::io;
 use std::path::Path;
@@ -63,7 +65,7 @@ pub fn print_config_list(session: &Session, filter: &ListFilter) -> Result<(), E
     })
 }
 
-pub fn put(session: &Session, put: &PutArgs, check_format: FormatCheck) -> Result<(), Error> {
+pub fn put(session: &mut Session, put: &PutArgs, check_format: FormatCheck) -> Result<(), Error> {
     let key = Key::from(&put.name);
     let content = match put.file == Path::new("-") {
         true => content::read_content(io::stdin().lock()),
@@ -107,28 +109,33 @@ pub fn put(session: &Session, put: &PutArgs, check_format: FormatCheck) -> Resul
     }
     validator.check(&key, current.is_none(), &metadata.config_type, &content);
     validator.finish()?;
-    write_and_report(
-        session,
-        key,
-        current,
-        Some((&content, &metadata)),
-        put.comment.as_deref(),
-        &put.write.mode,
-    )
+
+    let new = Some((&*content, &metadata));
+    SingleWrite { key: &key, current: current.as_ref(), new, mode: &put.write.mode }
+        .run(session, "Publish")
 }
 
 pub fn delete(
-    session: &Session,
+    session: &mut Session,
     name: &ConfigName,
     write: &ConditionalWriteArgs,
 ) -> Result<(), Error> {
     let key = Key::from(name);
     let current = read_config_and_check_md5(session, &key, write)?
         .ok_or_else(|| not_found_error(session, &key))?;
-    write_and_report(session, key, Some(current), None, None, &write.mode)
+    SingleWrite { key: &key, current: Some(&current), new: None, mode: &write.mode }
+        .run(session, "Delete")
 }
 
-pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
+pub fn history(session: &Session, args: &HistoryArgs) -> Result<(), Error> {
+    match (args.id, &args.key) {
+        (Some(id), _) => print_history_content(session, &args.name, id),
+        (_, Some(key)) => crate::keys::history::run(session, args, key),
+        _ => list_history(session, &args.name, args.limit),
+    }
+}
+
+fn list_history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), Error> {
     let key = Key::from(name);
     let mut entries = api::get_history(session, &key, limit as usize + 1)?;
     if entries.len() > limit as usize {
@@ -166,20 +173,19 @@ pub fn history(session: &Session, name: &ConfigName, limit: u32) -> Result<(), E
     })
 }
 
-pub fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
+fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> Result<(), Error> {
     let entry = api::history_entry(session, &name.into(), &id.to_string())?;
     session
         .output
         .print_content(&history_entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
-pub fn rollback_config(session: &Session, args: &RollbackArgs) -> Result<(), Error> {
-    let RollbackArgs { data_id, group, to, comment, write, .. } = args;
+pub fn rollback_config(session: &mut Session, args: &RollbackArgs) -> Result<(), Error> {
+    let RollbackArgs { data_id, group, to, write, .. } = args;
     let key = Key {
         group: group.as_deref().unwrap_or(DEFAULT_GROUP).to_owned(),
         data_id: data_id.clone().unwrap_or_default(),
     };
-    let comment = comment.as_deref();
 
     let current = read_config_and_check_md5(session, &key, write)?;
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
@@ -212,77 +218,20 @@ pub fn rollback_config(session: &Session, args: &RollbackArgs) -> Result<(), Err
         None => stored,
     };
     let content = entry.content.unwrap_or_default();
-    write_and_report(session, key, current, Some((&content, &metadata)), comment, &write.mode)
+
+    let new = Some((&*content, &metadata));
+    let write = SingleWrite { key: &key, current: current.as_ref(), new, mode: &write.mode };
+    write.run(session, "Roll back").map_err(|error| {
+        let Error::Denied(text) = &error else { return error };
+        match revert::offer(session, &key, &entry.md5) {
+            Ok(Some(offer)) => Error::Denied(format!("{text}\n{offer}")),
+            _ => error,
+        }
+    })
 }
 
 pub fn default_metadata(key: &Key) -> Metadata {
     Metadata { config_type: content::type_by_extension(&key.data_id).into(), ..Metadata::default() }
-}
-
-/// Replaces `current` with `new`, or deletes the config if `new` is `None`, and prints the result.
-fn write_and_report(
-    session: &Session,
-    key: Key,
-    current: Option<Config>,
-    new: Option<(&str, &Metadata)>,
-    comment: Option<&str>,
-    mode: &WriteModeArgs,
-) -> Result<(), Error> {
-    if let Some(id) = current.as_ref().and_then(|config| config.rollout) {
-        return Err(Error::Conflict(format!(
-            "change {id} is rolling out {key}; wait for it, or run: nacre change rollback {id}"
-        )));
-    }
-    let old = current.as_ref().map(|config| (&*config.content, &config.metadata));
-    let action = match (old, new) {
-        _ if old == new => "unchanged",
-        (None, _) => "create",
-        (_, None) => "delete",
-        _ => "update",
-    };
-    match &current {
-        _ if old == new => {}
-        Some(config) => config.warn_about_gray_releases(),
-        None => api::warn_about_orphaned_gray_releases(session, &key),
-    }
-    let replaces = current.as_ref().map(|config| &*config.md5);
-    let pollers = mode.wait.then(|| LongPollSnapshot::read(session, &key, replaces)).transpose()?;
-    let mut md5 = new.map(|(content, _)| content::md5_hex(content));
-    if old != new {
-        if new.is_none() || old.is_none() {
-            links::note_write(session, &key, new.is_none());
-        }
-        match new {
-            _ if mode.dry_run => api::dry_run_write(session, &key, new, replaces)?,
-            Some((content, metadata)) => {
-                api::publish(session, &key, content, metadata, replaces, comment)?
-            }
-            None => api::delete_config(session, &key)?,
-        }
-    }
-    if old == new && comment.is_some() {
-        note(&format!("{key} is unchanged, so the comment is not stored"));
-    }
-    if key.is_encrypted() && new.is_some() && !mode.dry_run {
-        // Fetch the stored config's MD5, because listeners report the MD5 of the ciphertext.
-        md5 = api::get_config(session, &key)?.map(|stored| stored.md5);
-    }
-    let pending = pollers.map_or_else(Vec::new, |pollers| {
-        let expected =
-            ExpectedVersion { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
-        delivery::wait_for_delivery(session, vec![expected], mode.wait_timeout)
-    });
-    let result = json!({
-        "group": key.group,
-        "dataId": key.data_id,
-        "action": action,
-        "md5": md5,
-        "dryRun": mode.dry_run,
-        "pending": pending,
-    });
-    let suffix = if mode.dry_run { " (dry run)" } else { "" };
-    session.output.print(&result, || format!("{action} {key}{suffix}\n"))?;
-    delivery::fail_if_undelivered(&pending)
 }
 
 fn read_config_and_check_md5(

@@ -4,7 +4,7 @@ use crate::output::note;
 use nacre_keys::report::{self, Masking};
 use nacre_keys::{Config, Error, Format};
 use nacre_messages::changes::{ItemContents, ItemVersion};
-use nacre_messages::keys::{KeyChange, KeyFile, KeyValue};
+use nacre_messages::keys::{KeyChange, KeyEntry, KeyFile, KeyItems, KeyValue};
 use nacre_reconcile::diff::unified_diff;
 use nacre_runtime::escape;
 
@@ -14,6 +14,7 @@ pub fn file_name(file: &KeyFile) -> String {
 }
 
 pub fn key_name(profile: &str, key: &str) -> String {
+    let key = if key.is_empty() { "(top level)" } else { key };
     if profile.is_empty() { key.to_owned() } else { format!("{key} (profile {profile})") }
 }
 
@@ -22,9 +23,33 @@ pub fn value_text(KeyValue { text, .. }: &KeyValue) -> String {
     if text.is_empty() || text.trim() != text { format!("\"{text}\"") } else { text.clone() }
 }
 
+/// The name and the value of a key, or of each element of its list.
+pub fn entry_rows(entry: &KeyEntry) -> impl Iterator<Item = (String, &KeyValue)> {
+    let whole = entry.elements.is_empty().then_some((&entry.key, &entry.value));
+    let elements = entry.elements.iter().map(|it| (&it.key, &it.value));
+    elements.chain(whole).map(|(key, value)| (key_name(&entry.profile, key), value))
+}
+
 pub fn change_line(change: &KeyChange) -> String {
+    format!("  {}\n", escape::one_line(&change_text(change)))
+}
+
+fn items_text(items: &KeyItems) -> String {
+    let added = items.added.iter().map(|it| format!("+ {}", value_text(it)));
+    let removed = items.removed.iter().map(|it| format!("- {}", value_text(it)));
+    let order = items.is_reordered.then(|| "the order differs".to_owned());
+    Vec::from_iter(added.chain(removed).chain(order)).join("; ")
+}
+
+pub fn change_text(change: &KeyChange) -> String {
     let key = key_name(&change.profile, &change.key);
-    let line = match (&change.before, &change.after) {
+    if let Some(items) = &change.items {
+        let remark =
+            if change.secret_changed && !items.is_reordered { " (the secret differs)" } else { "" };
+        return format!("~ {key}: {}{remark}", items_text(items));
+    }
+
+    match (&change.before, &change.after) {
         (Some(old), Some(new)) => {
             let remark = match old.text == new.text {
                 _ if change.secret_changed => " (the secret differs)",
@@ -36,8 +61,7 @@ pub fn change_line(change: &KeyChange) -> String {
         (None, Some(new)) => format!("+ {key} = {}", value_text(new)),
         (Some(old), None) => format!("- {key} = {}", value_text(old)),
         (None, None) => key,
-    };
-    format!("  {}\n", escape::one_line(&line))
+    }
 }
 
 pub fn note_skipped(files: &[KeyFile]) {

@@ -3,15 +3,16 @@
 mod api;
 mod compare;
 mod edit;
+pub mod history;
 mod submit;
 
 use crate::args::ConfigName;
 use crate::args::keys::{KeyCommand, SecretArgs};
 use crate::client::Session;
 use crate::error::{Error, SUCCESS};
-use crate::key_text::{file_name, key_name, note_skipped, value_text};
+use crate::key_text::{entry_rows, file_name, note_skipped, value_text};
 use crate::output::{pluralize, table};
-use nacre_messages::keys::{KeyEntry, KeyList, KeySearchResult};
+use nacre_messages::keys::{KeyList, KeySearchResult};
 use nacre_messages::to_json;
 
 /// Runs a command, which moves the session to each namespace that it writes. `has_namespace` says
@@ -43,12 +44,9 @@ fn list_keys(session: &Session, name: &ConfigName, secrets: SecretArgs) -> Resul
     api::require_existing(&list.file)?;
     api::require_keys(&list.file)?;
 
-    let row = |it: &KeyEntry| {
-        [it.value.line.to_string(), key_name(&it.profile, &it.key), value_text(&it.value)]
-    };
-    session
-        .output
-        .print(&to_json(&list), || table(["LINE", "KEY", "VALUE"], list.keys.iter().map(row)))
+    let rows = list.keys.iter().flat_map(entry_rows);
+    let rows = rows.map(|(name, value)| [value.line.to_string(), name, value_text(value)]);
+    session.output.print(&to_json(&list), || table(["LINE", "KEY", "VALUE"], rows))
 }
 
 fn search(
@@ -71,10 +69,8 @@ fn search(
     session.output.print(&to_json(&all), || {
         let mut rows = Vec::new();
         for KeyList { file, keys } in &all.configs {
-            let row = |it: &KeyEntry| {
-                [key_name(&it.profile, &it.key), file_name(file), value_text(&it.value)]
-            };
-            rows.extend(keys.iter().map(row));
+            let entries = keys.iter().flat_map(entry_rows);
+            rows.extend(entries.map(|(name, value)| [name, file_name(file), value_text(value)]));
         }
         rows.sort();
         table(["KEY", "CONFIG", "VALUE"], rows.into_iter())

@@ -34,6 +34,7 @@ mod sync;
 pub mod timeline;
 pub mod variable;
 mod watch;
+mod write;
 
 use args::{CommonArgs, ConfigCommand, ConnectionArgs, RemoteCommand, ServiceCommand};
 use change::admin::run_policy_command;
@@ -175,10 +176,7 @@ fn run_config(
         ConfigCommand::Put(put) => config::put(session, put, check)?,
         ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
         ConfigCommand::List(filter) => config::print_config_list(session, filter)?,
-        ConfigCommand::History { name, id: Some(id), .. } => {
-            config::print_history_content(session, name, *id)?
-        }
-        ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
+        ConfigCommand::History(args) => config::history(session, args)?,
         ConfigCommand::Rollback(args) => match args.since {
             Some(since) => config::since::run(session, args, since)?,
             None => config::rollback_config(session, args)?,

@@ -1,5 +1,8 @@
 //! `nacre namespace`, and the error hints for a wrong `--namespace`.
 
+mod copy;
+mod export;
+
 use crate::args::NamespaceCommand;
 use crate::client::{Client, Session};
 use crate::error::Error;
@@ -40,6 +43,8 @@ pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result
     let session = |id: &String, client| Session { client, namespace: id.clone(), output };
     let (action, id, dry_run, result) = match command {
         NamespaceCommand::List => return list_namespaces(&client, output),
+        NamespaceCommand::Copy(args) => return copy::run(&mut session(&args.id, client), args),
+        NamespaceCommand::Export(args) => return export::run(&session(&args.id, client), args),
         NamespaceCommand::Create { id, name, description, dry_run } => {
             let name = name.as_deref().unwrap_or(id);
             ("create", id, *dry_run, create(&session(id, client), name, description, *dry_run))

@@ -159,7 +159,7 @@ pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) ->
     }
     check_deletion_limit(&workspace.items, apply.max_deletions)?;
     let mut remedy = conflict_hint(session, &apply.changes, &workspace);
-    if apply.proposal.is_proposal_requested() {
+    if apply.mode.proposal.is_proposal_requested() {
         remedy += "\nRepeat --propose or --rollout there; otherwise apply publishes directly.";
     }
     let mut report = SyncReport::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
@@ -168,8 +168,8 @@ pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) ->
 
     let writes = workspace.items.iter().filter(|item| item.action.is_write());
     let written: Vec<_> = writes.map(|item| item.key.clone()).collect();
-    let is_proposal = apply.proposal.is_proposal_requested() && !written.is_empty();
-    if apply.comment.is_some() && !is_proposal {
+    let is_proposal = apply.mode.proposal.is_proposal_requested() && !written.is_empty();
+    if apply.mode.comment.is_some() && !is_proposal {
         warn_if_comment_is_unused(&workspace.items);
     }
     if mode.dry_run {

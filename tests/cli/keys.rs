@@ -248,3 +248,84 @@ fn long_results_are_paged_and_configs_past_a_limit_are_named() {
     let series = r#"nacre_limit_reached_total{limit="config_keys"}"#;
     until(series, || metric(&server, series) == Some(2.0));
 }
+
+#[test]
+fn a_missing_route_fails_the_comparison_until_it_is_promoted() {
+    let (_server, cli) = start();
+    let target = "open: [/a]\nroutes:\n  - id: a # own\n    uri: lb://own\n";
+    cli.put_config("a.yml", "open: [/a, /b]\nroutes: [{id: a, uri: x}, {id: b, uri: '${host}'}]");
+    cli.put_config("b.yml", target);
+
+    let compare = "config compare a.yml --to-data-id b.yml";
+    assert_contains(&cli.exits(1, compare).stdout, "+ routes[id=b] = {");
+    cli.fails(0, "config promote a.yml --to-data-id b.yml", "does not define ${host}");
+    assert_contains(&cli.ok(compare), "~ open: + /b\n");
+
+    cli.ok("config set b.yml routes[id=b].uri=lb://b?c=1");
+    assert_eq!(cli.get_config("b.yml"), format!("{target}  - id: b\n    uri: 'lb://b?c=1'\n"));
+    assert_contains(&cli.ok("config search routes[id=a].uri"), "lb://own");
+    cli.ok("config unset b.yml routes[id=b]");
+    assert_eq!(cli.get_config("b.yml"), target);
+}
+
+#[test]
+fn any_content_is_created_with_the_attributes_of_its_source() {
+    let (_server, cli) = start();
+    cli.ok("namespace create prod");
+
+    for (name, content) in [("json", r#"[{"resource":"a"}]"#), ("xml", "<a/>"), ("yaml", "a: 1")] {
+        cli.put_config(&format!("{name} --type {name} --description d --tags t --app a"), content);
+        let promote = format!("config promote {name} --to prod --create");
+        cli.ok(&promote);
+        assert_contains(&cli.ok(&promote), "unchanged");
+
+        let [source, target] =
+            ["public", "prod"].map(|it| cli.json(&format!("config get {name} -n {it}")));
+        for field in ["content", "type", "description", "tags", "app"] {
+            assert_eq!(target[field], source[field], "{name}");
+        }
+    }
+}
+
+#[test]
+fn a_replacement_names_the_gray_releases_and_links_that_keep_the_text() {
+    let (server, cli) = start();
+    cli.ok("namespace create shop");
+    cli.put_config("common.yml", "db: old\n");
+    cli.put_config("other.yml", "db: older # old\n");
+    cli.ok("sharing export all --config * --to shop");
+    cli.ok("sharing link base --config * --from public -n shop");
+    let beta = "/nacos/v1/cs/configs?tenant=shop&dataId=a.yml&group=G&content=db:+old";
+    request(&server, "POST", beta).header("betaIps", "127.0.0.1").send_ok();
+
+    let notes = cli.exits(2, "config replace old new -n shop --yes").stderr;
+    assert_contains(&notes, "shop/G/a.yml: a gray release still has the text");
+    assert_contains(&notes, "common.yml: clients receive the text through a link");
+    assert_contains(&notes, "2 configs may still contain");
+    cli.fails(2, "config replace old new --all-namespaces --yes", "1 config may still contain");
+}
+
+#[test]
+fn the_history_of_a_key_has_only_its_own_changes_and_their_authors() {
+    let node = AuthNode::start(&[]);
+    let admin = Cli::new(&node.server.address()).env("NACRE_TOKEN", &node.admin_token);
+    let author = admin.env("NACRE_TOKEN", &node.create_user("author", "*:*:*", "rw"));
+    let other = admin.env("NACRE_TOKEN", &node.create_user("other", "x:*:*", "rw"));
+    admin.put_config("a.yml", "pwd: hunter1\nr: [{id: a, size: 1}]\n");
+    author.ok("config set a.yml r[id=a].size=2 pwd=hunter2 -m more");
+    // Two of these versions fill a page.
+    for number in 0..3 {
+        let comment = "#".repeat(600_000);
+        admin.put_config("a.yml", &format!("r: [id: n{number}, {{id: a, size: 2}}]\n{comment}"));
+    }
+    admin.ok("config delete a.yml");
+
+    let history = admin.json("config history a.yml --key r[id=a].size");
+    let values = history.as_array().unwrap().iter().map(|it| &it["changes"][0]["after"]["text"]);
+    assert_eq!(json!(Vec::from_iter(values)), json!([null, "2", "1"]));
+    assert_eq!([&history[1]["user"], &history[1]["comment"]], ["author", "more"]);
+
+    assert!(!admin.ok("config history a.yml --key pwd").contains("hunter"));
+    admin.fails(1, "config history a.yml --key absent", "which has 6 writes");
+    other.exits(4, "config history a.yml --key pwd");
+}

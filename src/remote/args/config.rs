@@ -34,16 +34,7 @@ pub enum ConfigCommand {
     List(ListFilter),
     /// List the changes of a config. An entry stores the content that was created, replaced or
     /// deleted
-    History {
-        #[command(flatten)]
-        name: ConfigName,
-        /// Print the content stored in this entry
-        #[arg(long)]
-        id: Option<u64>,
-        /// Maximum number of entries
-        #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..))]
-        limit: u32,
-    },
+    History(HistoryArgs),
     /// Publish an earlier content again, restore a deleted config, or return all configs to an
     /// earlier time
     #[command(after_help = rollback::EXAMPLE)]
@@ -97,6 +88,23 @@ pub struct ConfigName {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct HistoryArgs {
+    #[command(flatten)]
+    pub name: ConfigName,
+    /// Print the content stored in this entry
+    #[arg(long)]
+    pub id: Option<u64>,
+    /// Show who has changed this key or section, and how
+    #[arg(long, conflicts_with = "id", value_parser = NonEmptyStringValueParser::new())]
+    pub key: Option<String>,
+    /// Maximum number of entries
+    #[arg(long, default_value_t = 20, value_parser = value_parser!(u32).range(1..))]
+    pub limit: u32,
+    #[command(flatten)]
+    pub secrets: keys::SecretArgs,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct ListFilter {
     /// Only this group
     #[arg(long, short)]
@@ -124,9 +132,6 @@ pub struct PutArgs {
     /// Application name
     #[arg(long, value_name = "NAME")]
     pub app: Option<String>,
-    /// Comment for the history
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
     /// Fail if the config exists
     #[arg(long, conflicts_with = "if_md5")]
     pub if_absent: bool,
@@ -146,8 +151,12 @@ pub struct ConditionalWriteArgs {
     pub mode: WriteModeArgs,
 }
 
+/// The options of every command that writes configs.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct WriteModeArgs {
+    /// Comment for the history, and for the change
+    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
+    pub comment: Option<String>,
     /// Validate and report, but change nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -158,6 +167,8 @@ pub struct WriteModeArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "wait")]
     #[arg(value_parser = value_parser!(u64).range(1..=SECONDS_MAX))]
     pub wait_timeout: u64,
+    #[command(flatten)]
+    pub proposal: ProposalArgs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -210,16 +221,11 @@ pub struct ApplyArgs {
     /// Number of configs that --prune may delete [default: half of this source's]
     #[arg(long, value_name = "COUNT", requires = "prune")]
     pub max_deletions: Option<usize>,
-    /// Comment for the history of each published config
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
     /// Overwrite configs that have changed on the server, and take over those of other sources
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
     pub mode: WriteModeArgs,
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
 }
 
 pub(super) fn parse_md5(text: &str) -> Result<String, &'static str> {

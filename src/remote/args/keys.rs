@@ -1,7 +1,6 @@
 //! The command lines of the `nacre config` commands that work with keys.
 
-use super::{ConfigName, WriteModeArgs, parse_comment, parse_md5};
-use crate::change::args::ProposalArgs;
+use super::{ConfigName, WriteModeArgs, parse_md5};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 
@@ -33,10 +32,10 @@ pub enum KeyCommand {
     Set {
         #[command(flatten)]
         edit: EditArgs,
-        /// The keys and their new values
+        /// The keys and their new values. `routes[id=orders].uri` and `hosts[0]` lead into a list
         #[arg(value_name = "KEY=VALUE", required = true)]
         assignments: Vec<String>,
-        /// Read each value as JSON, such as ["a","b"] for a list
+        /// Read each value as JSON, such as ["a","b"] for a list, or {"id":"a"} for an element
         #[arg(long)]
         json_values: bool,
     },
@@ -168,13 +167,8 @@ pub struct ReplaceArgs {
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 pub struct SubmitArgs {
-    /// Comment of the change
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
     #[command(flatten)]
     pub secrets: SecretArgs,
     #[command(flatten)]
     pub mode: WriteModeArgs,
-    #[command(flatten)]
-    pub proposal: ProposalArgs,
 }

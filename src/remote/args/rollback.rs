@@ -1,6 +1,6 @@
 //! The command line of `nacre config rollback`.
 
-use super::{ConditionalWriteArgs, parse_comment};
+use super::ConditionalWriteArgs;
 use crate::timeline::period::TimeSpec;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -25,7 +25,7 @@ pub struct RollbackArgs {
     /// Preview the return of all configs to this time: 2h (ago), 14:00 or '2026-05-17 14:00' in
     /// local time, or with a zone such as Z or +08:00; exit code 5 if some cannot return
     #[arg(long, value_name = "TIME", value_parser = TimeSpec::parse)]
-    #[arg(conflicts_with_all = ["data_id", "to", "if_md5", "wait", "wait_timeout"])]
+    #[arg(conflicts_with_all = ["data_id", "to", "if_md5"])]
     pub since: Option<TimeSpec>,
     /// With --since, only the configs that this user has edited
     #[arg(long, value_name = "USER", conflicts_with = "data_id", value_parser = parse_name)]
@@ -33,9 +33,6 @@ pub struct RollbackArgs {
     /// With --since, submit the changes
     #[arg(long, conflicts_with_all = ["data_id", "dry_run"])]
     pub yes: bool,
-    /// Comment for the history
-    #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
-    pub comment: Option<String>,
     #[command(flatten)]
     pub write: ConditionalWriteArgs,
 }

@@ -5,6 +5,7 @@ use crate::client::{PAGE_SIZE, Session};
 use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
 use crate::output::note;
+use nacre_messages::changes::ItemRequest;
 use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -135,15 +136,20 @@ pub fn batch_item(
     item
 }
 
-/// Checks permissions, policies and quotas for a write, if the server supports the batch API.
-pub fn dry_run_write(
-    session: &Session,
+/// The item that publishes `new`, or deletes the config.
+pub fn item_request(
     key: &Key,
     new: Option<(&str, &Metadata)>,
     base_md5: Option<&str>,
-) -> Result<(), Error> {
+) -> ItemRequest {
     let action = if new.is_some() { "publish" } else { "delete" };
-    let body = json!({"items": [batch_item(action, key, new, base_md5)]}).to_string();
+    serde_json::from_value(batch_item(action, key, new, base_md5))
+        .expect("an encoded item is valid")
+}
+
+/// Checks permissions, policies and quotas for a write, if the server supports the batch API.
+pub fn dry_run_write(session: &Session, item: &ItemRequest) -> Result<(), Error> {
+    let body = json!({ "items": [item] }).to_string();
     let pairs = [("namespaceId", &*session.namespace), ("dryRun", "true")];
     session.client.call(|http| match http.send_json(Method::Post, BATCH_PATH, &pairs, &body) {
         Err(error) if error.status == 404 => Ok(()),

@@ -2,7 +2,7 @@
 
 use super::api::{self, Key};
 use crate::args::rollback::RollbackArgs;
-use crate::change::status_text;
+use crate::change::{proposal, status_text};
 use crate::client::{Session, parse_response};
 use crate::error::{Error, format_list};
 use crate::http::{Method, Pair};
@@ -10,6 +10,7 @@ use crate::namespace::warn_if_unknown;
 use crate::output::{note, pluralize};
 use crate::timeline::local_time;
 use crate::timeline::period::{self, TimeSpec};
+use crate::write;
 use nacre_messages::changes::Change;
 use nacre_messages::rollback::{
     RollbackItem, RollbackPlan, RollbackRequest, RollbackResult, RollbackTarget,
@@ -174,7 +175,15 @@ impl Rollback<'_> {
                     self.plan.items[*at] = skipped;
                 }
             }
-            self.changes.extend(result.change);
+            if let Some(mut change) = result.change {
+                // `outcome` reports the drafts that wait for approvals.
+                let completed = match change.approvals_missing {
+                    0 => write::complete(self.session, &mut change, &self.args.write.mode),
+                    _ => Ok(()),
+                };
+                self.changes.push(change);
+                completed?;
+            }
             remaining = &remaining[result.handled.clamp(1, chunk.len())..];
         }
         Ok(())
@@ -186,8 +195,13 @@ impl Rollback<'_> {
             let RollbackItem { group_name, data_id, base_md5, .. } = self.plan.items[*at].clone();
             RollbackTarget { group_name, data_id, base_md5 }
         });
-        let request =
-            RollbackRequest { items: targets.collect(), comment: self.args.comment.clone() };
+        let mode = &self.args.write.mode;
+        let request = RollbackRequest {
+            items: targets.collect(),
+            comment: mode.comment.clone(),
+            propose: mode.proposal.is_proposal_requested(),
+            plan: proposal::plan(&mode.proposal),
+        };
 
         let body = to_json(&request).to_string();
         let since = self.since_ms.to_string();
@@ -273,7 +287,7 @@ impl Rollback<'_> {
 
         let drafts = self.changes.iter().filter(|change| change.is_draft());
         let drafts: Vec<_> = drafts.map(|change| change.id.to_string()).collect();
-        if !drafts.is_empty() {
+        if !drafts.is_empty() && !self.args.write.mode.proposal.propose {
             problems.push(format!(
                 "these changes need approval: {}; after `nacre change approve`, publish them with \
                  `nacre change publish`, or run this command again",

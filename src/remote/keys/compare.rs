@@ -145,7 +145,7 @@ fn problem(pair: &KeyDiff) -> Option<&KeyProblem> {
     pair.after.problem.as_ref().or(pair.before.problem.as_ref())
 }
 
-/// Whether the source may have keys that the target lacks. A plain text or a list has none.
+/// Whether the source may have keys that the target lacks. A plain text or a YAML list has none.
 fn has_unknown_keys(pair: &KeyDiff) -> bool {
     // Spring reads a data ID without an extension as properties.
     let has_extension = pair.after.data_id.contains('.');
@@ -173,8 +173,9 @@ fn describe(pair: &KeyDiff, with_values: bool) -> String {
     }
 
     let changes = pair.changes.iter().filter(|it| with_values || has_profile(pair, &it.profile));
-    let (listed, folded): (Vec<_>, Vec<_>) =
-        changes.partition(|it| with_values || it.before.is_none() || it.after.is_none());
+    let (listed, folded): (Vec<_>, Vec<_>) = changes.partition(|it| {
+        with_values || it.items.is_some() || it.before.is_none() || it.after.is_none()
+    });
     text.extend(listed.into_iter().map(change_line));
     for profile in pair.after.profiles.iter().filter(|it| !has_profile(pair, it)) {
         text += &format!("  only the source has the profile {}\n", escape::one_line(profile));

@@ -33,7 +33,7 @@ pub fn set(
 ) -> Result<(), Error> {
     let action = if is_json { KeyAction::SetJson } else { KeyAction::Set };
     let edits = assignments.iter().map(|assignment| {
-        let (key, value) = assignment.split_once('=').filter(|(key, _)| !key.contains(": "))?;
+        let (key, value) = split_assignment(assignment).filter(|(key, _)| !key.contains(": "))?;
         Some(KeyEdit {
             value: Some(value.to_owned()),
             ..new_edit(action, args.profile.as_deref(), key)
@@ -44,6 +44,15 @@ pub fn set(
     let invalid = || Error::Input("invalid argument: expected KEY=VALUE".to_owned());
     let request = edit_request(session, args, edits.collect::<Option<_>>().ok_or_else(invalid)?);
     edit_config(session, "Set", &request, args.create, &args.submit)
+}
+
+/// Splits at the first `=` outside brackets, as in `routes[id=orders].uri=lb://orders`.
+fn split_assignment(assignment: &str) -> Option<(&str, &str)> {
+    let mut is_in_brackets = false;
+    assignment.split_once(|it| {
+        is_in_brackets = it == '[' || is_in_brackets && it != ']';
+        it == '=' && !is_in_brackets
+    })
 }
 
 pub fn unset(session: &mut Session, args: &EditArgs, keys: &[String]) -> Result<(), Error> {
@@ -60,7 +69,14 @@ fn edit_request(session: &Session, args: &EditArgs, edits: Vec<KeyEdit>) -> KeyE
 pub fn promote(session: &mut Session, args: &PromoteArgs) -> Result<(), Error> {
     let name = [&*args.name.group, &*args.name.data_id];
     let pair = compare::compare_config(session, name, &args.target, args.submit.secrets)?;
-    api::require_keys(&pair.after)?;
+    // A text can be copied as a whole, but is never overwritten.
+    if !args.keys.is_empty() || pair.before.exists && !pair.same_text {
+        api::require_keys(&pair.after)?;
+    }
+    if pair.after.problem.is_some() && pair.before.exists {
+        let unchanged = KeyEditResult { file: pair.before, ..KeyEditResult::default() };
+        return submit(session, vec![unchanged], &[], "", &args.submit);
+    }
 
     let profile = args.profile.as_deref();
     if let Some(unknown) = args.profile.as_ref().filter(|it| !pair.after.profiles.contains(it)) {
@@ -98,6 +114,15 @@ fn missing_keys(pair: &KeyDiff, only_profile: Option<&str>) -> Vec<KeyEdit> {
         }
     }
 
+    for change in &pair.changes {
+        if change.items.as_ref().is_some_and(|it| !it.added.is_empty())
+            && is_selected(&change.profile)
+        {
+            let list = key_name(&change.profile, &change.key);
+            note(&format!("the list {list} keeps the target's items; to copy it, name the key"));
+        }
+    }
+
     let missing = pair.changes.iter().filter(|it| it.before.is_none() && is_selected(&it.profile));
     missing.map(|it| new_edit(KeyAction::Copy, Some(&it.profile), &it.key)).collect()
 }
@@ -113,7 +138,9 @@ fn edit_config(
     if !result.file.exists || result.item.is_some() {
         check_creation(session, &result.file, may_create)?;
     }
-    api::require_keys(&result.file)?;
+    if result.item.is_none() && !request.edits.is_empty() || result.file.exists {
+        api::require_keys(&result.file)?;
+    }
     check_refusals(&result)?;
     if result.item.as_ref().is_some_and(|item| item.content.trim().is_empty()) {
         return Err(Error::Input("a config cannot be empty; use nacre config delete".to_owned()));
@@ -129,9 +156,19 @@ fn edit_config(
         }
     }
 
+    for name in &result.unresolved {
+        note(&format!(
+            "warning: {} does not define ${{{name}}}; add that key, unless another config or the \
+             environment has it",
+            file_name(&result.file)
+        ));
+    }
+
     let mut keys = Vec::from_iter(request.edits.iter().map(|edit| &*edit.key)).join(", ");
     if keys.len() > COMMENT_KEYS_BYTES_MAX {
         keys = pluralize(request.edits.len(), "key");
+    } else if keys.is_empty() {
+        keys.clone_from(&result.file.data_id);
     }
     submit(session, vec![result], &[], &format!("{verb} {keys}"), args)
 }
@@ -149,7 +186,9 @@ fn note_overrides(
     let list: KeyList = api::post(session, "list", &api::same_version(&result.file), args.secrets)?;
     for entry in list.keys.iter().filter(|it| !it.profile.is_empty()) {
         let mut defaults = result.changes.iter().filter(|it| it.profile.is_empty());
-        if defaults.any(|it| nacre_keys::is_same_name(&it.key, &entry.key)) {
+        if defaults
+            .any(|it| nacre_keys::is_same_name(it.list.as_ref().unwrap_or(&it.key), &entry.key))
+        {
             note(&format!("profile {} has its own {}; see --profile", entry.profile, entry.key));
         }
     }
@@ -177,7 +216,7 @@ fn check_refusals(result: &KeyEditResult) -> Result<(), Error> {
     let describe = |problem: &KeyProblem| {
         let key = problem.key.as_ref().map(|key| format!("{key}: ")).unwrap_or_default();
         let hint = match &*problem.code {
-            "is-list" => ", with --json-values",
+            "is-list" | "no-element" => ", with --json-values",
             "no-key" | "no-profile" if result.file.profiles.iter().any(|it| !it.is_empty()) => {
                 "; see --profile"
             }
@@ -190,7 +229,7 @@ fn check_refusals(result: &KeyEditResult) -> Result<(), Error> {
     let text = format_list(&format!("{} was not changed", file_name(&result.file)), &reasons);
     match result.refused.first().map(|problem| &*problem.code) {
         None => Ok(()),
-        Some("no-key") => Err(Error::NotFound(text)),
+        Some("no-key" | "no-element") => Err(Error::NotFound(text)),
         Some("rolling-out") => Err(Error::Conflict(text)),
         Some(_) => Err(Error::Input(text)),
     }

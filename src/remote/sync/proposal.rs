@@ -9,6 +9,7 @@ use crate::change::{self, proposal};
 use crate::client::Session;
 use crate::error::Error;
 use crate::output::note;
+use crate::write;
 use nacre_messages::changes::{Change, DraftRequest};
 
 /// Builds the draft from the planned writes that no running rollout has. `None` if none is left.
@@ -28,7 +29,7 @@ fn build_draft(
 
     let entry = workspace.apply_log_entry();
     let revision = entry.as_ref().map(|it| &it.revision).filter(|it| !it.is_empty());
-    let comment = apply.comment.clone().or(revision.map(|it| format!("Revision {it}")));
+    let comment = apply.mode.comment.clone().or(revision.map(|it| format!("Revision {it}")));
 
     let is_proposed = |item: &&mut Item| item.action.is_write() && !open.is_rolling_out(&item.key);
     let mut items: Vec<_> = workspace.items.iter_mut().filter(is_proposed).collect();
@@ -38,7 +39,12 @@ fn build_draft(
 
     let parse = |item: &String| serde_json::from_str(item).expect("an encoded item is valid");
     let items = encode_batch_items(session, &mut items, None)?.iter().map(parse).collect();
-    Ok(Some(DraftRequest { items, comment, plan: proposal::plan(&apply.proposal), apply: entry }))
+    Ok(Some(DraftRequest {
+        items,
+        comment,
+        plan: proposal::plan(&apply.mode.proposal),
+        apply: entry,
+    }))
 }
 
 fn report_writes(workspace: &Workspace, report: &mut SyncReport) {
@@ -53,16 +59,10 @@ pub fn check(
     open: &OpenChanges,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
-    let change = match build_draft(session, workspace, apply, open)? {
-        Some(draft) => proposal::check_draft(session, &workspace.source, &draft)?,
-        None => Change::default(),
-    };
-    report_writes(workspace, report);
-
-    change.clients.iter().for_each(change::report::note_watched);
-    if change.approvals_missing > 0 {
-        note(&format!("the change would need approvals: {}", change.approvals_missing));
+    if let Some(draft) = build_draft(session, workspace, apply, open)? {
+        write::check_draft(session, &workspace.source, &draft, &apply.mode)?;
     }
+    report_writes(workspace, report);
     Ok(())
 }
 
@@ -84,7 +84,7 @@ pub fn submit(
 
     let saved = draft.map(|draft| proposal::save_draft(session, &workspace.source, &draft));
     let saved = saved.transpose()?;
-    let must_publish = |saved: &Change| !apply.proposal.propose && !saved.has_rollout();
+    let must_publish = |saved: &Change| !apply.mode.proposal.propose && !saved.has_rollout();
     // Without its approvals the publish is denied, and must then leave usable changes alone.
     let is_denied = saved.as_ref().is_some_and(|it| must_publish(it) && it.approvals_missing > 0);
     let superseded = open.superseded_by_proposal(workspace, saved.as_ref().map(|it| it.id));
@@ -98,13 +98,12 @@ pub fn submit(
         note(&format!("change {id} is already rolling out some of the files"));
         changes.push(change::get_change(session, id)?);
     }
-    if let Some(saved) = saved {
-        note_plan(session, apply, &saved);
-        changes.push(if must_publish(&saved) {
-            proposal::publish(session, &saved)?
-        } else {
-            saved
-        });
+    if let Some(mut saved) = saved {
+        if saved.plan.is_some() {
+            change::report::note_watched(&change::report::fetch_clients(session, &saved));
+        }
+        write::publish(session, &mut saved, &apply.mode)?;
+        changes.push(saved);
     }
     report_writes(workspace, report);
     record_unchanged_baselines(session, workspace, apply.force);
@@ -115,13 +114,4 @@ pub fn submit(
         changes.iter_mut().try_for_each(|it| change::await_rollout(session, it, seconds))?;
     }
     change::print_outcome(session, last, wait)
-}
-
-fn note_plan(session: &Session, apply: &ApplyArgs, saved: &Change) {
-    if saved.plan.is_some() {
-        change::report::note_watched(&change::report::fetch_clients(session, saved));
-    } else if apply.proposal.rollout.is_some() {
-        let id = saved.id;
-        note(&format!("change {id} has no stages, because it only creates or deletes configs"));
-    }
 }

@@ -20,7 +20,7 @@ pub fn write_changes(
     apply: &ApplyArgs,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
-    let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
+    let (unsupported, comment) = (workspace.unsupported, apply.mode.comment.as_deref());
     let mut entry = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json);
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();

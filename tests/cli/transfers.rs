@@ -1,0 +1,62 @@
+//! Whole namespaces: the import of a dump, copies and exports.
+
+use super::support::{assert_contains, start};
+use std::fs::File;
+
+#[test]
+fn a_dump_is_imported_without_its_users() {
+    let (_server, cli) = start();
+    cli.write("mysql.sql", include_str!("../../src/migrate/dump/mysql.sql"));
+    cli.write("postgresql", include_str!("../../src/migrate/dump/postgresql.sql"));
+
+    cli.fails(2, "import mysql.sql --namespace typo", "available: dev, public");
+    assert_contains(&cli.ok("import mysql.sql --namespace dev"), "rows of users: ");
+    assert_contains(&cli.ok("import postgresql"), "configs: 1 new, 1 equal, 0 differ");
+    assert_eq!(cli.get_config("a.yml -g G -n dev"), "# 订单; it's\r\npath: C:\\new\n");
+    assert_contains(&cli.ok("namespace list"), "开发");
+
+    File::create(cli.path("huge.sql")).unwrap().set_len(1 << 30).unwrap();
+    cli.fails(2, "import huge.sql", "the limit is 268435456");
+    cli.fails(2, "import absent.sql", "No such file");
+}
+
+#[test]
+fn a_namespace_is_copied_with_any_content_and_overwritten_only_on_request() {
+    let (_server, cli) = start();
+    cli.put_config("a-dev.xml --description d --tags t --app shop", "<a/>\r\n");
+    cli.put_config("cipher-aes-b", "plain");
+
+    let copy = "namespace copy public --to test --rename dev=test";
+    assert_contains(&cli.ok(&format!("{copy} --dry-run")), "create namespace test (dry run)");
+    assert!(!cli.ok("namespace list").contains("test"));
+    cli.ok(copy);
+
+    let source = cli.json("config get a-dev.xml");
+    let target = cli.json("config get a-test.xml -n test");
+    for field in ["content", "type", "description", "tags", "app"] {
+        assert_eq!(target[field], source[field]);
+    }
+    assert_eq!(cli.get_config("cipher-aes-b -n test"), "plain");
+
+    cli.put_config("a-test.xml -n test", "<own/>");
+    cli.fails(5, copy, "a-test.xml");
+    cli.ok(&format!("{copy} --conflict skip"));
+    cli.ok(&format!("{copy} --conflict overwrite --propose"));
+    assert_eq!(cli.get_config("a-test.xml -n test"), "<own/>");
+    cli.ok(&format!("{copy} --conflict overwrite"));
+    assert_eq!(cli.get_config("a-test.xml -n test"), "<a/>\r\n");
+    cli.fails(2, "namespace copy typo --to test", "does not exist");
+}
+
+#[test]
+fn an_export_can_be_imported_and_replaces_no_file() {
+    let (_server, cli) = start();
+    cli.put_config("rules --type json --description 限流", "[1]");
+
+    cli.ok("namespace export public all.zip");
+    cli.fails(2, "namespace export public all.zip", "exists");
+    cli.ok("import all.zip --namespace copy");
+
+    let copy = cli.json("config get rules -n copy");
+    assert_eq!([&copy["content"], &copy["type"], &copy["description"]], ["[1]", "json", "限流"]);
+}
