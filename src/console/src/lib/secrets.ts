@@ -23,6 +23,7 @@ const anyOf = (flags: string, ...patterns: RegExp[]) =>
 const KEY = anyOf(
   "gi",
   /(?:passw(?:or)?d|passphrase|secret)[\w.[\]-]{0,64}/,
+  /(?:pri(?:v|vate)?[_.-]?key|私钥)[\w.[\]-]{0,64}(?![\w.[\]-])(?<!path|file|location|type|alias|id|size|algorithm)/,
   /(?:pwd|(?<!by|com)pass|token|credentials?|authorization|(?<!o)auth|salt|(?<![a-z])sk|密码|密钥)(?![a-z])/,
   /(?<=[\w.-])(?<!(?:cache|foreign|group|lock|message|partition|primary|public|routing|shard(?:ing)?|sort|mon)[_.-]?)keys?(?![a-z])(?:\[\d+\])?/,
 );
@@ -37,6 +38,9 @@ const UNNAMED = anyOf(
   /jdbc\\?:oracle\\?:\w+\\?:\w+\/([^\s@]+)@/,
   /:([^\s:]+)@tcp\(/,
   /BEGIN [A-Z ]{0,20}PRIVATE KEY-----([^-]+)/,
+  // A private key in Base64 begins with a version number, unlike a public one.
+  /(?<![A-Za-z\d+/])((?:MII[\w+/]{3}IBA|MI[\w+/]{2}AgE[AB]|M[\w+/]{2}CAQ[AE]|b3BlbnNzaC1rZXk)[\w+/=]{7,}(?:(?:\\[rn]?|\s){1,80}[\w+/=]+(?=["'\\\r\n]|$))*)/,
+  /[a-z]S[kK]["']?[ \t]*[:=][ \t]*["']?([^\s"']+)/,
   // A key that is only called `key`, if its value looks generated.
   /\bkey["']?[ \t]*[:=][ \t]*["']?((?=[\w+/=-]{0,64}\d)[\w+/=-]{16,})/,
 );
@@ -99,6 +103,11 @@ function nestedValue(text: string, start: number): Range {
 }
 
 function valuesOfKey(text: string, [keyAt, keyEnd]: Range): (Range | undefined)[] {
+  const before = text.slice(Math.max(0, keyAt - KEY_COLUMN_MAX), keyAt);
+  // A gateway's filter has a comma before the value: `AddRequestHeader=X-Api-Key, …`.
+  if (text[keyEnd] === "," && /(?:Header|Parameter|Query)= ?[\w.-]*$/.test(before))
+    return [matchAt(REST_OF_LINE, text, keyEnd + 1)];
+
   const start = matchAt(SEPARATOR, text, keyEnd)?.[1];
   if (start === undefined)
     return [matchAt(XML_VALUE, text, keyEnd) ?? matchAt(SPACED_PROPERTY, text, keyEnd)];
@@ -109,7 +118,6 @@ function valuesOfKey(text: string, [keyAt, keyEnd]: Range): (Range | undefined)[
   const delimited = matchAt(DELIMITED, text, start);
   if (delimited) return [delimited];
   if (text[keyEnd] === '"') return [matchAt(JSON_SCALAR, text, start)];
-  const before = text.slice(Math.max(0, keyAt - KEY_COLUMN_MAX), keyAt);
   if (/[?&;][\w.-]*$/.test(before) && text[start - 1] === "=")
     return [matchAt(URL_PARAMETER, text, start)];
   const rest = matchAt(REST_OF_LINE, text, start);

@@ -475,6 +475,50 @@ async function largeResults(tab) {
   await see("No value contains this text");
 }
 
+async function listElements(tab) {
+  const { page, open, see, click, fill, submit, publish, content, checkPage } = tab;
+  const own = "open: [/a]\nroutes:\n  - id: a # own\n    uri: lb://a\n";
+  const added = "  - id: b\n    uri: ${host}\n";
+  await publish("test", "gateway.yml", own.replace("/a]", "/a, /b]") + added);
+  await publish("prod", "gateway.yml", own);
+
+  await open(
+    `${configPage("test", "gateway.yml")}/compare?namespace=prod&group=SHOP&name=gateway.yml`,
+  );
+  await tab.unfold("Different values");
+  await checkPage("routes[id=b]", "keys-elements");
+  await click("Promote 1 key");
+  await see("gateway.yml: ${host}");
+  await submit("Publish");
+
+  await open(`${configPage("prod", "gateway.yml")}?view=keys`);
+  await click("Edit routes[id=a]");
+  await fill("Value", '{"id": "a", "uri": "lb://new"}');
+  await click("Review");
+  await submit("Publish");
+  assert.equal(await content("gateway.yml"), own.replace("lb://a", "lb://new") + added);
+
+  await click("History of routes[id=a]");
+  await checkPage("2 of 3 writes", "keys-history");
+  await page.keyboard.press("Escape");
+
+  const secrets = [
+    "privateKeyStr: s3cret",
+    "obsSk: s3cret",
+    "a: MIIEvQIBADANs3cret",
+    "b:\n- AddRequestHeader=X-Api-Key, s3cret",
+  ];
+  await publish("prod", "secrets.yml", secrets.join("\n"));
+  await open(configPage("prod", "secrets.yml"));
+  await checkPage("privateKeyStr", "keys-private");
+
+  await open(`#/keys?key=${PASSWORD_KEY}`);
+  await page.getByRole("button", { name: "Replace this value" }).first().click();
+  await checkPage("Mask both fields", "keys-masked-fields");
+  const field = page.getByLabel("Current value");
+  assert.equal(await field.evaluate((it) => getComputedStyle(it).webkitTextSecurity), "disc");
+}
+
 const journey = (steps, words) => ({ run: async (tab) => steps(await setUp(tab), words) });
 
 module.exports = {
@@ -486,6 +530,7 @@ module.exports = {
   "linked target": journey(linkedTarget),
   "masked lines": journey(maskedLines),
   "second edit": journey(secondEdit),
+  "list elements": journey(listElements),
   table: journey(editTable),
   "search and replacement": journey(searchAndReplace),
   "large results": journey(largeResults),

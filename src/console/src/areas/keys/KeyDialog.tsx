@@ -32,7 +32,7 @@ function KeyDialog({ entry, existing, close, ...props }: Props & { close: () => 
   const [key, setKey] = useState("");
   const [profile, setProfile] = useState(profiles[0] ?? "");
   const [value, setValue] = useState(entry?.value.text ?? "");
-  const [isList, setIsList] = useState(entry?.value.kind === "list");
+  const [isList, setIsList] = useState(["list", "map"].includes(entry?.value.kind ?? ""));
   const isRevealed = useStore(secretsRevealed);
 
   const name = entry ? { profile: entry.profile, key: entry.key } : { profile, key: key.trim() };

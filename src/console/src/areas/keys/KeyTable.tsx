@@ -2,6 +2,7 @@
 
 import { useRef, useState } from "preact/hooks";
 import FileText from "~icons/file-text";
+import Clock from "~icons/clock";
 import Pencil from "~icons/pencil";
 import Plus from "~icons/plus";
 import Search from "~icons/search";
@@ -25,6 +26,7 @@ import {
 } from "@/ui";
 import { paramsOf } from "../configs/api";
 import { askForValue } from "./KeyDialog";
+import { showKeyHistory } from "./KeyHistory";
 import { idOfKey, keySearchUrl, labelOfKey, listKeys } from "./api";
 import { Outcome, ROWS_SHOWN, anySpelling, contains } from "./parts";
 import { KeyLabel, Limited, Value, textReason } from "./review/parts";
@@ -39,9 +41,18 @@ interface TableProps {
   submitLabel: string;
   /** `seen` is the row that the edit began with. Without this function the table is read-only. */
   onEdit?: (edit: KeyEdit, seen?: KeyEntry) => Promise<unknown>;
+  onHistory?: (key: string) => void;
 }
 
-function KeyTable({ namespace, list: { file, keys }, submitLabel, onEdit }: TableProps) {
+/** The elements of a list follow it as rows of their own. */
+const withElements = (entry: KeyEntry): KeyEntry[] => [
+  entry,
+  ...(entry.elements ?? []).map((element) => ({ ...element, profile: entry.profile })),
+];
+
+function KeyTable({ namespace, list, submitLabel, onEdit, onHistory }: TableProps) {
+  const { file } = list;
+  const keys = list.keys.flatMap(withElements);
   const filter = parseHash(useStore(currentHash)).query.get("key") ?? "";
   const setFilter = (key: string) => setQuery({ key }, { replace: true });
   if (file.problem)
@@ -75,6 +86,15 @@ function KeyTable({ namespace, list: { file, keys }, submitLabel, onEdit }: Tabl
         label={t.findEverywhere(entry.key)}
         href={keySearchUrl(entry.key)}
       />
+      {onHistory && (
+        <Button
+          small
+          variant="ghost"
+          icon={Clock}
+          label={t.historyOf(labelOfKey(entry))}
+          onClick={() => onHistory(entry.key)}
+        />
+      )}
       {onEdit && (
         <>
           <Button
@@ -97,9 +117,17 @@ function KeyTable({ namespace, list: { file, keys }, submitLabel, onEdit }: Tabl
   );
   const columns: Column<KeyEntry>[] = [
     { header: t.key, kind: "name", width: "40%", cell: (entry) => <KeyLabel name={entry} /> },
-    { header: t.value, cell: ({ value }) => <Value value={value} /> },
+    {
+      header: t.value,
+      cell: ({ value, elements }) =>
+        elements ? (
+          <span class="muted">{t.elementCount(elements.length)}</span>
+        ) : (
+          <Value value={value} />
+        ),
+    },
     { header: t.line, kind: "number", secondary: true, cell: ({ value }) => value.line },
-    { header: common.actions, kind: "actions", cell: actions },
+    { header: common.actions, kind: "actions", cell: (entry) => entry.key && actions(entry) },
   ];
 
   const rows = keys.filter(
@@ -144,14 +172,24 @@ export function StoredKeys({ config, content, canWrite }: StoredKeysProps) {
   const [change, setChange] = useState<Change | null>(null);
   const query = useQuery((signal) => listKeys(paramsOf(config), signal), [content]);
 
+  /** The preview of a list or an element has only its changed parts. */
+  async function hasChangedSince(seen?: KeyEntry) {
+    if (!seen) return false;
+
+    const rows = (await listKeys(paramsOf(config))).keys.flatMap(withElements);
+    return rows.find((row) => idOfKey(row) === idOfKey(seen))?.value.text !== seen.value.text;
+  }
+
   /** The edit applies to the latest content, so concurrent edits of other keys are kept. */
   async function write(edit: KeyEdit, seen?: KeyEntry) {
     const preview = await checkedPreview({ target: paramsOf(config), edits: [edit] });
     // A key that is new in a profile replaces the value that the profile inherits.
     const known = seen ?? query.data?.keys.find(({ profile, key }) => !profile && key === edit.key);
-    const isUnseen = preview.changes.some(({ before }) =>
-      before ? before.text !== known?.value.text : seen !== undefined,
-    );
+    const isUnseen = preview.changes.some(({ list }) => list != null)
+      ? await hasChangedSince(seen)
+      : preview.changes.some(({ before }) =>
+          before ? before.text !== known?.value.text : seen !== undefined,
+        );
     const notes = isUnseen && (
       <Alert tone="danger" title={t.unseenValue}>
         <label class="checkbox">
@@ -180,6 +218,7 @@ export function StoredKeys({ config, content, canWrite }: StoredKeysProps) {
             list={list}
             submitLabel={t.review}
             onEdit={canWrite ? write : undefined}
+            onHistory={(key) => showKeyHistory(config, key)}
           />
         )}
       </Async>

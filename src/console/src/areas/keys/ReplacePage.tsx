@@ -1,12 +1,14 @@
 import { useEffect, useState } from "preact/hooks";
 import SearchX from "~icons/search-x";
-import type { Change, KeyChange, KeyEditResult } from "@/lib/messages";
+import type { Change, KeyEditResult } from "@/lib/messages";
 import { navigate } from "@/lib/router";
+import { secretsOfValue } from "@/lib/secrets";
 import { useMe } from "@/lib/session";
 import {
   Alert,
   Button,
   Card,
+  Checkbox,
   type Column,
   Empty,
   NamespaceBadge,
@@ -14,17 +16,18 @@ import {
   Table,
   TextField,
 } from "@/ui";
+import { classes } from "@/ui/classes";
 import { ITEMS_MAX } from "../changes/api";
 import { t as configTexts } from "../configs/texts";
-import { idOfKey, previewReplacement, urlOfFile } from "./api";
+import { ChangeLines } from "./KeyHistory";
+import { previewReplacement, urlOfFile } from "./api";
 import { FileLink, Form, KeysPage, NamespaceField, Outcome, Skipped, groupBy } from "./parts";
-import { SecretBadge, ValueChange, hasSecret } from "./review/KeyReview";
-import { KeyLabel, Limited } from "./review/parts";
+import { hasSecret } from "./review/KeyReview";
+import { Limited } from "./review/parts";
 import { ScanStatus, sum, useScan } from "./scan";
 import { t } from "./texts";
 import { confirmWrite } from "./write";
 
-const KEYS_SHOWN = 5;
 const NAMESPACES_SHOWN = 10;
 
 /** A preview holds whole contents. This much text takes about the memory of one value. */
@@ -38,23 +41,14 @@ interface Replacement {
 }
 
 /** Values may be passwords, so they are never in the URL. */
-let handedOver: Partial<Replacement> = {};
+let handedOver: Partial<Replacement> & { isSecret?: boolean } = {};
 
-export function startReplacement(fields: Partial<Replacement>): void {
+export function startReplacement(fields: typeof handedOver): void {
   handedOver = fields;
   navigate("#/keys/replace");
 }
 
 const idOf = ({ file }: KeyEditResult) => urlOfFile(file);
-
-const changeLine = (change: KeyChange) => (
-  <div key={idOfKey(change)}>
-    <KeyLabel name={change} /> <SecretBadge change={change} />
-    <div>
-      <ValueChange change={change} />
-    </div>
-  </div>
-);
 
 const COLUMNS: Column<KeyEditResult>[] = [
   {
@@ -65,11 +59,7 @@ const COLUMNS: Column<KeyEditResult>[] = [
   },
   {
     header: configTexts.changes,
-    cell: ({ changes }) => (
-      <Limited rows={changes} limit={KEYS_SHOWN}>
-        {(shown) => shown.map(changeLine)}
-      </Limited>
-    ),
+    cell: ({ changes }) => <ChangeLines changes={changes} />,
   },
 ];
 
@@ -205,6 +195,12 @@ export function ReplacePage() {
     handedOver = {};
   }, []);
 
+  const [maskChoice, setMaskChoice] = useState<boolean>();
+  const hasSecretText = [fields.find, fields.replacement].some(
+    (text) => secretsOfValue(fields.key.trim(), text).length > 0,
+  );
+  const isMasked = maskChoice ?? (fields.isSecret === true || hasSecretText);
+
   const bind = (name: keyof Replacement) => ({
     value: fields[name],
     onChange: (value: string) => setFields((fields) => ({ ...fields, [name]: value })),
@@ -216,13 +212,16 @@ export function ReplacePage() {
 
   const form = (
     <Form onSubmit={preview}>
-      <TextField mono required label={t.oldValue} {...bind("find")} />
-      <TextField mono label={t.newValue} {...bind("replacement")} />
+      <div class={classes("key-replacement", isMasked && "key-secret-input")}>
+        <TextField mono required label={t.oldValue} {...bind("find")} />
+        <TextField mono label={t.newValue} {...bind("replacement")} />
+      </div>
       <TextField label={t.onlyBelow} placeholder={t.allKeys} {...bind("key")} />
       <NamespaceField label={t.searchIn} none={t.allNamespaces} {...bind("namespace")} />
       <Button type="submit" variant="primary" disabled={fields.find === fields.replacement}>
         {t.preview}
       </Button>
+      <Checkbox label={t.maskFields} checked={isMasked} onChange={setMaskChoice} />
       <p class="muted small">{t.replaceHint}</p>
     </Form>
   );

@@ -55,7 +55,14 @@ function Occurrence({ matches }: { matches: Matches }) {
           <Button
             small
             label={t.replaceThis}
-            onClick={() => startReplacement({ find: value.text, key, namespace: file.namespaceId })}
+            onClick={() =>
+              startReplacement({
+                find: value.text,
+                key,
+                namespace: file.namespaceId,
+                isSecret: value.masked !== null,
+              })
+            }
           >
             {t.replace}
           </Button>

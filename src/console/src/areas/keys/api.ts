@@ -37,6 +37,9 @@ export const previewReplacement = (request: messages.KeyReplaceRequest, signal: 
 export const searchKeys = (query: Values, signal: AbortSignal) =>
   get<messages.KeySearchResult>("search", query, signal);
 
+export const getKeyHistory = (query: Values, signal: AbortSignal) =>
+  get<messages.KeyHistory>("history", query, signal);
+
 export const compareKeys = (query: Values, signal: AbortSignal) =>
   get<messages.KeyComparison>("compare", query, signal);
 

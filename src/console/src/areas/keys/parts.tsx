@@ -32,7 +32,7 @@ export const contains = (text: string, part: string) =>
 /** Equal for `max-active` and `maxActive`. It only groups and filters what the server has listed. */
 export const anySpelling = (key: string) =>
   key.replace(/(?<=^|\])[^[]+/g, (outsideBrackets) =>
-    outsideBrackets.toLowerCase().replace(/[-_]/g, ""),
+    outsideBrackets.toLowerCase().replace(/(?<!\d)[-_]|[-_](?!\d)/g, ""),
   );
 
 export function describeProblem(problem: KeyProblem): string {
@@ -99,7 +99,7 @@ export function Skipped({ title, rows }: { title: string; rows: SkippedFile[] })
             label={title}
             columns={columns}
             rows={shown}
-            rowKey={({ file }) => urlOfFile(file)}
+            rowKey={({ file }) => `${urlOfFile(file)} ${file.problem?.code ?? ""}`}
           />
         )}
       </Limited>

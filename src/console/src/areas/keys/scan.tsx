@@ -60,14 +60,18 @@ interface StatusProps {
   scan: ReturnType<typeof useScan<Page>>;
   /** The result of the complete scan. */
   summary: (searched: number) => string;
+  /** The state of an incomplete scan, if it does not count configurations. */
+  progress?: (searched: number) => string;
 }
 
-export function ScanStatus({ scan, summary }: StatusProps) {
+export function ScanStatus({ scan, summary, progress }: StatusProps) {
   if (scan.error instanceof ApiError && scan.error.isForbidden)
     return <ErrorAlert error={scan.error} />;
 
   const searched = sum(scan.pages, (page) => page.searched);
-  const describe = scan.isComplete ? summary : scan.isRunning ? t.scanning : t.incomplete;
+  const describe = scan.isComplete
+    ? summary
+    : (progress ?? (scan.isRunning ? t.scanning : t.incomplete));
   return (
     <>
       {scan.error && <ErrorAlert error={scan.error} />}

@@ -67,7 +67,8 @@ async function editsOf(previews: KeyEditResult[], onOutdated?: () => void): Prom
     const current = await getConfig(configOf(file));
     if ((current?.md5 ?? "") !== item.baseMd5) throw outdated(onOutdated);
 
-    const details = detailsOf(current ?? { type: item.type ?? file.format });
+    const inherited = Object.fromEntries(Object.entries(item).filter(([, value]) => value != null));
+    const details = detailsOf(current ?? { type: file.format, ...inherited });
     const after = { ...details, content: item.content ?? "" };
     edits.push({ ...editOf(configOf(file), current, after), changes });
   }

@@ -21,7 +21,7 @@ import { t as configTexts } from "../../configs/texts";
 import { askForValue } from "../KeyDialog";
 import { EDITS_MAX, configOf, idOfKey, labelOfKey } from "../api";
 import { Fold } from "../parts";
-import { hasSecret } from "../review/KeyReview";
+import { ItemChanges, hasSecret } from "../review/KeyReview";
 import { KeyLabel, Limited, Value } from "../review/parts";
 import { t as reviewTexts } from "../review/texts";
 import { t } from "../texts";
@@ -51,6 +51,9 @@ export function PairKeys({ diff, onWritten }: Props) {
   const edits = chosen.map((row) => typed[idOf(row)] ?? copyOf(row));
 
   function ownValueButton(row: KeyChange) {
+    // A typed element would be appended, and an index may denote another element in the target.
+    if (row.list != null && (row.after?.kind === "map" || /\[\d+\]/.test(row.key))) return null;
+
     const id = idOf(row);
     const value = row.before ?? row.after;
     if (typed[id] || !value)
@@ -89,6 +92,7 @@ export function PairKeys({ diff, onWritten }: Props) {
   const keyCell = (row: KeyChange) => (
     <>
       <KeyLabel name={row} /> {hasSecret(row) && <Badge>{reviewTexts.secret}</Badge>}
+      {row.items && <ItemChanges items={row.items} />}
     </>
   );
   function targetCell(row: KeyChange) {

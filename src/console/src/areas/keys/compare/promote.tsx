@@ -64,8 +64,16 @@ export async function promote(
     }
   }
 
+  const unresolved = previews.flatMap(({ file, unresolved = [] }) =>
+    unresolved.map((name) => `${file.dataId}: \${${name}}`),
+  );
   const notes = (
     <>
+      {unresolved.length > 0 && (
+        <Alert tone="warning" title={t.unresolved}>
+          <code>{unresolved.join(", ")}</code>
+        </Alert>
+      )}
       <SecretGuard namespace={namespace} secrets={replacedSecrets} />
       {addedSecrets.length > 0 && (
         <Alert tone="warning" title={t.copiesSecrets}>

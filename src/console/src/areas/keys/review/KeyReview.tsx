@@ -1,7 +1,7 @@
 // The keys that a publish adds, changes and removes. Every review shows them above its line diff.
 
 import { toError } from "@/lib/errors";
-import type { KeyChange, KeyDiff } from "@/lib/messages";
+import type { KeyChange, KeyDiff, KeyItems } from "@/lib/messages";
 import { findSecrets } from "@/lib/secrets";
 import { Alert, Badge, SecretsToggle } from "@/ui";
 import { isTooLargeToReview } from "../../configs/api";
@@ -64,21 +64,48 @@ export async function summarizeKeys(
 export const problemOf = ({ before, after }: Pick<KeyDiff, "before" | "after">) =>
   after.problem ?? before.problem;
 
-export const ValueChange = ({ change: { before, after } }: { change: KeyChange }) => (
-  <span class="key-change">
-    {before && (
-      <del>
-        <Value value={before} />
-      </del>
-    )}
-    {before && after && " → "}
-    {after && (
-      <ins>
-        <Value value={after} />
-      </ins>
-    )}
-  </span>
+/** The items in which two lists differ. */
+export const ItemChanges = ({ items: { added, removed, isReordered } }: { items: KeyItems }) => (
+  <div class="key-change">
+    <Limited rows={[...removed, ...added]} limit={ROWS_SHOWN}>
+      {(shown) =>
+        shown.map((value, index) => (
+          <div key={index}>
+            {index < removed.length ? (
+              <del>
+                − <Value value={value} />
+              </del>
+            ) : (
+              <ins>
+                + <Value value={value} />
+              </ins>
+            )}
+          </div>
+        ))
+      }
+    </Limited>
+    {isReordered && t.reordered}
+  </div>
 );
+
+export const ValueChange = ({ change: { before, after, items } }: { change: KeyChange }) =>
+  items ? (
+    <ItemChanges items={items} />
+  ) : (
+    <span class="key-change">
+      {before && (
+        <del>
+          <Value value={before} />
+        </del>
+      )}
+      {before && after && " → "}
+      {after && (
+        <ins>
+          <Value value={after} />
+        </ins>
+      )}
+    </span>
+  );
 
 export function SecretBadge({ change }: { change: KeyChange }) {
   if (change.after && changesSecret(change)) return <Badge tone="danger">{t.secretChanged}</Badge>;

@@ -36,7 +36,7 @@ export function Value({ value: { text, masked } }: { value: KeyValue }) {
 export const KeyLabel = ({ name: { key, profile } }: { name: KeyName }) => (
   <>
     <code>
-      <Name>{key}</Name>
+      <Name>{key || t.topLevel}</Name>
     </code>{" "}
     {profile && <span class="badge badge-wrap tone-info">{t.profile(profile)}</span>}
   </>
