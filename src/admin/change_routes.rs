@@ -1,12 +1,13 @@
 //! The routes of config changes and approval policies (`docs/changes-api.md`).
 
 mod attention;
+mod checks;
 mod json;
 mod policies;
 mod rollback;
 
 use crate::config::batch::{namespace, parse_apply, parse_item};
-use crate::controllers::control;
+use crate::controllers::{RequestCaller, control};
 use nacre_api::changes::{self, ChangeDraft, ChangeSession, parse_action, parse_digest};
 use nacre_api::denial::missing_permission;
 use nacre_api::http_api::document::Document;
@@ -14,8 +15,10 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
 use nacre_api::http_api::{Api, permissions};
-use nacre_control::rollout::{conditions, messages, survey};
-use nacre_messages::changes::{self as message, ChangeClients, DraftRequest, ItemContents};
+use nacre_control::rollout::{conditions, messages, problems, survey};
+use nacre_messages::changes::{
+    self as message, ChangeClients, CheckRequest, DraftRequest, ItemContents,
+};
 use nacre_messages::policies::PolicyRequest;
 use nacre_messages::rollback::RollbackRequest;
 use nacre_messages::to_json;
@@ -85,7 +88,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/cs/change/item", READ_CONSOLE),
     config!(list_change_clients)
         .authenticated()
-        .takes(&["namespaceId id!:i"])
+        .takes(&["namespaceId id!:i problems:b"])
         .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
     config!(apply_change_action)
@@ -93,6 +96,13 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["namespaceId id!:i action! digest stage:i comment"])
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
+    config!(checks::report)
+        .accepts::<CheckRequest>()
+        .authenticated()
+        .body_limit(32 * 1024)
+        .takes(&["{} namespaceId id!:i"])
+        .route(Post, "/v3/admin/cs/change/runner", WRITE_ADMIN)
+        .route(Post, "/v3/console/cs/change/runner", WRITE_CONSOLE),
     reader!(rollback::preview)
         .authenticated()
         .takes(&["namespaceId since!:i groupName user from"])
@@ -196,7 +206,7 @@ async fn check_draft(api: &Api, input: &Input<'_>) -> Result<Json<message::Chang
 
     let mut checked = json::summary(&api.tables, &change, &[]);
     if change.plan.is_some() {
-        checked.clients = Some(survey_clients(api, change).await?);
+        checked.clients = Some(survey_clients(api, input, change).await?);
     }
     Ok(Json::new(&checked))
 }
@@ -214,8 +224,15 @@ fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeD
         dry_run: false,
         items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
     };
+    let needs_check = plan.as_ref().is_some_and(|plan| plan.check);
     let plan = plan.map(json::parse_plan).transpose().map_err(CallError::invalid)?;
-    Ok(ChangeDraft { replaces: None, comment: comment.unwrap_or_default(), plan, batch })
+    Ok(ChangeDraft {
+        replaces: None,
+        comment: comment.unwrap_or_default(),
+        plan,
+        needs_check,
+        batch,
+    })
 }
 
 async fn get_change(api: &Api, input: &Input<'_>) -> Result<Json<message::Change>, CallError> {
@@ -269,10 +286,14 @@ async fn list_change_clients(
     input: &Input<'_>,
 ) -> Result<Json<ChangeClients>, CallError> {
     let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
-    Ok(Json::new(&survey_clients(api, stored.change.clone()).await?))
+    Ok(Json::new(&survey_clients(api, input, stored.change.clone()).await?))
 }
 
-async fn survey_clients(api: &Api, change: Change) -> Result<ChangeClients, CallError> {
+async fn survey_clients(
+    api: &Api,
+    input: &Input<'_>,
+    change: Change,
+) -> Result<ChangeClients, CallError> {
     let (observed, gate) = survey::observe(control(api), &change).await;
     memory::check_memory_for_rows(observed.clients.len())?;
     let has_preview = change.state == ChangeState::Draft && !change.conditions().is_empty();
@@ -281,9 +302,15 @@ async fn survey_clients(api: &Api, change: Change) -> Result<ChangeClients, Call
         false => Default::default(),
     };
 
+    let mut problems = None;
+    if change.progress.selection.is_some() && input.flag("problems")? == Some(true) {
+        let caller = &RequestCaller { api, input };
+        problems = Some(problems::list_new(control(api), caller, &change, &observed).await?);
+    }
+
     let mut clients = jobs::run("review", move || json::clients(&change, &observed, gate)).await?;
     clients.warnings.extend(warnings.iter().map(messages::finding));
-    Ok(ChangeClients { conditions, ..clients })
+    Ok(ChangeClients { conditions, problems, ..clients })
 }
 
 async fn apply_change_action(

@@ -3,6 +3,7 @@
 //! States and policies are checked when a command is applied. Each command carries the digest of
 //! the items that were authorized here, so that a concurrent edit cannot add unauthorized items.
 
+mod checks;
 mod drafts;
 pub(crate) mod plan;
 

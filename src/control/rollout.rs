@@ -5,4 +5,5 @@ pub mod conditions;
 pub mod controller;
 pub mod local_survey;
 pub mod messages;
+pub mod problems;
 pub mod survey;

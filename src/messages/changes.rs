@@ -1,5 +1,6 @@
 //! Config changes and their rollouts: `/v3/admin/cs/change`.
 
+use crate::problems::ClientProblems;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -79,6 +80,9 @@ pub struct RolloutPlan {
     pub conditions: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_seconds: Option<u32>,
+    /// Each stage ends only after a runner has reported that its check passed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub check: bool,
 }
 
 /// A stage selects either a number of clients or a percentage.
@@ -196,6 +200,24 @@ pub struct ChangeEvent {
     pub reason: String,
     pub text: String,
     pub finding: Option<Finding>,
+    /// What was observed in the stage that this event has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<StageEvidence>,
+}
+
+impl ChangeEvent {
+    /// Whether a check has started or ended. Its output follows the first line of `text`.
+    pub fn is_of_check(&self) -> bool {
+        self.r#type.starts_with("check-")
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct StageEvidence {
+    pub stage: u32,
+    pub facts: Vec<Finding>,
 }
 
 /// What the gate reports. `text` is English; `code` and `arguments` are for translations.
@@ -275,6 +297,12 @@ pub struct ChangeClients {
     /// Only for a draft with metric conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<ConditionCoverage>,
+    /// Says that a check must pass, or that only crashes are watched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<Finding>,
+    /// On request, the problems that the selected clients did not have before the rollout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<ClientProblems>,
 }
 
 /// The services for which a metric condition has data.
@@ -314,4 +342,62 @@ pub struct RolloutSubject {
 pub struct GateStatus {
     pub remaining_seconds: u64,
     pub blocker: Option<Finding>,
+    /// The selected applications have the content, and their check has not passed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub check_due: bool,
+    /// What has been observed in the stage.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub facts: Vec<Finding>,
+}
+
+/// A report of the program that runs a rollout's check.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CheckRequest {
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "require", "attach", "heartbeat", "start", "pass", "fail",
+    ])))]
+    pub action: String,
+    pub digest: String,
+    /// A random number above 0, which is the same in all reports of one runner.
+    pub runner: u64,
+    #[serde(default)]
+    pub stage: u32,
+    /// What the events call the check.
+    #[serde(default)]
+    pub name: String,
+    /// Why it has failed.
+    #[serde(default)]
+    pub failure: String,
+    /// The end of its output.
+    #[serde(default)]
+    pub output: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CheckResponse {
+    pub change: Change,
+    /// After `start`, the selected clients that have the new content.
+    pub targets: Vec<CheckTarget>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CheckTarget {
+    /// The address of its first instance, or else the one that it reports.
+    pub ip: String,
+    pub instances: Vec<CheckInstance>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CheckInstance {
+    pub service: String,
+    pub ip: String,
+    pub port: i32,
 }

@@ -53,6 +53,7 @@ messages! {
     audience::ListenerCounts,
     changes::Change,
     changes::ChangeClients,
+    changes::CheckResponse,
     changes::ItemContents,
     changes::WaitingChanges,
     clients::ClientEdit,
@@ -121,6 +122,7 @@ messages! {
 messages! {
     add_requests:
     admin::AdminRequest,
+    changes::CheckRequest,
     changes::DraftRequest,
     keys::KeyDiffRequest,
     keys::KeyEditRequest,

@@ -158,6 +158,11 @@ impl Request {
         self.is_from_operator.set(true);
     }
 
+    /// Marks a request that needs no record of its own. A denial is still recorded.
+    pub fn omit_record(&self) {
+        self.needs_record.set(false);
+    }
+
     pub fn set_params(&self, params: String) {
         self.params.replace(params);
     }

@@ -2,8 +2,12 @@
 
 pub mod admin;
 pub mod args;
+mod check;
+mod following;
 pub mod proposal;
 pub mod report;
+
+pub use following::follow;
 
 use crate::client::{Session, parse_response};
 use crate::error::Error;
@@ -11,16 +15,14 @@ use crate::http::Method;
 use crate::key_text;
 use crate::output::{format_time, note, table, to_cell};
 use args::{ChangeCommand, ChangeTarget, WaitArgs};
+use check::Runner;
 use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
 use nacre_messages::to_json;
-use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
-use std::time::Duration;
 
 const PATH: &str = "/v3/console/cs/change";
 pub const LIST_PATH: &str = "/v3/console/cs/change/list";
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
@@ -30,7 +32,7 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         }
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait } => {
-            let change = send_action(session, target, if *bypass { "bypass" } else { "publish" })?;
+            let change = start(session, target, if *bypass { "bypass" } else { "publish" }, wait)?;
             return print_started(session, change, wait);
         }
         ChangeCommand::Retry { target, wait } => return retry(session, target, wait),
@@ -43,7 +45,9 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         ChangeCommand::Reject(target) => send_action(session, target, "reject")?,
         ChangeCommand::Comment(target) => send_action(session, target, "comment")?,
         ChangeCommand::Pause(target) => send_action(session, target, "pause")?,
-        ChangeCommand::Resume(target) => send_action(session, target, "resume")?,
+        ChangeCommand::Resume { target, wait } => {
+            return follow_and_print(session, start(session, target, "resume", wait)?, wait);
+        }
         ChangeCommand::Advance(target) => send_action(session, target, "advance")?,
         ChangeCommand::Withdraw(target) => send_action(session, target, "withdraw")?,
     };
@@ -102,15 +106,48 @@ fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
     )))
 }
 
+/// Sends an action that lets a rollout run. With `--check`, one that already runs is taken over.
+fn start(
+    session: &Session,
+    target: &ChangeTarget,
+    action: &str,
+    wait: &WaitArgs,
+) -> Result<Change, Error> {
+    if wait.check.check.is_none() {
+        return send_action(session, target, action);
+    }
+
+    let mut change = get_change(session, target.id)?;
+    change.digest = target.digest.clone().unwrap_or(change.digest);
+    let is_offered = change.actions.iter().any(|offered| offered == action);
+    if is_offered || change.has_rollout() {
+        Runner::new(session, &change, &wait.check).iter().try_for_each(Runner::require)?;
+    }
+
+    // A rollout that only lacks its check resumes by itself.
+    let pause = change.events.iter().flatten().rfind(|event| event.r#type == "paused");
+    let lacks_check = pause.is_some_and(|event| event.reason == "no-check");
+    if change.has_rollout() && (!is_offered || lacks_check) {
+        return Ok(change);
+    }
+
+    send_action(session, &ChangeTarget { digest: Some(change.digest), ..target.clone() }, action)
+}
+
+fn follow_and_print(session: &Session, mut change: Change, wait: &WaitArgs) -> Result<(), Error> {
+    let result = follow(session, &mut change, wait.wait.then_some(wait.wait_timeout), &wait.check);
+    print_result(session, &change, result)
+}
+
 fn print_started(session: &Session, change: Change, wait: &WaitArgs) -> Result<(), Error> {
     if change.has_rollout() {
         report::note_watched(&report::fetch_clients(session, &change));
     }
-    print_outcome(session, change, wait.wait.then_some(wait.wait_timeout))
+    follow_and_print(session, change, wait)
 }
 
 fn retry(session: &Session, target: &ChangeTarget, wait: &WaitArgs) -> Result<(), Error> {
-    let change = send_action(session, target, "retry")?;
+    let change = start(session, target, "retry", wait)?;
     if change.state != "draft" {
         return print_started(session, change, wait);
     }
@@ -180,12 +217,22 @@ fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Err
                 report::stage_line(clients).into_iter().chain(report::watched_lines(clients));
             text.extend(lines.map(|line| line + "\n"));
         }
+        text += &report::observations(&change);
 
-        let row = |it: ChangeEvent| [format_time(it.time), it.r#type, it.user, it.reason, it.text];
-        let events = change.events.iter().flatten().cloned().map(row);
+        let events = change.events.iter().flatten().cloned().map(event_row);
         let header = ["TIME (UTC)", "EVENT", "USER", "REASON", "DETAILS"];
         format!("{text}\n{summary}\n{}\n{diffs}", table(header, events))
     })
+}
+
+fn event_row(event: ChangeEvent) -> [String; 5] {
+    let details = match &event.finding {
+        Some(finding) if event.is_of_check() => finding.text.clone(),
+        _ => event.text,
+    };
+    // The stored reason reads as "safe". The observations say what has passed.
+    let reason = if event.reason == "gates-passed" { String::new() } else { event.reason };
+    [format_time(event.time), event.r#type, event.user, reason, details]
 }
 
 fn fetch_item(
@@ -235,6 +282,15 @@ pub fn print_outcome(
 ) -> Result<(), Error> {
     let result =
         wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
+    print_result(session, &change, result)
+}
+
+/// Prints the state of a change, and returns `result`, which is that of [`follow`].
+pub fn print_result(
+    session: &Session,
+    change: &Change,
+    result: Result<(), Error>,
+) -> Result<(), Error> {
     // The error of a rollback already has the number.
     if let Some(count) =
         change.failed_applications.filter(|_| !change.has_rollout() && result.is_ok())
@@ -243,7 +299,7 @@ pub fn print_outcome(
     }
 
     let line = || format!("change {}: {}\n", change.id, status_text(&change));
-    session.output.print(&to_json(&change), line)?;
+    session.output.print(&to_json(change), line)?;
     result
 }
 
@@ -253,43 +309,5 @@ pub fn await_rollout(
     change: &mut Change,
     timeout_seconds: u64,
 ) -> Result<(), Error> {
-    let bake_seconds: u64 = change.stages().iter().map(|it| u64::from(it.bake_seconds)).sum();
-    let (clock, id, mut reported) = (Epoch::now(), change.id, String::new());
-    let describe = |change: &Change| {
-        let details = change.events.iter().flatten().last().map_or("", |event| &event.text);
-        let text = format!("change {id}: {}: {details}", status_text(change));
-        escape::one_line(text.trim_end_matches([':', ' '])).into_owned()
-    };
-    let mut progress = describe(change);
-    let mut stage = 0;
-    // A lagging node may still report the change as a draft.
-    while change.state != "completed" {
-        if matches!(&*change.state, "rolled-back" | "rejected" | "withdrawn") {
-            return Err(Error::RolledBack(progress));
-        }
-        if clock.elapsed_us() / 1_000_000 >= bake_seconds + timeout_seconds {
-            return Err(Error::Undelivered(format!(
-                "timed out; the rollout continues: {progress}"
-            )));
-        }
-        if progress != reported {
-            note(&progress);
-        }
-        if change.stage != stage {
-            stage = change.stage;
-            let clients = report::fetch_clients(session, change);
-            let unreached = clients.warnings.iter().find(|it| it.code == "not-selected");
-            unreached.inspect(|it| note(&format!("stage {stage}: {}", it.text)));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-        let latest = match get_change(session, id) {
-            Err(Error::Unavailable(reason)) => reason,
-            result => {
-                *change = result?;
-                describe(change)
-            }
-        };
-        reported = std::mem::replace(&mut progress, latest);
-    }
-    Ok(())
+    follow(session, change, Some(timeout_seconds), &args::CheckArgs::default())
 }

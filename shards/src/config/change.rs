@@ -4,8 +4,10 @@
 //! clients they select and when a rollout proceeds. `durable::changes` applies the transitions.
 
 mod application;
+pub mod check;
 mod choice;
 pub mod condition;
+pub mod evidence;
 pub mod finding;
 pub mod gate;
 mod group;
@@ -15,6 +17,7 @@ pub mod observation;
 pub mod plan;
 pub mod policy;
 pub mod record;
+mod restarts;
 pub mod selection;
 pub mod table;
 
@@ -22,6 +25,8 @@ use crate::codec::fields::{Encodable, encoded, named};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::md5::Md5;
 use crate::key::ConfigName;
+use check::CheckState;
+use evidence::Evidence;
 use finding::Finding;
 use plan::{AddressBaseline, Plan, ServiceName, Stage};
 use record::{Baseline, GateRecord};
@@ -92,6 +97,9 @@ named! {
         Rejected = (13, "rejected"),
         Commented = (14, "commented"),
         Retried = (15, "retried"),
+        CheckStarted = (16, "check-started"),
+        CheckPassed = (17, "check-passed"),
+        CheckFailed = (18, "check-failed"),
     }
 }
 
@@ -112,6 +120,8 @@ named! {
         ConditionViolated = (13, "condition-violated"),
         NoMetrics = (14, "no-metrics"),
         Restored = (15, "restored"),
+        NoCheck = (16, "no-check"),
+        CheckFailed = (17, "check-failed"),
     }
 }
 
@@ -154,6 +164,18 @@ encoded! {
     added {
         /// The structured form of `text`, if the gate wrote it.
         pub finding: Option<Finding>,
+    }
+}
+
+impl ChangeEvent {
+    /// The text without the output of a check, which only the change's readers may see.
+    pub fn public_text(&self) -> String {
+        match self.kind {
+            EventKind::CheckStarted | EventKind::CheckPassed | EventKind::CheckFailed => {
+                self.finding.as_ref().map(Finding::to_string).unwrap_or_default()
+            }
+            _ => self.text.clone(),
+        }
     }
 }
 
@@ -215,13 +237,25 @@ impl RolloutProgress {
     }
 }
 
-/// The fields that cluster version 8 adds to a change and to its commands. Their defaults are
-/// encoded as nothing, so they must be the last field of a whole value.
+/// The fields that cluster versions 8 and 10 add to a change and to its commands. Their defaults
+/// are encoded as nothing, so they must be the last field of a whole value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extras {
     /// The indexes of the items that create a config whose clients receive a linked one.
     pub overrides: Vec<u32>,
     pub gate: Option<GateRecord>,
+    /// Set if each stage needs a check. This field and the following ones need version 10.
+    pub check: Option<CheckState>,
+    /// The ended stages of the latest rollout. A step has the one that it ends.
+    pub evidence: Vec<Evidence>,
+    /// Sorted hashes of the clients' ongoing problems before the first stage, if they are known.
+    pub known_problems: Option<Vec<u64>>,
+}
+
+impl Extras {
+    pub(crate) fn needs_version_10(&self) -> bool {
+        self.check.is_some() || !self.evidence.is_empty() || self.known_problems.is_some()
+    }
 }
 
 impl Encodable for Extras {
@@ -230,13 +264,26 @@ impl Encodable for Extras {
             self.overrides.write(writer);
             self.gate.write(writer);
         }
+        if self.needs_version_10() {
+            self.check.write(writer);
+            self.evidence.write(writer);
+            self.known_problems.write(writer);
+        }
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         if reader.rest().iter().all(|byte| *byte == 0) {
             return Ok(Self::default());
         }
-        Ok(Self { overrides: Encodable::read(reader)?, gate: Encodable::read(reader)? })
+
+        let overrides = Encodable::read(reader)?;
+        let mut extras = Self { overrides, gate: Encodable::read(reader)?, ..Self::default() };
+        if reader.rest().iter().any(|byte| *byte != 0) {
+            extras.check = Encodable::read(reader)?;
+            extras.evidence = Encodable::read(reader)?;
+            extras.known_problems = Encodable::read(reader)?;
+        }
+        Ok(extras)
     }
 }
 
@@ -316,7 +363,12 @@ impl Change {
 
     /// Whether the current stage serves the new content to `client`.
     pub fn selects(&self, client: &ClientId) -> bool {
-        self.selects_at(rollout_position(self.id, &client.address, client.source), client)
+        self.selects_at(self.position_of(client), client)
+    }
+
+    /// The client's place in the order of this change's rollout.
+    pub fn position_of(&self, client: &ClientId) -> u64 {
+        rollout_position(self.id, &client.address, client.source)
     }
 
     /// Like [`Self::selects`], for a client whose position is known.

@@ -329,7 +329,9 @@ fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> UsageImpac
             step: Step::StartStage { .. } | Step::Select { .. } | Step::Complete,
             ..
         } => (Amount::default(), store::content_bytes(&find(id))),
-        ChangeOperation::Step { .. } | ChangeOperation::DeletePolicy { .. } => {
+        ChangeOperation::Step { .. }
+        | ChangeOperation::Check { .. }
+        | ChangeOperation::DeletePolicy { .. } => {
             return UsageImpact::Essential;
         }
     };

@@ -69,6 +69,9 @@ pub const MOST_STOPPED: u16 = 9;
 /// The first cluster version in which administrators can be added and removed.
 pub const ADMINISTRATORS: u16 = 9;
 
+/// The first cluster version in which a rollout can have a check, and keeps its evidence.
+pub const CHECKS: u16 = 10;
+
 /// The first cluster version in which the history's limits take from whoever holds the most. A
 /// standalone node does so in any version; see [`crate::config::rules::Eviction`].
 pub const FAIR_HISTORY: u16 = 10;

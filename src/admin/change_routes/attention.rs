@@ -70,7 +70,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> Result<Json<WaitingChanges>, 
         rows.push(WaitingChange {
             change: json::summary(&api.tables, change, &actions),
             needs: (*need).to_owned(),
-            last_event: change.events.last().map(json::event),
+            last_event: change.events.last().map(|event| json::event(change, event)),
         });
         yield_if_slice_ended().await;
     }

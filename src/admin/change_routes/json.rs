@@ -33,7 +33,7 @@ pub fn parse_plan(plan: RolloutPlan) -> Result<Plan, String> {
     })
 }
 
-fn plan(plan: &Plan) -> RolloutPlan {
+fn plan(plan: &Plan, check: bool) -> RolloutPlan {
     let service = |it: &ServiceName| WatchedService {
         group_name: it.group.clone(),
         service_name: it.name.clone(),
@@ -43,6 +43,7 @@ fn plan(plan: &Plan) -> RolloutPlan {
         services: plan.services.iter().map(service).collect(),
         conditions: plan.conditions.clone(),
         replace_seconds: Some(plan.replace_seconds).filter(|seconds| *seconds > 0),
+        check,
     }
 }
 
@@ -71,7 +72,7 @@ pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> message::C
         create_time: change.events.first().map(|event| event.at_ms),
         modify_time: change.events.last().map(|event| event.at_ms),
         digest: hex::encode(change.digest),
-        plan: change.plan.as_ref().map(plan),
+        plan: change.plan.as_ref().map(|it| plan(it, change.extras.check.is_some())),
         items: change.items.iter().map(item).collect(),
         approvals: change.approvals.iter().map(approval).collect(),
         approvals_missing: review.approvals_missing(),
@@ -86,7 +87,7 @@ pub fn summary(tables: &Tables, change: &Change, actions: &[&str]) -> message::C
     }
 }
 
-pub fn event(event: &ChangeEvent) -> message::ChangeEvent {
+pub fn event(change: &Change, event: &ChangeEvent) -> message::ChangeEvent {
     message::ChangeEvent {
         time: event.at_ms,
         user: event.user.clone(),
@@ -95,12 +96,17 @@ pub fn event(event: &ChangeEvent) -> message::ChangeEvent {
         reason: event.reason.name().to_owned(),
         text: event.text.clone(),
         finding: event.finding.as_ref().map(finding),
+        evidence: change.evidence_of(event).map(|it| message::StageEvidence {
+            stage: it.stage,
+            facts: it.facts.iter().map(finding).collect(),
+        }),
     }
 }
 
 pub fn detail(session: &ChangeSession<'_>, change: &Change) -> message::Change {
     let summary = summary(session.tables, change, &session.permitted_actions(change));
-    message::Change { events: Some(change.events.iter().map(event).collect()), ..summary }
+    let events = change.events.iter().map(|it| event(change, it));
+    message::Change { events: Some(events.collect()), ..summary }
 }
 
 pub fn item_version((content, details): (String, Details<'_>)) -> message::ItemVersion {
@@ -163,6 +169,8 @@ pub fn clients(
         services: Some(services.iter().take(CLIENT_ROWS_MAX).map(subject).collect()),
         warnings: observed.warnings(change).iter().map(finding).collect(),
         conditions: Vec::new(),
+        scope: change.test_scope().as_ref().map(finding),
+        problems: None,
         gate,
     }
 }

@@ -7,6 +7,7 @@ use nacre_node::reactor::proposal::{needs_upgrade, over_limit_error, propose_req
 use nacre_proto::code::Code;
 use nacre_runtime::heap;
 use nacre_shards::auth::Action;
+use nacre_shards::config::change::check::CheckState;
 use nacre_shards::config::change::plan::Plan;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Change, ChangeAction, Digest};
@@ -22,6 +23,8 @@ pub struct ChangeDraft {
     pub replaces: Option<ChangeRef>,
     pub comment: String,
     pub plan: Option<Plan>,
+    /// Whether each stage of the plan needs a check.
+    pub needs_check: bool,
     pub batch: ConfigBatchRequest,
 }
 
@@ -88,7 +91,7 @@ impl ChangeSession<'_> {
 
     /// Authorizes and validates a draft. Returns it as a change, with its encoded batch.
     async fn prepare_draft(&self, draft: ChangeDraft) -> Result<(Change, Bytes), CallError> {
-        let ChangeDraft { replaces, comment, plan, batch } = draft;
+        let ChangeDraft { replaces, comment, plan, needs_check, batch } = draft;
         self.authorize(Action::Write, batch.items.iter().map(|it| it.name()).collect()).await?;
         self.check_identified()?;
         let mut editors = vec![self.user().to_owned()];
@@ -117,6 +120,10 @@ impl ChangeSession<'_> {
         self.check_publishable(&change)?;
 
         change.digest = digest(&encoded, change.plan.clone()).await?;
+        if needs_check && change.plan.is_some() {
+            change.extras.check = Some(CheckState::default());
+            change.digest = contents::digest_with_check(&change.digest);
+        }
         Ok((change, encoded))
     }
 

@@ -80,6 +80,7 @@ pub async fn save_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
         },
         comment,
         plan: plan.as_ref().map(parse_plan).transpose()?,
+        needs_check: plan.is_some_and(|plan| plan.check),
         batch: ConfigBatchRequest { namespace, source, apply: None, dry_run: false, items },
     };
     let tenant = Tenant::new(session.user(), session.namespace);
@@ -144,7 +145,7 @@ fn parse_plan(plan: &RolloutPlan) -> RpcResult<Plan> {
     })
 }
 
-fn encode_plan(plan: &Plan) -> RolloutPlan {
+fn encode_plan(plan: &Plan, check: bool) -> RolloutPlan {
     let stage = |it: &Stage| {
         let (clients, percent) = it.size.clients_or_percent();
         let (clients, percent) = (clients.unwrap_or(0), percent.unwrap_or(0));
@@ -157,6 +158,7 @@ fn encode_plan(plan: &Plan) -> RolloutPlan {
         services,
         conditions: plan.conditions.clone(),
         replace_seconds: plan.replace_seconds,
+        check,
     }
 }
 
@@ -169,7 +171,7 @@ fn to_summary_message(session: &ChangeSession<'_>, change: &Change) -> wire::Cha
         author: change.author.clone(),
         comment: change.comment.clone(),
         digest: hex::encode(change.digest),
-        plan: change.plan.as_ref().map(encode_plan),
+        plan: change.plan.as_ref().map(|it| encode_plan(it, change.extras.check.is_some())),
         stage: change.progress.stage,
         approvers: change.approvals.iter().map(|it| it.approver.user.clone()).collect(),
         approvals_missing: review.approvals_missing(),

@@ -2,17 +2,17 @@
 
 use super::conditions::ConditionWatch;
 use super::local_survey::RolloutStatuses;
-use super::survey;
+use super::{problems, survey};
 use crate::context::Context;
 use futures_lite::future::BoxedLocal;
 use futures_util::{StreamExt, stream};
 use nacre_node::reactor::proposal::{cluster_number, needs_upgrade, propose_request};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{run_blocking, sleep};
+use nacre_shards::config::change::evidence::Evidence;
 use nacre_shards::config::change::finding::{Finding, FindingCode};
 use nacre_shards::config::change::gate::{GateInput, RolloutGate, Step};
 use nacre_shards::config::change::limits::closed_bytes_max;
-use nacre_shards::config::change::record::GateRecord;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, ChangeState, Extras, Reason};
 use nacre_shards::durable::answer::CommitError;
@@ -80,17 +80,24 @@ async fn evaluate_rollout(cx: &Context, stored: Arc<StoredChange>, watch: Option
 
     let cluster = cluster_number(cx.cluster_id.get().map(|id| id.0));
     let evaluated = stored.clone();
-    let (gate, decision) = run_blocking(move || {
+    let (gate, decision, first_clients) = run_blocking(move || {
         let change = &evaluated.change;
         let input =
             GateInput { change, observed: &observed, metrics: metrics.as_ref(), cluster, now_ms };
         let decision = gate.next_step(&input);
-        (gate, decision)
+        let begins = stage == 0 && decision.as_ref().is_some_and(|(step, _)| step.ends_stage());
+        (gate, decision, begins.then_some(observed))
     })
     .await;
 
     if let Some((step, finding)) = decision {
-        commit_step(cx, change, step, finding, gate.record()).await;
+        let mut extras = Extras { gate: gate.record(), ..Extras::default() };
+        if let Some(observed) = first_clients {
+            extras.known_problems = problems::snapshot(cx, change, &observed).await;
+        } else if step.ends_stage() {
+            extras.evidence.push(Evidence { at_ms: 0, stage, facts: gate.status().facts.clone() });
+        }
+        commit_step(cx, change, step, finding, extras).await;
     }
     Watch { gate, conditions, stage }
 }
@@ -101,13 +108,13 @@ async fn commit_step(
     change: &Change,
     step: Step,
     finding: Option<Finding>,
-    record: Option<GateRecord>,
+    extras: Extras,
 ) {
     let is_last = matches!(step, Step::Complete | Step::RollBack | Step::RollBackOnCondition);
-    let failed = record.iter().filter(|_| is_last);
+    let failed = extras.gate.iter().filter(|_| is_last);
     let failed = failed.map(|it| format!("failed applications: {}", it.failed_applications));
     let text = finding.iter().map(Finding::to_string).chain(failed).collect::<Vec<_>>().join("; ");
-    let mut result = propose_step(cx, change, step, text, finding, record).await;
+    let mut result = propose_step(cx, change, step, text, finding, extras).await;
 
     if let Err(error) = &result {
         let is_rejected = error.reason == ErrorKind::Invalid
@@ -118,11 +125,20 @@ async fn commit_step(
             }
             let finding = Finding::new(FindingCode::UpgradePending, &[&version::EXTENSIONS]);
             let pause = Step::Pause { reason: finding.code.pause_reason() };
-            result =
-                propose_step(cx, change, pause, finding.to_string(), Some(finding), None).await;
+            result = propose_step(
+                cx,
+                change,
+                pause,
+                finding.to_string(),
+                Some(finding),
+                Extras::default(),
+            )
+            .await;
         } else if is_rejected && change.progress.pause_reason != Some(Reason::WriteRejected) {
             let pause = Step::Pause { reason: Reason::WriteRejected };
-            result = propose_step(cx, change, pause, error.text.to_string(), None, None).await;
+            result =
+                propose_step(cx, change, pause, error.text.to_string(), None, Extras::default())
+                    .await;
         }
     }
 
@@ -143,7 +159,7 @@ async fn propose_step(
     step: Step,
     text: String,
     finding: Option<Finding>,
-    gate: Option<GateRecord>,
+    extras: Extras,
 ) -> Result<(), CallError> {
     let alert = match step {
         Step::RollBack | Step::RollBackOnCondition => {
@@ -161,7 +177,7 @@ async fn propose_step(
         operation: ChangeOperation::Step { id: change.id, revision: change.revision(), step },
         cluster: cluster_number(cx.cluster_id.get().map(|id| id.0)),
         finding,
-        extras: Extras { gate, ..Extras::default() },
+        extras,
     };
     propose_request(&cx.shard_client, &cx.metrics, request, &[]).await?;
 

@@ -16,5 +16,7 @@ pub fn gate_status(status: &GateStatus) -> message::GateStatus {
     message::GateStatus {
         remaining_seconds: status.remaining_ms.div_ceil(1_000),
         blocker: status.blocker.as_ref().map(finding),
+        check_due: status.is_check_due,
+        facts: status.facts.iter().map(finding).collect(),
     }
 }

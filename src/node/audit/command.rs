@@ -25,7 +25,7 @@ use nacre_shards::naming::switches::BASELINES_ENTRY;
 
 impl AuditEntry {
     pub(super) fn from_transition(change: &Change, event: &ChangeEvent) -> Self {
-        let event = Box::new(event.clone());
+        let event = Box::new(ChangeEvent { text: event.public_text(), ..event.clone() });
         Self {
             action: Action::Approval(ApprovalAction::Transition { event, digest: change.digest }),
             object: Object::Change { namespace: change.namespace.clone(), id: change.id },
@@ -154,8 +154,8 @@ fn describe_change_request(request: ChangeRequest) -> Option<AuditEntry> {
             Object::Change { namespace, id: target.id },
             ApprovalAction::Act { action, comment },
         ),
-        // Rollout steps proposed by the leader are recorded separately, as transitions.
-        ChangeOperation::Step { .. } => return None,
+        // The leader's steps and the runs of a check are recorded separately, as transitions.
+        ChangeOperation::Step { .. } | ChangeOperation::Check { .. } => return None,
     })
 }
 

@@ -28,7 +28,7 @@ pub enum ChangeCommand {
         #[command(flatten)]
         target: ChangeTarget,
         /// Publish immediately, without approvals or stages; needs a bypass role
-        #[arg(long, requires = "comment")]
+        #[arg(long, requires = "comment", conflicts_with = "check")]
         bypass: bool,
         #[command(flatten)]
         wait: WaitArgs,
@@ -51,10 +51,15 @@ pub enum ChangeCommand {
     Rollback(ChangeTarget),
     /// Pause a rollout; it is still rolled back if its instances fail
     Pause(ChangeTarget),
-    /// Resume a paused rollout
-    Resume(ChangeTarget),
-    /// Start the next stage of a rollout, regardless of its gates and bake time; under a minimum
-    /// plan, this is a bypass
+    /// Resume a paused rollout, or take over its check
+    Resume {
+        #[command(flatten)]
+        target: ChangeTarget,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Start the next stage of a rollout, regardless of its gate, check and bake time; under a
+    /// minimum plan, this is a bypass
     Advance(ChangeTarget),
     /// Close a draft without publishing it
     Withdraw(ChangeTarget),
@@ -83,10 +88,30 @@ pub struct WaitArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 60, requires = "wait")]
     #[arg(value_parser = value_parser!(u64).range(1..=86_400))]
     pub wait_timeout: u64,
+    #[command(flatten)]
+    pub check: CheckArgs,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub struct CheckArgs {
+    /// Shell command to run once in each stage, with the selected applications in
+    /// $NACRE_CHECK_ADDRESSES and $NACRE_CHECK_INSTANCES; a failure rolls the change back. Waits
+    /// until the rollout ends
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
+    pub check: Option<String>,
+    /// Time that the applications get to apply the content before the check runs
+    #[arg(long, value_name = "DURATION", default_value = "5s", requires = "check")]
+    #[arg(value_parser = parse_duration_seconds)]
+    pub check_delay: u32,
+    /// Time after which a check that is still running has failed
+    #[arg(long, value_name = "DURATION", default_value = "5m", requires = "check")]
+    #[arg(value_parser = parse_timeout_seconds)]
+    pub check_timeout: u32,
 }
 
 /// The options of `config apply` that submit a change instead of writing directly.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
+#[command(mut_arg("check", |check| check.requires("rollout")))]
 pub struct ProposalArgs {
     /// Submit the differences as a draft, and publish nothing
     #[arg(long, conflicts_with = "wait")]
@@ -106,6 +131,8 @@ pub struct ProposalArgs {
     /// [default: 1m after a deregistration, otherwise 10s]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration_seconds, requires = "rollout")]
     pub replace_timeout: Option<u32>,
+    #[command(flatten)]
+    pub check: CheckArgs,
 }
 
 impl ProposalArgs {
@@ -184,6 +211,18 @@ pub(crate) fn parse_duration_seconds(text: &str) -> Result<u32, String> {
     let parse = |(unit, factor)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(factor);
     let seconds = units.into_iter().find_map(parse);
     seconds.ok_or_else(|| format!("invalid duration '{text}': expected a number and s, m, h or d"))
+}
+
+fn parse_timeout_seconds(text: &str) -> Result<u32, String> {
+    match parse_duration_seconds(text)? {
+        0 => Err("the timeout must be at least 1s".to_owned()),
+        seconds => Ok(seconds),
+    }
+}
+
+/// An empty command, as from an unset variable, would always pass.
+fn parse_command(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
 }
 
 fn parse_plan(text: &str) -> Result<Plan, String> {

@@ -1,19 +1,32 @@
-//! Describes what a rollout watches, and how far its stage is.
+//! Describes what a rollout watches, how far its stage is, and what it has observed.
 
 use super::PATH;
 use crate::client::Session;
+use crate::error::Error;
 use crate::output::note;
-use nacre_messages::changes::{Change, ChangeClients, Finding, RolloutSubject};
+use nacre_messages::changes::{Change, ChangeClients, ChangeEvent, Finding, RolloutSubject};
 use nacre_runtime::escape;
 use nacre_shards::config::change::finding::abbreviate;
 
-/// The most services or configs that one line names.
+/// The most services or configs that one line names, and the most problems that are listed.
 const NAMES_MAX: usize = 10;
+
+pub(super) fn get_clients(
+    session: &Session,
+    change: &Change,
+    with_problems: bool,
+) -> Result<ChangeClients, Error> {
+    let pairs = [
+        ("namespaceId", &*session.namespace),
+        ("id", &change.id.to_string()),
+        ("problems", &with_problems.to_string()),
+    ];
+    session.client.get(&format!("{PATH}/clients"), &pairs)
+}
 
 /// Fetches the clients of a change. A failure is only a warning: the change is not affected.
 pub fn fetch_clients(session: &Session, change: &Change) -> ChangeClients {
-    let pairs = [("namespaceId", &*session.namespace), ("id", &change.id.to_string())];
-    session.client.get(&format!("{PATH}/clients"), &pairs).unwrap_or_else(|error| {
+    get_clients(session, change, true).unwrap_or_else(|error| {
         let text = format!("failed to list the clients: {error}");
         let warnings = vec![Finding { text, ..Finding::default() }];
         ChangeClients { warnings, ..ChangeClients::default() }
@@ -43,9 +56,10 @@ pub fn watched_lines(clients: &ChangeClients) -> Vec<String> {
         [] => format!("condition {number} covers no service"),
         names => format!("condition {number} covers: {}", abbreviate(names)),
     });
+    let scope = clients.scope.iter().map(|scope| scope.text.clone());
     let warnings = warnings.iter().map(|warning| format!("warning: {}", warning.text));
 
-    let lines = configs.chain(services).chain(conditions).chain(warnings);
+    let lines = configs.chain(services).chain(conditions).chain(scope).chain(warnings);
     lines.map(|line| escape::one_line(&line).into_owned()).collect()
 }
 
@@ -63,4 +77,54 @@ pub fn stage_line(clients: &ChangeClients) -> Option<String> {
         Some(blocker) => format!("{line}; waiting: {blocker}"),
         None => line,
     })
+}
+
+fn join_facts(facts: &[Finding]) -> String {
+    facts.iter().map(|fact| &*fact.text).collect::<Vec<_>>().join("; ")
+}
+
+/// The facts of the stage that an event has ended, or its check with the output. Not escaped.
+pub(super) fn evidence_lines(event: &ChangeEvent) -> Vec<String> {
+    if let Some(evidence) = &event.evidence {
+        return vec![format!("stage {}: {}", evidence.stage, join_facts(&evidence.facts))];
+    }
+
+    let mut lines = event.text.lines().filter(|_| event.is_of_check());
+    let result = lines.next().map(|line| format!("stage {}: {line}", event.stage));
+    result
+        .into_iter()
+        .chain(lines.map(|line| format!("  | {}", line.replace('\t', "    "))))
+        .collect()
+}
+
+/// The new problems of the selected clients. Not escaped.
+pub(super) fn problem_lines(clients: &ChangeClients) -> Vec<String> {
+    let Some(problems) = &clients.problems else { return Vec::new() };
+
+    let mut lines = Vec::new();
+    for it in problems.rows.iter().take(NAMES_MAX) {
+        let address =
+            if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
+        let hint = it.matches.first().map(|found| format!(" ({found})")).unwrap_or_default();
+        lines.push(format!("new client problem at {address}: {}: {}{hint}", it.kind, it.message));
+    }
+    if problems.total > lines.len() {
+        lines.push("there are more new client problems: see `nacre problems`".to_owned());
+    }
+    lines
+}
+
+/// Everything that the latest rollout of a change has observed, as escaped lines.
+pub(super) fn observations(change: &Change) -> String {
+    let events = change.events.as_deref().unwrap_or_default();
+    let start = events.iter().rposition(|event| event.r#type == "started").unwrap_or(0);
+    let results = events[start..].iter().filter(|event| event.r#type != "check-started");
+    let mut lines: Vec<_> = results.flat_map(evidence_lines).collect();
+
+    if let Some(clients) = &change.clients {
+        let gate = clients.gate.iter().filter(|gate| !gate.facts.is_empty());
+        lines.extend(gate.map(|it| format!("so far: {}", join_facts(&it.facts))));
+        lines.extend(problem_lines(clients));
+    }
+    lines.iter().map(|line| format!("{}\n", escape::one_line(line))).collect()
 }

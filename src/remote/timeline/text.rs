@@ -46,7 +46,8 @@ fn details(row: &TimelineEvent) -> String {
         }
         "rollout-step" => {
             let [change, stage] = [row.change_id, row.stage].map(Option::unwrap_or_default);
-            let reason = if row.cause == "user" { user } else { user + &cause };
+            let reason =
+                if matches!(&*row.cause, "user" | "gates-passed") { user } else { user + &cause };
             format!(
                 "{subject}: change {change}, stage {stage}: {}{reason}",
                 operation.replace('-', " ")

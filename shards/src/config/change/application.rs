@@ -30,6 +30,9 @@ pub struct Round<'a> {
     pub replace_ms: u64,
     /// Whether absent clients may only be moving to another node.
     pub may_reconnect: bool,
+    /// Whether the stage's check has started since the previous observation.
+    pub has_check_started: bool,
+    pub is_check_running: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +63,8 @@ pub struct Application {
     /// Whether a deployment or the end of a job may explain an exit without a deregistration.
     pub may_retire: bool,
     pub has_deregistered: bool,
+    /// Whether a check is testing this process, and so may restart it.
+    pub is_under_test: bool,
     /// When its drain before a stop began, if it has one, or had one when it went down.
     pub drained_since_ms: Option<u64>,
     /// When that drain was last observed.
@@ -84,12 +89,17 @@ impl Application {
             is_surplus: false,
             may_retire: false,
             has_deregistered: false,
+            is_under_test: false,
             drained_since_ms: None,
             drained_ms: 0,
             has_aborted_poll: false,
             has_registered_again: false,
             signalled_ms: 0,
         }
+    }
+
+    pub fn client_id(&self) -> &ClientId {
+        &self.client.id
     }
 
     pub fn is_up(&self) -> bool {
@@ -127,7 +137,7 @@ impl Application {
     /// Whether it has started during the rollout, and has served for less than two bake times.
     pub fn is_short_lived(&self, bake_ms: u64) -> bool {
         let served_ms = self.listened_ms.min(self.drained_since_ms.unwrap_or(u64::MAX));
-        self.is_new && served_ms < self.started_ms + 2 * bake_ms
+        self.is_new && !self.is_under_test && served_ms < self.started_ms + 2 * bake_ms
     }
 
     fn apply_signals(&mut self, round: &Round<'_>) {
@@ -193,6 +203,7 @@ impl Application {
         self.addresses.clone_from(&share.addresses);
         self.listened_ms = round.now_ms;
         self.down_since_ms = None;
+        self.is_under_test &= round.is_check_running;
         None
     }
 
@@ -203,7 +214,9 @@ impl Application {
 
         if client.is_some_and(|client| client.applications >= self.client.applications) {
             self.listened_ms = round.now_ms;
-            return (down_ms >= SHUTDOWN_MS.max(round.replace_ms)).then_some(Outcome::Unhealthy);
+            let is_awaited = self.is_under_test && self.has_deregistered && round.is_check_running;
+            let is_overdue = down_ms >= SHUTDOWN_MS.max(round.replace_ms) && !is_awaited;
+            return is_overdue.then_some(Outcome::Unhealthy);
         }
         (round.now_ms >= self.listened_ms + RECONNECT_MS).then_some(Outcome::Exited)
     }

@@ -35,6 +35,19 @@ named! {
         RangeTooLong = (21, "range-too-long"),
         AlreadyViolated = (22, "already-violated"),
         MostStopped = (23, "most-stopped"),
+        NoRunner = (24, "no-runner"),
+        CheckRequired = (25, "check-required"),
+        CheckPending = (26, "check-pending"),
+        CheckStarted = (27, "check-started"),
+        CheckPassed = (28, "check-passed"),
+        CheckFailed = (29, "check-failed"),
+        Received = (30, "received"),
+        Started = (31, "started"),
+        NoneStarted = (32, "none-started"),
+        ConditionHeld = (33, "condition-held"),
+        ConditionUnconfirmed = (34, "condition-unconfirmed"),
+        WatchedOnlyCrashes = (35, "watched-only-crashes"),
+        WatchesOnlyCrashes = (36, "watches-only-crashes"),
     }
 }
 
@@ -74,6 +87,25 @@ impl FindingCode {
                 "{} of {} applications of {} have stopped: advance if that was a scale-down, or \
                  else roll back"
             }
+            Self::NoRunner => {
+                "no command is running the check: use `nacre change resume {} --check COMMAND`"
+            }
+            Self::CheckRequired => "a check must pass in each stage",
+            Self::CheckPending => "the check has no result",
+            Self::CheckStarted => "the check {} started; clients to test: {}",
+            Self::CheckPassed => "the check {} passed",
+            Self::CheckFailed => "the check {} failed: {}",
+            Self::Received => {
+                "{} of {} applications received the content, and {} stayed registered"
+            }
+            Self::Started => "{} started with it",
+            Self::NoneStarted => "none was seen to start with it",
+            Self::ConditionHeld => "condition {} held for {}",
+            Self::ConditionUnconfirmed => "condition {} was not seen to hold",
+            Self::WatchedOnlyCrashes => "only crashes were watched",
+            Self::WatchesOnlyCrashes => {
+                "only crashes are watched: to detect errors, add a check (--check) or a condition"
+            }
         }
     }
 
@@ -93,11 +125,24 @@ impl FindingCode {
             | Self::NotSelected
             | Self::WithoutInstances
             | Self::Restarting
+            | Self::Received
+            | Self::Started
+            | Self::NoneStarted
+            | Self::ConditionHeld
+            | Self::ConditionUnconfirmed
+            | Self::WatchedOnlyCrashes
+            | Self::WatchesOnlyCrashes
             | Self::TooManyServices => Reason::NoEvidence,
             Self::SharedAddress => Reason::SharedAddress,
             Self::ConditionViolated | Self::AlreadyViolated => Reason::ConditionViolated,
             Self::NoMetrics | Self::NotCovered | Self::RangeTooLong => Reason::NoMetrics,
             Self::Restored => Reason::Restored,
+            Self::NoRunner
+            | Self::CheckRequired
+            | Self::CheckPending
+            | Self::CheckStarted
+            | Self::CheckPassed
+            | Self::CheckFailed => Reason::NoCheck,
         }
     }
 }

@@ -4,7 +4,9 @@
 //! accumulate. Whatever has neither kind of evidence waits. Each service is judged by itself.
 
 use super::application::{RECONNECT_GRACE_MS, Round};
+use super::check::RunnerWatch;
 use super::choice;
+use super::evidence::EvidenceCollector;
 use super::finding::{Finding, FindingCode, abbreviate};
 use super::group::Group;
 use super::limits::{SELECTED_MAX, SUBJECTS_MAX};
@@ -43,6 +45,13 @@ encoded! {
     }
 }
 
+impl Step {
+    /// Whether the step starts the next stage, or completes the change.
+    pub fn ends_stage(&self) -> bool {
+        matches!(self, Self::Complete | Self::Select { starts_stage: true, .. })
+    }
+}
+
 /// A step to propose, with its explanation.
 pub type Decision = (Step, Option<Finding>);
 
@@ -62,6 +71,10 @@ pub struct GateStatus {
     pub remaining_ms: u64,
     /// Why the bake time is not running.
     pub blocker: Option<Finding>,
+    /// Whether the selected applications have the content, and their check has not passed.
+    pub is_check_due: bool,
+    /// What has been observed in the stage.
+    pub facts: Vec<Finding>,
 }
 
 /// The leader's memory of a rollout. A new leader has only its [`GateRecord`] and its baselines,
@@ -78,6 +91,8 @@ pub struct RolloutGate {
     /// The failed applications that no group lists, such as those of previous leaders.
     other_failed: u32,
     metrics: MetricHistory,
+    runner: RunnerWatch,
+    evidence: EvidenceCollector,
     baselines_ms: u64,
     stage: StageTimers,
     status: GateStatus,
@@ -90,6 +105,8 @@ struct StageTimers {
     baked_ms: u64,
     /// The value of `baked_ms` when a condition was last violated.
     violated_ms: u64,
+    /// The value of `baked_ms` when the check was last running.
+    checked_ms: u64,
     was_baking: bool,
     baked_at_ms: Option<u64>,
     blocked_since_ms: Option<u64>,
@@ -103,7 +120,7 @@ impl RolloutGate {
             last_ms: now_ms,
             grace_until_ms: now_ms + if number > 0 { RECONNECT_GRACE_MS } else { 0 },
             stage: StageTimers { number, ..StageTimers::default() },
-            status: GateStatus { remaining_ms: change.bake_ms(), blocker: None },
+            status: GateStatus { remaining_ms: change.bake_ms(), ..GateStatus::default() },
             ..Self::default()
         }
     }
@@ -131,6 +148,7 @@ impl RolloutGate {
         let GateInput { change, observed, now_ms, .. } = *input;
         let progress = &change.progress;
         let elapsed_ms = self.advance_clock(input);
+        self.status.is_check_due = false;
 
         if progress.cluster != 0 && progress.cluster != input.cluster {
             let finding = Finding::new(FindingCode::Restored, &[]);
@@ -143,6 +161,7 @@ impl RolloutGate {
         if clock_ms.is_none() {
             self.load(change, observed);
         }
+        self.runner.observe(change, now_ms);
 
         let known = std::mem::replace(&mut self.signals, observed.signals.clone());
         let signals = observed.signals.iter().filter(|it| !known.contains(it)).flat_map(|it| {
@@ -157,8 +176,22 @@ impl RolloutGate {
             bake_ms: change.bake_ms(),
             replace_ms: change.plan.as_ref().map_or(0, |it| u64::from(it.replace_seconds) * 1_000),
             may_reconnect: now_ms < self.grace_until_ms,
+            has_check_started: self.runner.has_started,
+            is_check_running: self.runner.is_running,
         };
         self.track(round);
+        self.status.facts = self.evidence.observe(change, round, input.metrics);
+        self.judge(input, round, elapsed_ms)
+    }
+
+    fn judge(
+        &mut self,
+        input: &GateInput<'_>,
+        round: &Round<'_>,
+        elapsed_ms: u64,
+    ) -> Option<Decision> {
+        let GateInput { change, observed, now_ms, .. } = *input;
+        let progress = &change.progress;
 
         if let Some(finding) = self.find_failure(round) {
             return Some((Step::RollBack, Some(finding)));
@@ -175,18 +208,27 @@ impl RolloutGate {
             return Some(self.next_stage(change, round).0);
         }
         if progress.stage > 0 && progress.selection.is_none() && observed.is_complete() {
-            return Some((self.select(selection.clone(), false), None));
+            return Some((self.select(round.selection.clone(), false), None));
         }
 
         // Missing applications explain missing listeners and metrics.
         let loss = self.describe_losses(|group| group.missing() > group.exceptions());
         let loss = loss.or_else(|| self.groups.values().find_map(describe_lost_majority));
-        let no_evidence = self.missing_evidence(change, round).or(no_metrics);
+        let no_evidence = self.missing_evidence(change, round);
+        self.status.is_check_due = change.awaits_check()
+            && loss.is_none()
+            && no_evidence.is_none()
+            && !progress.needs_manual_resume();
+
+        let no_evidence = no_evidence.or(no_metrics);
         let no_data = observed.missing_data().or(no_evidence.filter(|_| loss.is_none()));
 
         let is_baking = no_data.is_none() && !progress.needs_manual_resume();
         if std::mem::replace(&mut self.stage.was_baking, is_baking) && is_baking {
             self.stage.baked_ms += elapsed_ms;
+        }
+        if round.is_check_running {
+            self.stage.checked_ms = self.stage.baked_ms;
         }
         if violation.is_some() {
             self.stage.violated_ms = self.stage.baked_ms;
@@ -319,15 +361,16 @@ impl RolloutGate {
         let is_baked = remaining_ms == 0 && no_data.is_none() && disturbance.is_none();
         self.stage.baked_at_ms = is_baked.then(|| self.stage.baked_at_ms.unwrap_or(now_ms));
 
-        let is_late = self.stage.baked_ms >= BAKE_TIMES_MAX * round.bake_ms;
+        let is_late = self.stage.baked_ms - self.stage.checked_ms >= BAKE_TIMES_MAX * round.bake_ms;
         let is_overdue =
             !is_baked && (is_late || self.groups.values().any(|it| it.is_cycling(round)));
         let restarting = || Finding::new(FindingCode::Restarting, &[&name]);
         let overdue = is_overdue.then(|| disturbance.clone().unwrap_or_else(restarting));
         let (next, obstacle) = is_baked.then(|| self.next_stage(change, round)).unzip();
 
-        let blocker = no_data.or(overdue).or(obstacle.flatten());
-        self.status = GateStatus { remaining_ms, blocker: blocker.clone().or(disturbance) };
+        let blocker = no_data.or(self.runner.absence(change)).or(overdue).or(obstacle.flatten());
+        self.status.remaining_ms = remaining_ms;
+        self.status.blocker = blocker.clone().or(disturbance);
         if let Some(finding) = blocker {
             return self.pause_if_due(change, finding, now_ms);
         }
@@ -339,11 +382,15 @@ impl RolloutGate {
             return may_resume.then_some((Step::Resume, None));
         }
 
+        if is_baked && change.awaits_check() {
+            self.status.blocker = Some(Finding::new(FindingCode::CheckPending, &[]));
+        }
+
         // The conditions must have been evaluated at the end of the bake time.
         let has_final_metrics = change.conditions().is_empty()
             || (self.stage.number == 0 && input.metrics.is_some_and(|it| !it.readings.is_empty()))
             || input.metrics.map(|result| result.asked_ms) >= self.stage.baked_at_ms;
-        next.filter(|_| has_final_metrics)
+        next.filter(|_| has_final_metrics && self.runner.allows_end(change, self.stage.baked_at_ms))
     }
 
     fn pause_if_due(&mut self, change: &Change, finding: Finding, now_ms: u64) -> Option<Decision> {
@@ -398,12 +445,23 @@ impl RolloutGate {
         self.groups.values().any(|group| group.missing() > 0)
     }
 
-    /// The selection without the clients that are gone, unless they may still return.
+    /// The selected clients that are gone, and keep their places because they may be restarting.
+    fn awaited(&self, round: &Round<'_>) -> BTreeSet<u64> {
+        let all = self.groups.values().flat_map(|group| group.restarts.awaited(round));
+        all.filter(|position| !round.observed.clients.contains_key(position)).collect()
+    }
+
+    /// An address stays selected, so that its next process starts with the new content. Only a full
+    /// list drops the clients that are gone, unless they may still return.
     fn without_departed(&self, round: &Round<'_>) -> Selection {
         let mut selection = round.selection.clone();
-        if !round.may_reconnect && !self.has_missing_applications() {
+        let is_full = selection.positions.len() >= SELECTED_MAX;
+        if is_full && !round.may_reconnect && !self.has_missing_applications() {
+            let awaited = self.awaited(round);
             let Observation { clients, set_aside, .. } = round.observed;
-            selection.positions.retain(|it| clients.contains_key(it) || set_aside.contains(it));
+            selection.positions.retain(|it| {
+                clients.contains_key(it) || set_aside.contains(it) || awaited.contains(it)
+            });
         }
         selection
     }
@@ -422,7 +480,9 @@ impl RolloutGate {
                 }
             }
         } else if may_select && !self.groups.values().any(|group| group.is_draining(0)) {
-            choice::extend(observed, &mut selection, stage.size.floor(observed.applications()));
+            let awaited = self.awaited(round).len() as u32;
+            let size = stage.size.floor(observed.applications() + awaited);
+            choice::extend(observed, &mut selection, size.saturating_sub(awaited));
         }
 
         let is_same_selection = selection == *round.selection;

@@ -6,6 +6,7 @@ use super::application::{
 };
 use super::observation::{Drains, Share, Subject};
 use super::record::{Baseline, Failures};
+use super::restarts::Restarts;
 use super::selection::Selection;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,9 @@ pub struct Group {
     pub is_config: bool,
     /// By position, and by a number among the applications that share it.
     members: BTreeMap<(u64, u32), Application>,
+    /// The positions in this leader's first observation.
+    initial_positions: BTreeSet<u64>,
+    pub(super) restarts: Restarts,
     /// The former members whose hosts are in maintenance.
     maintained: BTreeMap<(u64, u32), Application>,
     /// Drained applications that have exited without deregistering, oldest first. They have failed
@@ -109,6 +113,9 @@ impl Group {
         let up: Running<'_> = own
             .flat_map(|it| (0..it.count).map(move |number| ((it.position, number), it)))
             .collect();
+        if round.now_ms == 0 {
+            self.initial_positions = up.keys().map(|(position, _)| *position).collect();
+        }
         if round.now_ms == 0 && !self.is_inherited {
             self.initial_size = up.len() as u32;
         }
@@ -116,6 +123,7 @@ impl Group {
         // An application may fail between its selection and this observation.
         for ((position, _), member) in self.members.iter_mut().filter(|(_, it)| it.is_up()) {
             member.is_selected = round.selection.contains(*position);
+            member.is_under_test |= member.is_selected && round.has_check_started;
         }
         self.expected = self.expected.max(self.selected_up());
 
@@ -132,6 +140,7 @@ impl Group {
 
         self.expected = self.expected.max(self.selected_up());
         self.settle_unreplaced(round);
+        self.track_restarts(round);
         self.peak = self.peak.max(self.expected);
         self.departures_ms.retain(|at_ms| round.now_ms < at_ms + round.bake_ms);
         if self.missing() == 0 && !round.may_reconnect {
@@ -140,6 +149,24 @@ impl Group {
         let is_served = shares.clone().any(|share| round.selection.contains(share.position));
         if is_served || (self.served_ms.is_none() && self.expected > 0) {
             self.served_ms = Some(round.now_ms);
+        }
+    }
+
+    /// Waits for the selected applications that have stopped, and counts those that fail to start.
+    fn track_restarts(&mut self, round: &Round<'_>) {
+        self.restarts.observe(&self.members, round);
+
+        let selected = self.members.values().filter(|it| it.is_selected);
+        let stopping = selected.filter(|it| it.has_deregistered).count() as u32;
+        let may_return = round.is_check_running || self.restarts.is_any_starting();
+        if may_return && self.expected <= stopping && self.served_ms.is_some() {
+            self.served_ms = Some(round.now_ms);
+        }
+
+        for (position, label) in self.restarts.take_failed_starts(round) {
+            self.expected += 1;
+            self.failures.selected += 1;
+            self.failed.insert(position, label);
         }
     }
 
@@ -242,7 +269,7 @@ impl Group {
         for (key, outcome, is_explained) in ended {
             let member = self.members.remove(&key).expect("listed above");
             if !is_explained {
-                self.conclude((key.0, member), outcome, others, round);
+                self.conclude((key, member), outcome, others, round);
             }
         }
         for (key @ (position, _), share) in up {
@@ -268,7 +295,7 @@ impl Group {
     /// Decides whether an application has stopped or failed.
     fn conclude(
         &mut self,
-        (position, member): (u64, Application),
+        (key @ (position, _), member): ((u64, u32), Application),
         outcome: Outcome,
         others: u32,
         round: &Round<'_>,
@@ -278,8 +305,9 @@ impl Group {
             (self.is_config || round.replace_ms > 0) && outcome != Outcome::Unhealthy;
         let is_early = member.is_short_lived(round.bake_ms);
         // A hook also runs after a failed liveness probe, so only a replacement confirms the stop.
-        let is_announced =
-            member.drained_since_ms.is_some() && !is_early && outcome != Outcome::Unhealthy;
+        let is_announced = (member.drained_since_ms.is_some() || member.is_under_test)
+            && !is_early
+            && outcome != Outcome::Unhealthy;
 
         let is_retired = outcome == Outcome::Exited && member.may_retire;
         let has_stopped = (is_retired && (may_be_deployed || is_announced))
@@ -291,6 +319,9 @@ impl Group {
         }
         if outcome == Outcome::Exited && has_stopped {
             self.excess_stops += if member.is_selected { 1 } else { -1 };
+            if !self.is_config {
+                self.restarts.mark_stopped(key);
+            }
             self.has_drained_stop |= member.is_selected && member.drained_since_ms.is_some();
         }
 
@@ -348,6 +379,10 @@ impl Group {
 
     /// The first rule: for how long the selected applications have run with the new content.
     pub fn undisturbed_ms(&self, now_ms: u64) -> u64 {
+        if self.restarts.is_any_starting() {
+            return 0;
+        }
+
         let selected = self.members.values().filter(|it| it.is_selected);
         let times = selected.map(|it| if it.is_up() { it.disturbed_ms } else { now_ms });
         let mut times: Vec<_> = times.chain(self.departures_ms.iter().copied()).collect();
@@ -367,7 +402,10 @@ impl Group {
     pub fn is_lost(&self, round: &Round<'_>) -> bool {
         let may_be_stopping = |it: &&Application| {
             it.is_selected
-                && (it.has_deregistered || it.may_retire || it.drained_since_ms.is_some())
+                && (it.has_deregistered
+                    || it.may_retire
+                    || it.is_under_test
+                    || it.drained_since_ms.is_some())
         };
         let all = self.members.values().chain(self.unreplaced.iter().map(|(_, it)| it));
         let stopping = all.filter(may_be_stopping).count() as u32;
@@ -404,18 +442,24 @@ impl Group {
     }
 
     /// Makes up the number of selected applications. Only new ones replace those that have failed,
-    /// so that a bad change cannot work through the service.
+    /// so that a bad change cannot work through the service. While one may be restarting, only
+    /// an application at a new address replaces it.
     pub fn select_replacements(&self, selection: &mut Selection, round: &Round<'_>) {
         let remaining = self.count(|position, it| {
             let is_there = round.now_ms <= it.listened_ms + POLL_GAP_MS;
             is_there && selection.contains(position)
         });
         let accepts_any = self.expected == 0 && !self.is_draining(1);
+        let is_waiting = self.restarts.awaited(round).next().is_some();
 
         let mut candidates: Vec<_> = self.members.iter().collect();
         candidates.retain(|((position, _), it)| {
             let is_serving = it.is_up() && !round.observed.clients[position].is_drained;
-            is_serving && (it.is_new || accepts_any) && !selection.contains(*position)
+            let is_eligible = match is_waiting {
+                true => it.is_new && !self.initial_positions.contains(position),
+                false => it.is_new || accepts_any,
+            };
+            is_serving && is_eligible && !selection.contains(*position)
         });
         candidates.sort_by_key(|(_, it)| it.started_ms);
 
@@ -431,6 +475,7 @@ impl Group {
         }
 
         self.unreplaced.clear();
+        self.restarts = Restarts::default();
         self.expected = 0;
         self.served_ms = None;
     }

@@ -50,3 +50,12 @@ pub const SUBJECTS_MAX: usize = 5_000;
 pub const CONDITIONS_MAX: usize = 8;
 pub const CONDITION_BYTES_MAX: usize = 2_048;
 pub const REPLACE_SECONDS_MAX: u32 = 3_600;
+
+/// The end of a check's output that its event keeps.
+pub const CHECK_OUTPUT_BYTES_MAX: usize = 2_048;
+
+/// Maximum instances of one client that a check is told about.
+pub const CHECK_INSTANCES_MAX: usize = 64;
+
+/// Maximum client problems that a rollout remembers from before its first stage.
+pub const KNOWN_PROBLEMS_MAX: usize = 2_000;

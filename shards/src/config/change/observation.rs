@@ -36,6 +36,8 @@ named! {
         /// Only for requests over HTTP.
         Registered = (2, "registered"),
         PollAborted = (3, "poll-aborted"),
+        /// A connection without listeners has read a rollout's content, as a starting process does.
+        InitialRead = (4, "initial-read"),
     }
 }
 
@@ -141,6 +143,8 @@ pub struct Client {
     pub is_slow_sdk: bool,
     /// Indexes of [`Observation::subjects`], sorted.
     pub subjects: Vec<usize>,
+    /// The number of its healthy instances.
+    pub instances: u32,
     /// The distinct IP addresses of its instances.
     pub instance_ips: Vec<String>,
     /// Whether one of its instances is drained. No stage chooses such a client.
@@ -208,6 +212,7 @@ impl Observation {
                 is_resumed,
                 is_slow_sdk,
                 subjects: Vec::new(),
+                instances: 0,
                 instance_ips: Vec::new(),
                 is_drained: false,
             });
@@ -261,6 +266,7 @@ impl Observation {
             let share = shares.entry(service.clone()).or_default().entry(position).or_insert(empty);
             share.count += 1;
             share.addresses.push(address);
+            client.instances += 1;
             if !client.instance_ips.contains(ip) {
                 client.instance_ips.push(ip.clone());
             }

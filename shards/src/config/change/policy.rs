@@ -1,5 +1,6 @@
 //! Approval policies, and the actions that they allow on a change.
 
+use super::check::CheckAction;
 use super::limits::{LIST_ENTRIES_MAX, NAME_BYTES_MAX, REQUIRED_APPROVALS_MAX};
 use super::plan::{Plan, Stage, format_stages, meets_minimum};
 use super::{Actor, Approval, Change, ChangeAction, ChangeState};
@@ -240,6 +241,14 @@ impl<'a> Review<'a> {
                 Ok(())
             }
         }
+    }
+
+    /// Like [`Self::check_action`], for the report of a check's runner.
+    pub fn check_report(&self, action: CheckAction, actor: &Actor) -> Result<(), ActionError> {
+        let state = self.change.state;
+        let may_start = matches!(state, ChangeState::Draft | ChangeState::RolledBack);
+        let is_valid_state = state.in_rollout() || (may_start && action == CheckAction::Require);
+        self.check_state_and_actor(is_valid_state, actor)
     }
 
     fn is_eligible(&self, actor: &Actor) -> bool {

@@ -63,6 +63,11 @@ pub fn change_digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
     Sha256::digest(writer.finish()).into()
 }
 
+/// The digest of a draft that needs a check, so that its approvals cover that.
+pub fn digest_with_check(digest: &Digest) -> Digest {
+    Sha256::new_with_prefix(digest).chain_update("check").finalize().into()
+}
+
 pub(super) fn revert_digest(digest: &Digest) -> Digest {
     Sha256::digest(digest).into()
 }

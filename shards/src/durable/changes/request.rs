@@ -2,6 +2,7 @@
 
 use crate::codec::fields::{encoded, read_extended, write_extended};
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::config::change::check::CheckReport;
 use crate::config::change::finding::Finding;
 use crate::config::change::gate::Step;
 use crate::config::change::plan::Plan;
@@ -27,6 +28,8 @@ encoded! {
         Act { target: ChangeRef, action: ChangeAction, stage: u32 } = 4,
         /// A step in the rollout of change `id`, which had `revision` when the leader chose it.
         Step { id: u64, revision: u64, step: Step } = 5,
+        /// A report of the runner of a rollout's check.
+        Check { target: ChangeRef, report: CheckReport } = 6,
     }
 }
 
@@ -46,7 +49,7 @@ encoded! {
         pub cluster: u64,
         /// The gate's explanation of a step. `comment` is its English text.
         pub finding: Option<Finding>,
-        /// The overrides of a draft, or the gate's record with a step.
+        /// The overrides and the check of a draft, or what the gate records with a step.
         pub extras: Extras,
     }
 }

@@ -1,3 +1,4 @@
+mod checks;
 mod fixture;
 mod fleet;
 mod gate;

@@ -1,8 +1,11 @@
 //! Applies commands on reviewed config changes. All checks run before the state is modified.
 
+mod checks;
+
 use super::contents;
 use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
 use super::writes::TransitionCause;
+use crate::config::change::evidence::Evidence;
 use crate::config::change::gate::Step;
 use crate::config::change::limits::{OPEN_MAX, PARTICIPANTS_MAX, POLICIES_MAX, ROLLOUTS_MAX};
 use crate::config::change::plan::Plan;
@@ -43,6 +46,7 @@ impl Configs {
             ChangeOperation::Step { id, revision, step } => {
                 transaction.apply_rollout_step(*id, *revision, step)
             }
+            ChangeOperation::Check { target, report } => transaction.apply_check(*target, report),
         };
         let modified = transaction.modified;
         if let Err(rejection) = result {
@@ -220,6 +224,7 @@ impl<'a> Transaction<'a> {
         let (comment, source) = (self.request.comment.clone(), batch.source.to_owned());
         let mut change = Change { digest, plan, items, comment, source, reverts: None, ..old };
         change.extras.overrides.clone_from(&self.request.extras.overrides);
+        change.extras.check.clone_from(&self.request.extras.check);
         self.check_may_edit(&change)?;
         self.add_editor(&mut change);
         let editors = change.editors.len().max(change.provider_editors.len());
@@ -426,6 +431,19 @@ impl<'a> Transaction<'a> {
         }
         if let Some(record) = &self.request.extras.gate {
             stored.change.extras.gate = Some(record.clone());
+        }
+        if let Some(known) = &self.request.extras.known_problems {
+            stored.change.extras.known_problems = Some(known.clone());
+        }
+        let dated = |it: &Evidence| Evidence { at_ms: self.request.at_ms, ..it.clone() };
+        stored.change.extras.evidence.extend(self.request.extras.evidence.iter().map(dated));
+
+        // Requiring a check is no event, so the leader may have chosen the step before that.
+        if step.ends_stage()
+            && stored.change.awaits_check()
+            && !stored.change.progress.is_advance_requested
+        {
+            return conflict(format!("the check of change {id} has not passed"));
         }
 
         let progress = &mut stored.change.progress;

@@ -12,7 +12,19 @@ fn is_in_version_6(finding: &Finding) -> bool {
 }
 
 impl ChangeRequest {
+    fn concerns_check(&self) -> bool {
+        self.extras.check.is_some()
+            || matches!(
+                self.operation,
+                ChangeOperation::Check { .. }
+                    | ChangeOperation::Step { step: Step::Pause { reason: Reason::NoCheck }, .. }
+            )
+    }
+
     pub fn required_version(&self) -> u16 {
+        if self.concerns_check() || self.extras.needs_version_10() {
+            return version::CHECKS;
+        }
         if self.finding.as_ref().is_some_and(|it| it.code == FindingCode::MostStopped) {
             return version::MOST_STOPPED;
         }
@@ -42,6 +54,13 @@ impl ChangeRequest {
 
     /// The same request in the previous format, unless it needs a new feature.
     pub fn downgrade(self) -> Option<Self> {
+        if self.concerns_check() {
+            return None;
+        }
+        if self.extras.needs_version_10() {
+            let extras = Extras { evidence: Vec::new(), known_problems: None, ..self.extras };
+            return Some(Self { extras, ..self });
+        }
         if self.required_version() == version::MOST_STOPPED {
             // The comment has the finding's text.
             return Some(Self { finding: None, ..self });

@@ -1,6 +1,7 @@
 //! How direct config writes interact with reviewed changes: policies, rollouts and stale drafts.
 
 use crate::auth::api_token::USER_PREFIX;
+use crate::config::change::check::CheckState;
 use crate::config::change::finding::Finding;
 use crate::config::change::limits::EVENTS_MAX;
 use crate::config::change::record::GateRecord;
@@ -35,7 +36,9 @@ impl Change {
     pub(super) fn transition(&mut self, kind: EventKind, cause: TransitionCause<'_>) {
         use EventKind::*;
         self.state = match kind {
-            Commented => return self.record_event(kind, cause),
+            Commented | CheckStarted | CheckPassed | CheckFailed => {
+                return self.record_event(kind, cause);
+            }
             Created | Edited | Approved | ApprovalsVoided | Retried => ChangeState::Draft,
             Started | StageStarted | Resumed | AdvanceRequested => ChangeState::RollingOut,
             Paused => ChangeState::Paused,
@@ -56,6 +59,13 @@ impl Change {
                 failed_applications: it.failed_applications,
                 ..GateRecord::default()
             });
+
+            // No runner and no result carries over to a retry.
+            self.extras.check = self.extras.check.as_ref().map(|_| CheckState::default());
+            self.extras.known_problems = None;
+        }
+        if kind == Retried {
+            self.extras.evidence.clear();
         }
         if matches!(kind, Edited | ApprovalsVoided) {
             self.approvals.clear();

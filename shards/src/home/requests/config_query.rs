@@ -3,8 +3,9 @@
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config_permission;
 use crate::auth::resource::{Action, Resource, for_config_name};
+use crate::config::change::observation::SignalKind;
 use crate::config::entry::Entry;
-use crate::config::gray::Labels;
+use crate::config::gray::{Labels, RuleKind};
 use crate::config::table::linked::ServedConfig;
 use crate::home::HomeState;
 use crate::home::turn::Turn;
@@ -43,10 +44,17 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let entry = config.as_ref().map(ServedConfig::entry);
         let gray = entry
             .filter(|entry| !entry.grays.is_empty())
-            .and_then(|entry| Some(&entry.grays[find_gray(entry)?].variant));
+            .and_then(|entry| Some(&entry.grays[find_gray(entry)?]));
+        if !listens
+            && gray.is_some_and(|gray| gray.rule().kind == RuleKind::Rollout)
+            && let Some(connection) = home.cx.conns.get(waiter.conn)
+        {
+            home.signals.record(SignalKind::InitialRead, connection.client_id(), turn.now.unix_ms);
+        }
+
         // A query for a tag never returns the formal config.
         let formal = entry.and_then(|entry| entry.formal.as_ref()).filter(|_| op.tag.is_none());
-        let (body, md5) = match gray.or(formal) {
+        let (body, md5) = match gray.map(|gray| &gray.variant).or(formal) {
             Some(variant) => (response::config::query_response(variant), Some(variant.md5)),
             None => (response::config::not_found_response(op.tag), None),
         };

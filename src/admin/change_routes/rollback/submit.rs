@@ -78,7 +78,13 @@ pub(super) async fn submit(
             items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
         };
         let plan = minimum_plan(&session, summaries);
-        let draft = ChangeDraft { replaces: None, comment: comment.clone(), plan, batch };
+        let draft = ChangeDraft {
+            needs_check: false,
+            replaces: None,
+            comment: comment.clone(),
+            plan,
+            batch,
+        };
         match save_and_publish(&session, draft).await {
             Err(error) if error.reason == ErrorKind::Conflict && attempts < ATTEMPTS_MAX => {
                 attempts += 1;

@@ -214,8 +214,12 @@ pub fn from_transition(
         "srcUser": event.user,
         "stage": event.stage,
         "reason": event.reason.name(),
-        "text": event.text,
+        "text": event.public_text(),
     });
+    if let Some(evidence) = change.evidence_of(event) {
+        let facts: Vec<_> = evidence.facts.iter().map(ToString::to_string).collect();
+        payload["evidence"] = format!("stage {}: {}", evidence.stage, facts.join("; ")).into();
+    }
     if let Some(console) = &settings.console_url {
         let namespace = url_encode(&change.namespace);
         payload["url"] = format!("{console}/#/ns/{namespace}/changes/{}", change.id).into();

@@ -10,7 +10,7 @@ const FIELD_BYTES_MAX: usize = 1_024;
 const SUMMARY_BYTES_MAX: usize = 1_500;
 
 /// The fields of all events. A config's content is none of them, because it may have secrets.
-const FIELDS: [&str; 24] = [
+const FIELDS: [&str; 25] = [
     "action",
     "appName",
     "approvalsMissing",
@@ -24,6 +24,7 @@ const FIELDS: [&str; 24] = [
     "digest",
     "errorMsg",
     "event",
+    "evidence",
     "group",
     "modifyTime",
     "namespace",
@@ -147,6 +148,7 @@ fn summary(event: &str, payload: &Value) -> String {
         ("By", field("srcUser")),
         ("Approvals needed", missing),
         ("Details", details),
+        ("Observed", field("evidence")),
         ("Error", field("errorMsg")),
         ("Comment", field("comment")),
         ("Configs", field("configs")),

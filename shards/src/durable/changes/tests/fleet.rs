@@ -164,10 +164,16 @@ impl Fleet {
         self.apps.iter().filter(|app| app.reached_at.is_some()).count()
     }
 
-    fn signal(&mut self, kind: SignalKind, index: usize) {
+    pub fn signal(&mut self, kind: SignalKind, index: usize) {
         let app = &self.apps[index];
-        let is_sent = (self.style.uses_http || kind == SignalKind::Deregistered)
-            && (!app.service.is_empty() || kind == SignalKind::PollAborted);
+        let is_sent = match kind {
+            SignalKind::Deregistered => !app.service.is_empty(),
+            SignalKind::Registered => self.style.uses_http && !app.service.is_empty(),
+            SignalKind::PollAborted => self.style.uses_http,
+            SignalKind::InitialRead => {
+                !self.style.uses_http && self.replicas.content_for("a", &app.id).unwrap() == "1"
+            }
+        };
         let signal = Signal { kind, client: app.id.clone(), unix_ms: self.unix_ms() };
         self.signals.extend(is_sent.then_some(signal));
     }
@@ -224,6 +230,7 @@ impl Fleet {
             }
         }
         if self.apps[index].starts_at == self.second {
+            self.signal(SignalKind::InitialRead, index);
             self.signal(SignalKind::Registered, index);
         }
     }

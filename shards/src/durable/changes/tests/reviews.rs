@@ -186,7 +186,7 @@ fn minimum_plan_applies_to_an_override() {
     assert_eq!(replicas.apply_action("ann", &change, Publish), Err(Code::AccessDenied));
 }
 
-fn assert_matches_fixture(replicas: &Replicas, fixture: &str) {
+pub fn assert_matches_fixture(replicas: &Replicas, fixture: &str) {
     let commands = replicas.commands.iter().map(|it| format!("command {}\n", hex::encode(it)));
     let records =
         replicas.records.iter().filter(|it| [Table::Change, Table::Gray].contains(&it.0.0));

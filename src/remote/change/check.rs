@@ -1,0 +1,170 @@
+//! `--check`: runs the team's test once in each stage of a rollout, and reports its result.
+
+mod process;
+mod text;
+
+use super::args::CheckArgs;
+use super::{PATH, get_change};
+use crate::client::{Session, parse_response};
+use crate::error::Error;
+use crate::http::Method;
+use crate::output::note;
+use nacre_messages::changes::{Change, CheckRequest, CheckResponse};
+use nacre_messages::to_json;
+use nacre_runtime::clock::Epoch;
+use nacre_shards::config::change::check::CheckAction;
+use process::{CheckProcess, Outcome};
+use std::hash::{BuildHasher, RandomState};
+
+/// The progress of the check in one stage.
+enum Phase {
+    /// The applications do not have the content yet.
+    Waiting,
+    /// They have had it since this time, and may still be applying it.
+    Delayed(Epoch),
+    Running(CheckProcess),
+    /// The server does not have the result yet.
+    Finished(Outcome),
+    Reported,
+}
+
+pub struct Runner<'a> {
+    session: &'a Session,
+    args: &'a CheckArgs,
+    command: &'a str,
+    id: u64,
+    change_id: u64,
+    digest: String,
+    is_attached: bool,
+    stage: u32,
+    phase: Phase,
+}
+
+impl<'a> Runner<'a> {
+    /// `None` without `--check`.
+    pub fn new(session: &'a Session, change: &Change, args: &'a CheckArgs) -> Option<Self> {
+        Some(Self {
+            session,
+            args,
+            command: args.check.as_deref()?,
+            id: RandomState::new().hash_one(std::process::id()) | 1,
+            change_id: change.id,
+            digest: change.digest.clone(),
+            is_attached: false,
+            stage: 0,
+            phase: Phase::Waiting,
+        })
+    }
+
+    /// Makes the check mandatory, so that no stage of the rollout can end without it.
+    pub fn require(&self) -> Result<(), Error> {
+        self.send(CheckAction::Require).map(drop)
+    }
+
+    /// Whether the rollout is waiting for this process.
+    pub fn is_busy(&self) -> bool {
+        matches!(self.phase, Phase::Delayed(_) | Phase::Running(_))
+    }
+
+    /// Whether the next [`Self::advance`] reports a result.
+    pub fn has_result(&mut self) -> bool {
+        if let Phase::Running(process) = &mut self.phase
+            && let Some(outcome) = process.try_finish()
+        {
+            self.phase = Phase::Finished(outcome);
+        }
+        matches!(self.phase, Phase::Finished(_))
+    }
+
+    /// Sends a heartbeat, takes the next step, and returns the change. Fails with a conflict if
+    /// another command has taken over. It can be called again after [`Error::Unavailable`].
+    pub fn advance(&mut self) -> Result<Change, Error> {
+        let action = if self.is_attached { CheckAction::Heartbeat } else { CheckAction::Attach };
+        let change = match self.send(action) {
+            Err(conflict @ Error::Conflict(_)) => return self.explain_conflict(conflict),
+            result => result?.change,
+        };
+        self.is_attached = true;
+
+        if change.stage != self.stage {
+            if matches!(self.phase, Phase::Running(_)) {
+                note(&format!("stopping the check, because stage {} has ended", self.stage));
+            }
+            self.stage = change.stage;
+            self.phase = Phase::Waiting;
+        }
+
+        match self.take_step(&change) {
+            // The next heartbeat tells what has changed.
+            Ok(None) | Err(Error::Conflict(_)) => Ok(change),
+            Ok(Some(change)) => Ok(change),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the change if its rollout has ended.
+    fn explain_conflict(&self, conflict: Error) -> Result<Change, Error> {
+        let change = get_change(self.session, self.change_id)?;
+        if change.has_rollout() || change.is_draft() { Err(conflict) } else { Ok(change) }
+    }
+
+    fn take_step(&mut self, change: &Change) -> Result<Option<Change>, Error> {
+        match &self.phase {
+            Phase::Waiting | Phase::Delayed(_) if !self.is_due(change)? => {
+                self.phase = Phase::Waiting;
+            }
+            Phase::Waiting => self.phase = Phase::Delayed(Epoch::now()),
+            Phase::Delayed(since) if since.elapsed_ms() / 1_000 >= self.args.check_delay.into() => {
+                return self.start().map(Some);
+            }
+            Phase::Finished(Outcome { failure, .. }) => {
+                let action = if failure.is_some() { CheckAction::Fail } else { CheckAction::Pass };
+                let response = self.send(action)?;
+                self.phase = Phase::Reported;
+                return Ok(Some(response.change));
+            }
+            Phase::Delayed(_) | Phase::Running(_) | Phase::Reported => {}
+        }
+        Ok(None)
+    }
+
+    fn is_due(&self, change: &Change) -> Result<bool, Error> {
+        let clients = super::report::get_clients(self.session, change, false)?;
+        Ok(clients.gate.is_some_and(|gate| gate.check_due))
+    }
+
+    fn start(&mut self) -> Result<Change, Error> {
+        let CheckResponse { change, targets } = self.send(CheckAction::Start)?;
+
+        let started = text::variables(&change, &targets)
+            .ok_or_else(|| std::io::Error::other("no selected application has a valid address"))
+            .and_then(|all| CheckProcess::start(self.command, all, self.args.check_timeout));
+        self.phase = match started {
+            Ok(process) => Phase::Running(process),
+            Err(error) => Phase::Finished(Outcome::from_failure(format!("not started: {error}"))),
+        };
+        Ok(change)
+    }
+
+    fn send(&self, action: CheckAction) -> Result<CheckResponse, Error> {
+        let mut request = CheckRequest {
+            action: action.name().to_owned(),
+            digest: self.digest.clone(),
+            runner: self.id,
+            stage: self.stage,
+            name: text::name(self.command).to_owned(),
+            ..CheckRequest::default()
+        };
+        if let (CheckAction::Pass | CheckAction::Fail, Phase::Finished(it)) = (action, &self.phase)
+        {
+            request.failure = it.failure.clone().unwrap_or_default();
+            request.output = text::output_tail(&it.output);
+        }
+
+        let Session { client, namespace, .. } = self.session;
+        let path = &format!("{PATH}/runner");
+        let pairs = [("namespaceId", &**namespace), ("id", &self.change_id.to_string())];
+        let body = to_json(&request).to_string();
+        parse_response(path, client.call(|http| http.send_json(Method::Post, path, &pairs, &body))?)
+    }
+}
