@@ -244,6 +244,35 @@ async function gateInChinese({ open, see, propose }) {
   await see("没有客户端监听 DEFAULT_GROUP/orders.yaml");
 }
 
+async function failedCheck({ server, open, see, propose, until, checkPage }) {
+  const client = await server.client({ namespace: namespaceId });
+  await client.listen("orders.yaml");
+  const plan = { stages: [{ clients: 1, bakeSeconds: 600 }], check: true };
+  const { id, digest } = await propose(withPool("0"), { plan });
+  const report = (action, fields) =>
+    server.sendJson(
+      "POST",
+      "v3/console/cs/change/runner",
+      { namespaceId, id },
+      { action, digest, runner: 1, stage: 1, name: "smoke", ...fields },
+    );
+
+  await open("#/ns/prod/changes/1");
+  await see("nacre change publish 1 -n prod --check COMMAND");
+  await server.json("POST", "v3/console/cs/change/action", { namespaceId, id, action: "publish" });
+  await until(async () => {
+    await report("attach");
+    return (await server.json("GET", "v3/console/cs/change/clients", { namespaceId, id })).gate
+      ?.checkDue;
+  });
+  await see("1 of 1 applications received the content");
+
+  await report("start");
+  await report("fail", { failure: "exit code 1", output: "<b>code: 500</b>" });
+  await see("Rolled back · The check failed");
+  await checkPage("<b>code: 500</b>", "change-check");
+}
+
 async function bypass({
   page,
   dialog,
@@ -344,5 +373,6 @@ module.exports = {
   "an approver finds a change in another namespace, comments and rejects it": journey(rejection),
   "the gate's warnings are translated": { ...journey(gateInChinese), locale: "zh-CN" },
   "an administrator merges a stale draft, bypasses the policy and reverts": journey(bypass),
+  "a rollout shows its evidence, and the output of a failed check": journey(failedCheck),
   "an API token is created and revoked": journey(tokens),
 };

@@ -9,7 +9,7 @@ import { ItemCard } from "./ItemCard";
 import { openRebase } from "./RebaseDialog";
 import { Rollout } from "./Rollout";
 import { changeUrl, getChange, isDraft, isStale, nameOf } from "./api";
-import { commentOf, detailOf, reasonOf, titleOf } from "./events";
+import { commentOf, detailOf, isOfCheck, outputOf, reasonOf, titleOf } from "./events";
 import { Status } from "./status";
 import { t } from "./texts";
 
@@ -17,7 +17,7 @@ const MANUAL_PAUSES = ["user", "write-rejected", "restored"];
 
 /** Why a rollout has stopped, or that a policy was bypassed. */
 function Interruption({ change: { state, events } }: { change: Change }) {
-  const event = events?.findLast(({ type }) => type !== "commented");
+  const event = events?.findLast((each) => each.type !== "commented" && !isOfCheck(each));
   const hasFailed = state === "rolled-back" || state === "rejected";
   if (!event || (state !== "paused" && !hasFailed && event.reason !== "bypass")) return null;
 
@@ -81,6 +81,12 @@ function Activity({ change: { events, comment } }: { change: Change }) {
             </div>
             <div>{reasonOf(event)}</div>
             <div class="config-comment muted">{event.text !== comment && detailOf(event)}</div>
+            {outputOf(event) && (
+              <details open={event.type === "check-failed"}>
+                <summary>{t.checkOutput}</summary>
+                <pre class="change-output">{outputOf(event)}</pre>
+              </details>
+            )}
           </li>
         ))}
       </ol>

@@ -32,6 +32,7 @@ interface PlanForm {
   services: string;
   conditions: string;
   replaceSeconds: string;
+  needsCheck: boolean;
 }
 
 export const servicesOf = (plan: RolloutPlan | null) =>
@@ -47,6 +48,7 @@ export const toPlanForm = (plan: RolloutPlan | null): PlanForm => ({
   services: servicesOf(plan),
   conditions: plan?.conditions?.map((text) => text.replaceAll(/\s*\n\s*/g, " ")).join("\n") ?? "",
   replaceSeconds: String(plan?.replaceSeconds ?? ""),
+  needsCheck: plan?.check ?? false,
 });
 
 /** A plan with the given stages, or none if there are none. */
@@ -80,6 +82,7 @@ export function toPlan(form: PlanForm): RolloutPlan | null {
       }),
     conditions: conditions.length > 0 ? conditions : undefined,
     replaceSeconds: Number(form.replaceSeconds) || undefined,
+    check: form.needsCheck || undefined,
   };
 }
 
@@ -190,6 +193,11 @@ export function PlanFields({ value, onChange }: Props) {
             hint={t.conditionsHint}
             value={value.conditions}
             onChange={(conditions) => onChange({ ...value, conditions })}
+          />
+          <Checkbox
+            label={t.requireCheck}
+            checked={value.needsCheck}
+            onChange={(needsCheck) => onChange({ ...value, needsCheck })}
           />
           <p class="muted small">{t.gates}</p>
           <GateLimits />

@@ -1,10 +1,11 @@
 import type { ComponentChildren } from "preact";
 import { formatDuration } from "@/lib/format";
-import type { Change, ChangeClients, RolloutPlan, RolloutSubject } from "@/lib/messages";
+import type { Change, ChangeClients, Finding, RolloutPlan, RolloutSubject } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Card, type Column, Empty, Table, type Tone } from "@/ui";
 import { t as configTexts } from "../configs/texts";
+import { ProblemTable } from "../diagnosis/Problems";
 import { GateLimits, servicesOf } from "./PlanFields";
 import { getClients, isDraft, isRollingOut } from "./api";
 import { describe } from "./events";
@@ -62,6 +63,33 @@ function Evidence({ change, clients }: { change: Change; clients: ChangeClients 
   );
 }
 
+/** What each stage of the latest rollout has observed, and what tests the applications. */
+function Observations({ change, clients }: { change: Change; clients: ChangeClients | undefined }) {
+  const { id, namespaceId, plan, events } = change;
+  const line = (title: string, facts: Finding[]) => (
+    <p key={title} class="small name">
+      <span class="muted">{title}</span> {facts.map(describe).join(" · ")}
+    </p>
+  );
+  const command = `nacre change ${isDraft(change) ? "publish" : "resume"} ${id} -n ${namespaceId} --check COMMAND`;
+  const lacksRunner = isDraft(change) || clients?.gate?.blocker?.code === "no-runner";
+
+  return (
+    <>
+      {events?.map(
+        ({ evidence }) => evidence && line(t.observedIn(evidence.stage), evidence.facts),
+      )}
+      {clients?.gate?.facts && line(t.observedSoFar, clients.gate.facts)}
+      {isDraft(change) && clients?.scope && <Alert>{describe(clients.scope)}</Alert>}
+      {plan?.check && lacksRunner && (
+        <p class="small name">
+          <span class="muted">{t.runCheck}</span> <code>{command}</code>
+        </p>
+      )}
+    </>
+  );
+}
+
 function Stages(props: { change: Change; plan: RolloutPlan; observed: ChangeClients | undefined }) {
   const { change, plan, observed } = props;
   const gate = isRollingOut(change) ? observed?.gate : null;
@@ -109,6 +137,7 @@ function Stages(props: { change: Change; plan: RolloutPlan; observed: ChangeClie
           <span class="muted">{t.failedApplications}</span> {change.failedApplications}
         </p>
       )}
+      <Observations change={change} clients={observed} />
       {observed?.services && <Evidence change={change} clients={observed} />}
       {(isDraft(change) || isRollingOut(change)) && <GateLimits />}
     </Card>
@@ -202,9 +231,15 @@ export function Rollout({ change, children }: Props) {
     [state, stage, digest],
     { live: isObserved },
   );
+  const problems = query.data?.problems?.rows ?? [];
   return (
     <>
       {plan && <Stages change={change} plan={plan} observed={query.data} />}
+      {problems.length > 0 && (
+        <Card flush title={t.newProblems}>
+          <ProblemTable rows={problems} />
+        </Card>
+      )}
       {children}
       {isRollingOut(change) && <ClientsCard query={query} />}
     </>

@@ -75,7 +75,7 @@ export const getChange = (key: ChangeKey, signal?: AbortSignal) =>
   api.get<Change>(PATH, paramsOf(key), { signal });
 
 export const getClients = (key: ChangeKey, signal: AbortSignal) =>
-  api.get<ChangeClients>(`${PATH}/clients`, paramsOf(key), { signal });
+  api.get<ChangeClients>(`${PATH}/clients`, { ...paramsOf(key), problems: true }, { signal });
 
 export async function getEdit(
   change: Change,

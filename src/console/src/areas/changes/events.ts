@@ -32,6 +32,19 @@ const FINDINGS = defineTexts<Record<string, string>>(
     "range-too-long": "条件 {0} 的时间范围为 {1} 秒，但有批次的观察时间只有 {2} 秒",
     "most-stopped": "{2} 的 {1} 个应用中有 {0} 个已停止：如果这是缩容，请进入下一批，否则请回滚",
     "already-violated": "{1} 当前已不满足条件 {0}",
+    "no-runner": "没有命令在运行验证脚本，请执行 nacre change resume {0} --check COMMAND",
+    "check-required": "每一批都必须通过验证脚本",
+    "check-pending": "验证脚本没有结果",
+    "check-started": "验证脚本 {0} 已启动，待验证的客户端：{1} 个",
+    "check-passed": "验证脚本 {0} 已通过",
+    "check-failed": "验证脚本 {0} 失败：{1}",
+    received: "{1} 个应用中有 {0} 个收到了新内容，{2} 个保持注册",
+    started: "{0} 个使用新内容启动",
+    "none-started": "未观察到使用新内容启动的应用",
+    "condition-held": "{1} 满足条件 {0}",
+    "condition-unconfirmed": "未观察到条件 {0} 成立",
+    "watched-only-crashes": "只观察了是否崩溃",
+    "watches-only-crashes": "只观察是否崩溃。要发现其他错误，请添加验证脚本（--check）或指标条件",
   },
 );
 
@@ -58,8 +71,14 @@ export function describe({ code, arguments: values, text }: Finding): string {
 export const titleOf = ({ type, stage }: ChangeEvent): string =>
   type === "stage-started" ? t.stageStarted(stage) : (t.events[type] ?? type);
 
+/** A stage that the gate has ended shows its evidence instead. */
 export const reasonOf = ({ reason }: ChangeEvent): string =>
-  reason === "user" ? "" : (t.reasons[reason] ?? reason);
+  reason === "user" || reason === "gates-passed" ? "" : (t.reasons[reason] ?? reason);
+
+export const isOfCheck = ({ type }: ChangeEvent): boolean => type.startsWith("check-");
+
+export const outputOf = (event: ChangeEvent): string =>
+  isOfCheck(event) ? event.text.split("\n").slice(1).join("\n") : "";
 
 export const detailOf = ({ finding, text }: ChangeEvent): string =>
   finding ? describe(finding) : translateStored(text);

@@ -45,7 +45,9 @@ function rolloutFacts({ operation, stage, cause }: TimelineEvent): string[] {
     operation === "stage-started"
       ? changeTexts.stageStarted(stage ?? 0)
       : (changeTexts.events[operation] ?? operation);
-  return cause === "user" ? [step] : [step, changeTexts.reasons[cause] ?? cause];
+  return cause === "user" || cause === "gates-passed"
+    ? [step]
+    : [step, changeTexts.reasons[cause] ?? cause];
 }
 
 function optionalFacts(event: TimelineEvent): (string | false)[] {
