@@ -2,6 +2,7 @@
 
 mod administration;
 mod changes;
+mod checks;
 mod cluster;
 mod configs;
 mod connection;
