@@ -51,7 +51,7 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
         ChangeCommand::Advance(target) => send_action(session, target, "advance")?,
         ChangeCommand::Withdraw(target) => send_action(session, target, "withdraw")?,
     };
-    print_outcome(session, change, None)
+    print_outcome(session, &change, Ok(()))
 }
 
 pub fn status_text(change: &Change) -> String {
@@ -95,7 +95,7 @@ fn post_action(session: &Session, target: &ChangeTarget, action: &str) -> Result
 fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
     let is_completed = get_change(session, target.id)?.state == "completed";
     let change = send_action(session, target, if is_completed { "revert" } else { "rollback" })?;
-    print_outcome(session, change.clone(), None)?;
+    print_outcome(session, &change, Ok(()))?;
     if change.state != "draft" {
         return Ok(());
     }
@@ -136,7 +136,7 @@ fn start(
 
 fn follow_and_print(session: &Session, mut change: Change, wait: &WaitArgs) -> Result<(), Error> {
     let result = follow(session, &mut change, wait.wait.then_some(wait.wait_timeout), &wait.check);
-    print_result(session, &change, result)
+    print_outcome(session, &change, result)
 }
 
 fn print_started(session: &Session, change: Change, wait: &WaitArgs) -> Result<(), Error> {
@@ -152,7 +152,7 @@ fn retry(session: &Session, target: &ChangeTarget, wait: &WaitArgs) -> Result<()
         return print_started(session, change, wait);
     }
 
-    print_outcome(session, change, None)?;
+    print_outcome(session, &change, Ok(()))?;
     Err(Error::Denied(format!("change {} is a draft again, and needs new approvals", target.id)))
 }
 
@@ -274,19 +274,8 @@ fn item_diff(
     text
 }
 
-/// Prints the state of a change. With `wait_seconds`, waits for the end of its rollout first.
-pub fn print_outcome(
-    session: &Session,
-    mut change: Change,
-    wait_seconds: Option<u64>,
-) -> Result<(), Error> {
-    let result =
-        wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
-    print_result(session, &change, result)
-}
-
 /// Prints the state of a change, and returns `result`, which is that of [`follow`].
-pub fn print_result(
+pub fn print_outcome(
     session: &Session,
     change: &Change,
     result: Result<(), Error>,
@@ -301,13 +290,4 @@ pub fn print_result(
     let line = || format!("change {}: {}\n", change.id, status_text(&change));
     session.output.print(&to_json(change), line)?;
     result
-}
-
-/// Waits until the change completes, and reports each event. Fails if it ends in another way.
-pub fn await_rollout(
-    session: &Session,
-    change: &mut Change,
-    timeout_seconds: u64,
-) -> Result<(), Error> {
-    follow(session, change, Some(timeout_seconds), &args::CheckArgs::default())
 }

@@ -198,12 +198,30 @@ pub fn publish(session: &Session, change: &mut Change, mode: &WriteModeArgs) -> 
     result
 }
 
+/// Runs the check of a rollout and waits for its end, as far as the options say.
+pub fn follow_rollout(
+    session: &Session,
+    change: &mut Change,
+    mode: &WriteModeArgs,
+) -> Result<(), Error> {
+    if !mode.proposal.propose {
+        let wait_seconds = mode.wait.then_some(mode.wait_timeout);
+        return change::follow(session, change, wait_seconds, &mode.proposal.check);
+    }
+
+    if change.is_draft() && change.plan.as_ref().is_some_and(|plan| plan.check) {
+        let id = change.id;
+        note(&format!("the command is not saved: use `nacre change publish {id} --check COMMAND`"));
+    }
+    Ok(())
+}
+
 /// Follows a published change to the end of its rollout, and to its listeners.
 pub fn follow(session: &Session, change: &mut Change, mode: &WriteModeArgs) -> Result<(), Error> {
+    follow_rollout(session, change, mode)?;
     if !mode.wait {
         return Ok(());
     }
-    change::await_rollout(session, change, mode.wait_timeout)?;
 
     let versions = change.items.iter().map(|item| {
         (Key { group: item.group_name.clone(), data_id: item.data_id.clone() }, item.md5.clone())

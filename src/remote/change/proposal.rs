@@ -53,12 +53,7 @@ pub fn save_draft(session: &Session, source: &str, draft: &DraftRequest) -> Resu
     post(session, PATH, source, draft).map_err(|error| error.context("failed to submit the change"))
 }
 
-/// Publishes a draft, unless it is already rolling out.
 pub fn publish(session: &Session, draft: &Change) -> Result<Change, Error> {
-    if draft.has_rollout() {
-        return Ok(draft.clone());
-    }
-
     let target = ChangeTarget { id: draft.id, digest: Some(draft.digest.clone()), comment: None };
     let published = send_action(session, &target, "publish");
     published.map_err(|error| error.context(format_args!("change {} was saved", draft.id)))

@@ -108,10 +108,8 @@ pub fn submit(
     report_writes(workspace, report);
     record_unchanged_baselines(session, workspace, apply.force);
 
-    let wait = apply.mode.wait.then_some(apply.mode.wait_timeout);
-    let last = changes.pop().expect("each write is in the draft or in a rollout");
-    if let Some(seconds) = wait {
-        changes.iter_mut().try_for_each(|it| change::await_rollout(session, it, seconds))?;
-    }
-    change::print_outcome(session, last, wait)
+    let mut last = changes.pop().expect("each write is in the draft or in a rollout");
+    changes.iter_mut().try_for_each(|it| write::follow_rollout(session, it, &apply.mode))?;
+    let result = write::follow_rollout(session, &mut last, &apply.mode);
+    change::print_outcome(session, &last, result)
 }
