@@ -16,6 +16,9 @@ use serde_json::Value;
 const NAME_BYTES_MAX: usize = 40;
 const TTL_SECONDS_MAX: i64 = 366 * 86_400;
 
+/// Expired tokens leave this many entries free, so that concurrent requests all find room.
+const HEADROOM: usize = 64;
+
 pub static OPERATIONS: &[Operation] = &[
     handler!(create)
         .on("console/tokens")
@@ -85,6 +88,8 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Json<tokens::CreatedApiT
         created_ms: now.unix_ms,
         expires_ms: now.unix_ms + ttl_s as u64 * 1_000,
     };
+
+    evict_expired(api, now.unix_ms).await?;
     let mut result = propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await;
     // Until the upgrade has ended, only the creator's name can be stored.
     if result.as_ref().is_err_and(needs_upgrade)
@@ -95,6 +100,29 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Json<tokens::CreatedApiT
     result?;
 
     Ok(Json::new(&tokens::CreatedApiToken { info: to_message(name, &token), token: text }))
+}
+
+/// Removes the tokens that have expired first. Until their room is needed, they explain to their
+/// clients why they are rejected.
+async fn evict_expired(api: &Api, now_ms: u64) -> Result<(), CallError> {
+    loop {
+        let identities = api.tables.identities().load_full();
+        let tokens = identities.api_tokens();
+        let oldest = tokens.iter().min_by_key(|(_, token)| token.expires_ms);
+        let Some((name, _)) = oldest.filter(|(_, token)| token.expires_ms < now_ms) else {
+            return Ok(());
+        };
+        if tokens.len() + HEADROOM <= api_token::TOKENS_MAX {
+            return Ok(());
+        }
+
+        let command = Command::RevokeToken { name }.encode();
+        let result = propose(&api.shard_client, &api.metrics, command).await;
+        // A concurrent request may have removed it first.
+        if api.tables.identities().load().api_tokens().contains_key(name) {
+            return result.map(drop);
+        }
+    }
 }
 
 async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
