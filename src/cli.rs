@@ -17,4 +17,6 @@ mod prompt;
 mod remote;
 mod scale;
 mod timeline;
+mod tls;
+mod user;
 mod webhook;

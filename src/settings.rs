@@ -10,9 +10,12 @@ use nacre_runtime::engine::IoApi;
 use nacre_runtime::process::cores::{CpuPlacement, HostResources};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
+use nacre_transport::tls::Deadline;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+mod actuator;
 mod addresses;
 #[cfg(feature = "ai")]
 mod ai;
@@ -38,6 +41,7 @@ mod members;
 mod memory;
 mod oidc;
 mod own_address;
+pub mod partial;
 mod placeholder;
 mod plugins;
 mod proxies;
@@ -50,7 +54,7 @@ mod unsupported;
 mod webhook;
 mod xds;
 
-pub use auth::{AuthSettings, read_signing_key};
+pub use auth::AuthSettings;
 pub use cluster::{AddressServer, ClusterSettings, read_secret_file};
 pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
@@ -94,6 +98,9 @@ pub struct Settings {
     /// The key management service that holds the encryption key of the data directory.
     pub kms: Option<Kms>,
     pub file: Option<PathBuf>,
+    pub overrides: partial::Overrides,
+    /// When the CAs expire that were loaded to verify other servers, by the key of their file.
+    pub ca_deadlines: BTreeMap<&'static str, Deadline>,
     /// The number of shards and their CPUs; at least one of each.
     pub cores: CpuPlacement,
     pub engine: EngineSettings,
@@ -178,6 +185,7 @@ pub struct HttpApiSettings {
     pub console: bool,
     /// Whether the Prometheus service discovery endpoint is enabled.
     pub discovery: bool,
+    pub metrics: bool,
     pub consul: bool,
     pub consul_remove_after_s: u64,
     pub pages: bool,
@@ -323,6 +331,7 @@ impl Settings {
             settings.ai = ai::read(&mut reader, &settings);
         }
         settings.plugins = plugins::read(&mut reader, &settings);
+        settings.ca_deadlines = std::mem::take(&mut reader.ca_deadlines);
         unsupported::reject_unsupported(&mut reader);
         unsupported::reject_misspelt_protective_keys(&mut reader);
         settings.conflict_alert = conflicts::check(&mut reader, sources, &settings);
@@ -400,11 +409,18 @@ struct Reader<'a> {
     warnings: Vec<String>,
     /// The reasons of the errors that a failed name lookup has caused.
     dns_failures: Vec<String>,
+    ca_deadlines: BTreeMap<&'static str, Deadline>,
 }
 
 impl<'a> Reader<'a> {
     fn new(layers: &'a SettingLayers) -> Self {
-        Self { layers, errors: Vec::new(), warnings: Vec::new(), dns_failures: Vec::new() }
+        Self {
+            layers,
+            errors: Vec::new(),
+            warnings: Vec::new(),
+            dns_failures: Vec::new(),
+            ca_deadlines: BTreeMap::new(),
+        }
     }
 
     fn read_engine(&mut self) -> EngineSettings {
@@ -448,6 +464,8 @@ impl<'a> Reader<'a> {
             data: self.text(&keys::DATA).0.into(),
             kms: self.read_kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
+            overrides: partial::Overrides::from_sources(sources),
+            ca_deadlines: BTreeMap::new(),
             cores: self.read_placement(sources, memory.limit),
             engine: self.read_engine(),
             log: LogSettings {
@@ -528,6 +546,7 @@ impl<'a> Reader<'a> {
             admin: self.flag(&keys::OPEN_ADMIN),
             console: self.flag(&keys::OPEN_CONSOLE),
             discovery: self.flag(&keys::DISCOVERY),
+            metrics: actuator::serves_metrics(self),
             consul: self.flag(&keys::CONSUL),
             consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),

@@ -36,10 +36,27 @@ pub async fn commit_identity_change<E>(
     let reply = propose(Command::Identity(change).encode()).await?;
     match (change, &reply) {
         (IdentityChange::DeleteUser { name }, CommandReply::Done { .. }) => {
+            let tokens = api_tokens_created_by(tables, name, nacre_runtime::clock::wall_ms());
+            if !tokens.is_empty() {
+                tracing::warn!(
+                    target: "nacre::auth",
+                    user = name,
+                    tokens = tokens.join(", "),
+                    "deleted a user whose API tokens stay valid until they are revoked"
+                );
+            }
             Ok(clear_owner(tables, name, propose).await?.unwrap_or(reply))
         }
         _ => Ok(reply),
     }
+}
+
+/// The names of the API tokens that `user` has created, and that are valid at `now_ms`.
+pub fn api_tokens_created_by(tables: &Tables, user: &str, now_ms: u64) -> Vec<String> {
+    let identities = tables.identities().load();
+    let valid = identities.api_tokens().iter().filter(|(_, token)| token.expires_ms > now_ms);
+    let created = valid.filter(|(_, token)| !user.is_empty() && token.created_by == user);
+    created.map(|(name, _)| name.clone()).collect()
 }
 
 /// Removes `user` as the owner of all resources. Returns the rejection if one of the updates fails.

@@ -10,6 +10,7 @@ mod shared_check;
 
 use super::credentials::Credentials;
 use super::ext_authz::{AuthzCheck, ExtAuthz, NamespaceAccess, Principal, Protocol};
+use super::keys::Signers;
 use super::ldap::PREFIX;
 use super::logins::Logins;
 use super::oidc::TokenError;
@@ -24,7 +25,6 @@ use nacre_proto::request::Request;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_shards::auth::api_token;
-use nacre_shards::auth::identities::SigningKey;
 use nacre_shards::auth::{self, Action, Denial, Fingerprint, Identities, Resource, Subject};
 use nacre_shards::config::table::Tables;
 use nacre_shards::home::requests;
@@ -63,8 +63,8 @@ struct AuthenticatorInner {
 
 struct State {
     clock: Clock,
-    active_key: ActiveKey,
-    /// Version of the configured key and epoch of the identity table when `active_key` was chosen;
+    signers: Signers,
+    /// Version of the configured keys and epoch of the identity table when `signers` was chosen;
     /// `None` before the first request.
     key_version: Option<(u64, u64)>,
     tokens: TokenCache,
@@ -89,23 +89,6 @@ pub struct AuthCounters {
     pub provider_queue_full: u64,
     /// Tokens not bound to a password that were rejected because the `Baselines` table was full.
     pub baselines_full: u64,
-}
-
-enum ActiveKey {
-    Unset,
-    Configured(Arc<TokenSigner>),
-    /// The key that the cluster generated and replicates.
-    Shared(SigningKey, Box<TokenSigner>),
-}
-
-impl ActiveKey {
-    fn signer(&self) -> Option<&TokenSigner> {
-        match self {
-            ActiveKey::Unset => None,
-            ActiveKey::Configured(signer) => Some(signer),
-            ActiveKey::Shared(_, signer) => Some(signer),
-        }
-    }
 }
 
 #[derive(Default)]
@@ -168,7 +151,7 @@ impl Authenticator {
         let logins = job_sender.logins.clone();
         let state = State {
             clock: Clock::new(epoch),
-            active_key: ActiveKey::Unset,
+            signers: Signers::default(),
             key_version: None,
             tokens: TokenCache::default(),
             client: WorkerClient::new(job_sender, core_waker),
@@ -445,23 +428,51 @@ impl Authenticator {
         self.refresh_signer(state, identities);
         // Treat a revoked cache entry as a miss: a token that is not bound to a password may still
         // be valid after the user's password has changed.
-        if let Some(cached) =
-            state.tokens.get(token).filter(|cached| !cached.is_revoked(identities))
-        {
-            let is_expired = cached.claims.expires_s < now_s;
-            return if is_expired { Err(TokenError::Denied(Denial::Expired)) } else { Ok(cached) };
-        }
-        let claims = match token.starts_with(api_token::TEXT_PREFIX) {
-            true => Claims::from_api_token(token, identities, now_s),
-            false => self.bind_credential(self.verify_token(state, token, now)?, identities),
+        let cached = state.tokens.get(token).filter(|cached| !cached.is_revoked(identities));
+        let verified = match cached {
+            Some(cached) if cached.claims.expires_s < now_s => {
+                return Err(TokenError::Denied(Denial::Expired));
+            }
+            Some(cached) => cached,
+            None => self.verify_and_cache(state, token, now, identities)?,
         };
-        Ok(state.tokens.add_verified(token, claims.map_err(TokenError::Denied)?))
+
+        if verified.uses_accepted_key {
+            self.0.policy.keys.record_accepted_key_use(now_s);
+        }
+        Ok(verified)
+    }
+
+    fn verify_and_cache(
+        &self,
+        state: &mut State,
+        token: &str,
+        now: Now,
+        identities: &Identities,
+    ) -> Result<Rc<VerifiedToken>, TokenError> {
+        let Signers { signing, accepted } = &state.signers;
+        let uses_accepted_key =
+            accepted.as_ref().is_some_and(|it| it.subject(token).is_some()) && accepted != signing;
+        let signer = if uses_accepted_key { accepted } else { signing };
+
+        let claims = match token.starts_with(api_token::TEXT_PREFIX) {
+            true => Claims::from_api_token(token, identities, now.unix_ms / 1_000),
+            false => {
+                self.bind_credential(self.verify_token(signer.as_deref(), token, now)?, identities)
+            }
+        };
+        Ok(state.tokens.add_verified(token, claims.map_err(TokenError::Denied)?, uses_accepted_key))
     }
 
     /// Verifies a token issued by this server or by the OpenID Connect provider.
-    fn verify_token(&self, state: &State, token: &str, now: Now) -> Result<Claims, TokenError> {
+    fn verify_token(
+        &self,
+        signer: Option<&TokenSigner>,
+        token: &str,
+        now: Now,
+    ) -> Result<Claims, TokenError> {
         let policy = &self.0.policy;
-        let ours = match state.active_key.signer() {
+        let ours = match signer {
             Some(signer) => signer.verify(token, now.unix_ms / 1_000),
             None => Err(Denial::InvalidToken),
         };
@@ -475,30 +486,20 @@ impl Authenticator {
         }
     }
 
-    /// Selects the token signer again if a key may have changed. A new key invalidates all tokens.
+    /// Selects the keys again if one may have changed. If so, all tokens are verified again.
     fn refresh_signer(&self, state: &mut State, identities: &Identities) {
         let keys = &self.0.policy.keys;
-        let versions = Some((keys.version(), identities.epoch()));
+        let version = keys.version();
+        let versions = Some((version, identities.epoch()));
         if state.key_version == versions {
             return;
         }
+
         let before = std::mem::replace(&mut state.key_version, versions);
-        let setting_changed = before.is_none_or(|(version, _)| version != keys.version());
-        let shared = || {
-            let key = identities.signing_key()?;
-            Some(ActiveKey::Shared(key.clone(), TokenSigner::new(&key.0)?.into()))
-        };
-        let is_unchanged = match &state.active_key {
-            ActiveKey::Unset => false,
-            ActiveKey::Configured(_) => !setting_changed,
-            ActiveKey::Shared(key, _) => {
-                !setting_changed && !keys.is_configured() && Some(key) == identities.signing_key()
-            }
-        };
-        if !is_unchanged {
+        let signers = keys.configured().resolve(identities.signing_key());
+        if before.is_none_or(|(previous, _)| previous != version) || signers != state.signers {
             state.tokens.clear();
-            let configured = keys.configured_signer().map(ActiveKey::Configured);
-            state.active_key = configured.or_else(shared).unwrap_or(ActiveKey::Unset);
+            state.signers = signers;
         }
     }
 
@@ -637,7 +638,7 @@ impl Authenticator {
     fn issue_token(&self, user: &Subject, expires_s: u64) -> Result<String, Denial> {
         let mut state = self.0.state.borrow_mut();
         self.refresh_signer(&mut state, &self.identities().load());
-        Ok(state.active_key.signer().ok_or(Denial::NoSigningKey)?.issue(user, expires_s))
+        Ok(state.signers.signing.as_ref().ok_or(Denial::NoSigningKey)?.issue(user, expires_s))
     }
 
     async fn run_on_worker(&self, work: AuthJob) -> Option<JobResult> {

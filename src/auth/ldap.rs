@@ -4,16 +4,22 @@
 //! This file selects the server and enforces the limits; `login` has the protocol steps. A login
 //! blocks its thread until it completes or its deadline passes.
 
+mod account;
 mod code;
 mod config;
 mod login;
+mod monitor;
 
+pub use account::BindCredentials;
 pub use config::{LdapConfig, LdapServer};
+pub use monitor::DirectoryMonitor;
 
 use super::limits::{
     DIRECTORY_BACKOFF_MS, DIRECTORY_DEADLINE_TIMEOUTS, DIRECTORY_LOGINS_MAX,
     DIRECTORY_TEXT_BYTES_MAX,
 };
+use account::{BindStatus, SearchAccount};
+use arc_swap::ArcSwapOption;
 use code::DirectoryError;
 use login::LdapLogin;
 use nacre_runtime::clock::Epoch;
@@ -33,9 +39,19 @@ pub enum LdapOutcome {
     Unreachable,
 }
 
+/// The directory rejects the configured password of the search account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AccountRejection {
+    /// Whether logins still work, with the password that the settings had before.
+    pub uses_previous: bool,
+}
+
 #[derive(Debug)]
 pub struct LdapDirectory {
     config: LdapConfig,
+    account: SearchAccount,
+    /// For each server, why its last use has failed.
+    failures: Box<[ArcSwapOption<String>]>,
     epoch: Epoch,
     /// For each server, the time until which logins skip it.
     skip_until_ms: Box<[AtomicU64]>,
@@ -58,7 +74,11 @@ impl Drop for LoginPermit {
 
 impl LdapDirectory {
     pub fn new(config: LdapConfig, epoch: Epoch) -> Self {
+        let credentials =
+            BindCredentials { dn: config.bind_dn.clone(), password: config.bind_password.clone() };
         Self {
+            account: SearchAccount::new(credentials),
+            failures: config.servers.iter().map(|_| ArcSwapOption::empty()).collect(),
             skip_until_ms: config.servers.iter().map(|_| AtomicU64::new(0)).collect(),
             config,
             epoch,
@@ -66,6 +86,36 @@ impl LdapDirectory {
             logins: AtomicUsize::new(0),
             quiet_until_ms: AtomicU64::new(0),
         }
+    }
+
+    /// The settings with which the node has started.
+    pub fn config(&self) -> &LdapConfig {
+        &self.config
+    }
+
+    /// Replaces the search account. Returns whether that has changed anything.
+    pub fn set_account(&self, credentials: &BindCredentials) -> bool {
+        let is_new = self.account.configure(credentials);
+        if is_new {
+            self.skip_until_ms.iter().for_each(|until_ms| until_ms.store(0, Relaxed));
+        }
+        is_new
+    }
+
+    pub fn account_rejection(&self) -> Option<AccountRejection> {
+        let state = self.account.state();
+        let uses_previous = state.previous.is_some();
+        (state.status == BindStatus::Rejected).then_some(AccountRejection { uses_previous })
+    }
+
+    /// The servers whose last use has failed, each with its error.
+    pub fn server_failures(&self) -> Vec<(&LdapServer, Arc<String>)> {
+        let all = self.config.servers.iter().zip(&self.failures);
+        all.filter_map(|(server, failure)| Some((server, failure.load_full()?))).collect()
+    }
+
+    fn set_server_failure(&self, index: usize, error: Option<&DirectoryError>) {
+        self.failures[index].store(error.map(|error| Arc::new(error.to_string())));
     }
 
     /// Reserves a slot for one login. Returns `None` if too many logins are in progress.
@@ -82,12 +132,15 @@ impl LdapDirectory {
                 continue;
             }
             let server = &servers[index];
-            match LdapLogin::new(&self.config, name, password).run(server).await {
+            match LdapLogin::new(&self.config, &self.account, name, password).run(server).await {
                 Ok(is_valid) => {
+                    self.set_server_failure(index, None);
                     self.preferred.store(index, Relaxed);
                     return if is_valid { LdapOutcome::Accepted } else { LdapOutcome::Rejected };
                 }
-                Err(DirectoryError::Down(error)) => {
+                Err(error @ (DirectoryError::Down(_) | DirectoryError::AccountRejected)) => {
+                    let is_down = matches!(error, DirectoryError::Down(_));
+                    self.set_server_failure(index, is_down.then_some(&error));
                     if self.try_start_backoff(&self.skip_until_ms[index]) {
                         tracing::warn!(
                             target: "nacre::auth",
@@ -124,13 +177,7 @@ impl LoginPermit {
         if name.is_empty() || name.trim() != name || password.is_empty() || is_too_long {
             return LdapOutcome::Rejected;
         }
-        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-            Ok(runtime) => runtime,
-            Err(error) => {
-                tracing::warn!(target: "nacre::auth", %error, "failed to start an LDAP login");
-                return LdapOutcome::Unreachable;
-            }
-        };
+        let Some(runtime) = new_runtime() else { return LdapOutcome::Unreachable };
         let config = &self.0.config;
         let deadline = config.timeout * (DIRECTORY_DEADLINE_TIMEOUTS + config.servers.len() as u32);
         let check =
@@ -143,6 +190,14 @@ impl LoginPermit {
         }
         outcome.ok().and_then(Result::ok).unwrap_or(LdapOutcome::Unreachable)
     }
+}
+
+fn new_runtime() -> Option<tokio::runtime::Runtime> {
+    let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let log = |error: &std::io::Error| {
+        tracing::warn!(target: "nacre::auth", %error, "failed to start an LDAP login");
+    };
+    built.inspect_err(log).ok()
 }
 
 #[cfg(test)]

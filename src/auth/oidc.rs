@@ -18,7 +18,7 @@ pub mod metadata;
 use super::limits::PROVIDER_BACKOFF_MS;
 use super::password::Password;
 use super::token::Claims;
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 pub use error::ProviderError;
 pub use jsonwebtoken::Algorithm;
 use metadata::ProviderMetadata;
@@ -28,7 +28,7 @@ use nacre_transport::outbound::TrustRoots;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Prefix of OIDC user names, so that they cannot impersonate local users.
 pub const PREFIX: &str = "OIDC_";
@@ -63,6 +63,10 @@ pub struct OidcSettings {
 #[derive(Debug)]
 pub struct OidcProvider {
     pub settings: OidcSettings,
+    /// Starts as that of `settings`, and follows the properties file.
+    client_secret: ArcSwap<Password>,
+    is_secret_rejected: AtomicBool,
+    failure: ArcSwapOption<ProviderError>,
     metadata: ArcSwapOption<ProviderMetadata>,
     /// The earliest monotonic time at which an unknown key may trigger another fetch.
     next_fetch_ms: AtomicU64,
@@ -78,8 +82,33 @@ pub enum TokenError {
 impl OidcProvider {
     pub fn new(settings: OidcSettings) -> Self {
         crypto::install_crypto_provider();
-        let next_fetch_ms = AtomicU64::new(0);
-        Self { settings, metadata: ArcSwapOption::empty(), next_fetch_ms }
+        Self {
+            client_secret: ArcSwap::from_pointee(settings.client_secret.clone()),
+            is_secret_rejected: AtomicBool::new(false),
+            failure: ArcSwapOption::empty(),
+            settings,
+            metadata: ArcSwapOption::empty(),
+            next_fetch_ms: AtomicU64::new(0),
+        }
+    }
+
+    /// Replaces the client secret. Returns whether that has changed anything.
+    pub fn set_client_secret(&self, secret: &Password) -> bool {
+        let is_new = *self.client_secret.swap(Arc::new(secret.clone())) != *secret;
+        if is_new {
+            self.is_secret_rejected.store(false, Ordering::Relaxed);
+        }
+        is_new
+    }
+
+    /// Whether the provider has rejected the current client secret in the last console login.
+    pub fn is_secret_rejected(&self) -> bool {
+        self.is_secret_rejected.load(Ordering::Relaxed)
+    }
+
+    /// Why the last fetch of the provider's keys has failed, if it has.
+    pub fn failure(&self) -> Option<Arc<ProviderError>> {
+        self.failure.load_full()
     }
 
     /// The provider's metadata; `None` until the first successful fetch.

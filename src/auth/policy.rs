@@ -4,7 +4,7 @@ use super::baselines::UnboundTokens;
 use super::ext_authz;
 use super::keys::TokenKeys;
 use super::known_passwords::KnownPasswords;
-use super::ldap::{self, LdapConfig};
+use super::ldap::{self, LdapDirectory};
 use super::observation::Observations;
 use super::oidc::{self, OidcProvider};
 use nacre_shards::auth::api_token;
@@ -26,13 +26,15 @@ pub struct AuthPolicy {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
+    /// Whether the metrics, the server state and the OpenAPI document need a login.
+    pub metrics: bool,
     /// Set in the observe mode, in which all three scopes are enabled.
     pub observations: Option<Arc<Observations>>,
     pub token_ttl_s: u64,
     /// If true, a user's logins return the same token until a tenth of its lifetime is left.
     pub token_cache: bool,
     pub unbound_tokens: UnboundTokens,
-    pub directory: Option<LdapConfig>,
+    pub directory: Option<Arc<LdapDirectory>>,
     pub oidc: Option<Arc<OidcProvider>>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
     /// The token signing key from the settings. If none is set, the replicated key is used.

@@ -81,6 +81,14 @@ enum KeyedMac {
     Hs512(Hmac<Sha512>),
 }
 
+impl PartialEq for TokenSigner {
+    fn eq(&self, other: &Self) -> bool {
+        other.is_valid_signature(b"", &self.sign(b""))
+    }
+}
+
+impl Eq for TokenSigner {}
+
 impl fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Signer({})", self.algorithm())
@@ -151,6 +159,17 @@ struct JwtHeader {
 /// Deserializes any value, including `null`, as `true`, to detect that a field is present.
 pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
     serde::de::IgnoredAny::deserialize(value).map(|_| true)
+}
+
+/// The user for whose current password a token was issued, whichever key has signed it. The token
+/// is not verified, so the result is only for diagnosis.
+pub(crate) fn unverified_owner(token: &str, identities: &Identities) -> Option<String> {
+    let payload = token.split('.').nth(1).filter(|_| token.len() <= TOKEN_BYTES_MAX)?;
+    let payload = URL_SAFE_NO_PAD.decode(payload).ok()?;
+    let ParsedPayload { sub, nacre_cred, .. } = serde_json::from_slice(&payload).ok()?;
+
+    let claimed = Fingerprint(u64::from_str_radix(&nacre_cred?, 16).ok()?);
+    (claimed != Fingerprint::ABSENT && claimed == identities.fingerprint(&sub)).then_some(sub)
 }
 
 impl TokenSigner {

@@ -13,6 +13,8 @@ type TokenMap = HashMap<Box<str>, Rc<VerifiedToken>, SuffixHashState>;
 #[derive(Debug)]
 pub struct VerifiedToken {
     pub claims: Rc<Claims>,
+    /// Whether the accepted key has verified it, rather than the signing key.
+    pub uses_accepted_key: bool,
     granted: RefCell<Option<UserPermissions>>,
     /// The epoch of the latest identity table in which the user was not revoked.
     valid_epoch: Cell<Option<u64>>,
@@ -20,7 +22,12 @@ pub struct VerifiedToken {
 
 impl VerifiedToken {
     pub fn new(claims: Rc<Claims>) -> Self {
-        Self { claims, granted: RefCell::new(None), valid_epoch: Cell::new(None) }
+        Self {
+            claims,
+            uses_accepted_key: false,
+            granted: RefCell::new(None),
+            valid_epoch: Cell::new(None),
+        }
     }
 
     /// Whether the token is revoked. Costs one comparison unless the identity table has changed.
@@ -131,8 +138,14 @@ impl TokenCache {
         Some(verified)
     }
 
-    pub fn add_verified(&mut self, token: &str, claims: Claims) -> Rc<VerifiedToken> {
-        let verified = Rc::new(VerifiedToken::new(Rc::new(claims)));
+    pub fn add_verified(
+        &mut self,
+        token: &str,
+        claims: Claims,
+        uses_accepted_key: bool,
+    ) -> Rc<VerifiedToken> {
+        let verified =
+            Rc::new(VerifiedToken { uses_accepted_key, ..VerifiedToken::new(Rc::new(claims)) });
         self.insert(token.into(), Rc::clone(&verified));
         verified
     }
@@ -171,9 +184,9 @@ mod tests {
     #[test]
     fn cache_is_bounded_and_keeps_tokens_in_use() {
         let mut tokens = TokenCache::default();
-        tokens.add_verified("mine", claims_for_user("me"));
+        tokens.add_verified("mine", claims_for_user("me"), false);
         for number in 0..10 * TOKENS_PER_GENERATION_MAX {
-            tokens.add_verified(&number.to_string(), claims_for_user("other"));
+            tokens.add_verified(&number.to_string(), claims_for_user("other"), false);
             if number % 1_000 == 0 {
                 assert_eq!(cached_user(&mut tokens, "mine"), Some("me".into()));
             }
@@ -188,7 +201,7 @@ mod tests {
     fn tokens_with_the_same_suffix_are_distinguished() {
         let mut tokens = TokenCache::default();
         for (token, user) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
-            tokens.add_verified(token, claims_for_user(user));
+            tokens.add_verified(token, claims_for_user(user), false);
         }
         assert_eq!(cached_user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
         assert_eq!(cached_user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));

@@ -68,6 +68,15 @@ pub struct ServerFlags {
     pub define: Vec<(String, String)>,
 }
 
+/// The properties file of the node that a tool works on.
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub struct SettingsFile {
+    /// Properties file of a node on this host, for its data directory and key service [default:
+    /// DATA/conf/application.properties, if it exists]
+    #[arg(long = "config", value_name = "FILE", global = true)]
+    settings_file: Option<PathBuf>,
+}
+
 /// Tools for operators.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub enum Tool {
@@ -131,15 +140,9 @@ pub enum Tool {
     /// Prepare the members of a Helm release for another number of pods; exit code 1: refused. The
     /// chart runs this before an upgrade
     Scale(super::scale::ScaleOptions),
-    /// Create a test CA with server and client certificates, and print the settings that use them
-    Tls {
-        /// Target directory; must be empty or not exist yet
-        directory: PathBuf,
-        /// Additional host names or addresses for the server certificate, besides localhost and
-        /// this host's name
-        #[arg(long = "name", value_name = "HOST", value_delimiter = ',')]
-        names: Vec<String>,
-    },
+    /// Create a private CA with server and client certificates, and print the settings that use
+    /// them; or renew them
+    Tls(super::tls::TlsOptions),
     /// Compare this host's settings with the recommendations for a number of clients; exit code 1
     /// if a change is recommended
     Tuning {
@@ -182,6 +185,8 @@ pub enum NodeCommand {
         #[arg(long, conflicts_with_all = ["json", "ignore_settings"])]
         ready: bool,
         #[command(flatten)]
+        settings: SettingsFile,
+        #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
     /// Show services, clients, configs or backups; without a subcommand, show the store's log,
@@ -189,6 +194,8 @@ pub enum NodeCommand {
     Inspect {
         #[command(subcommand)]
         action: Option<InspectAction>,
+        #[command(flatten)]
+        settings: SettingsFile,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -199,6 +206,8 @@ pub enum NodeCommand {
     Trace {
         #[command(subcommand)]
         action: TraceAction,
+        #[command(flatten)]
+        settings: SettingsFile,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -225,9 +234,14 @@ pub enum NodeCommand {
         connection: Box<ConnectionArgs>,
     },
     /// Add and remove users, set passwords
+    ///
+    /// A new password is read from the terminal or standard input. For a node on this host, which
+    /// needs no login, --password-file has the new password.
     User {
         #[command(subcommand)]
         action: UserAction,
+        #[command(flatten)]
+        settings: SettingsFile,
         #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
@@ -236,6 +250,8 @@ pub enum NodeCommand {
         #[command(subcommand)]
         action: ClusterAction,
         #[command(flatten)]
+        settings: SettingsFile,
+        #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
     /// Test the webhooks of a running node
@@ -243,16 +259,22 @@ pub enum NodeCommand {
         #[command(subcommand)]
         action: WebhookAction,
         #[command(flatten)]
+        settings: SettingsFile,
+        #[command(flatten)]
         connection: Box<ConnectionArgs>,
     },
     /// Manage the Kubernetes sync; run it on the leader
     Kubernetes {
         #[command(subcommand)]
         action: KubernetesAction,
+        #[command(flatten)]
+        settings: SettingsFile,
     },
     /// Write a consistent backup to a new directory; the node may be running. Exit code 7: the
     /// backup was written, but may lack acknowledged writes
     Backup {
+        #[command(flatten)]
+        settings: SettingsFile,
         /// Target directory; must be empty or not exist yet
         directory: PathBuf,
         /// Print JSON
@@ -266,6 +288,8 @@ pub enum NodeCommand {
     Verify {
         /// Directory of a backup to check instead of the node's files
         backup: Option<PathBuf>,
+        #[command(flatten)]
+        settings: SettingsFile,
     },
 }
 
@@ -283,6 +307,27 @@ impl NodeCommand {
             | Self::Backup { connection, .. } => Some(connection),
             Self::Kubernetes { .. } | Self::Verify { .. } => None,
         }
+    }
+
+    /// The value of `--config`. For `events`, that option names a config instead.
+    pub fn settings_file(&self) -> Option<&PathBuf> {
+        match self {
+            Self::Status { settings, .. }
+            | Self::Inspect { settings, .. }
+            | Self::Trace { settings, .. }
+            | Self::User { settings, .. }
+            | Self::Cluster { settings, .. }
+            | Self::Webhook { settings, .. }
+            | Self::Kubernetes { settings, .. }
+            | Self::Backup { settings, .. }
+            | Self::Verify { settings, .. } => settings.settings_file.as_ref(),
+            Self::Events { .. } => None,
+        }
+    }
+
+    pub fn sets_password(&self) -> bool {
+        use UserAction::{Add, Admin, Password};
+        matches!(self, Self::User { action: Admin(_) | Add { .. } | Password { .. }, .. })
     }
 
     /// Whether the command works only on a node's host.
@@ -394,6 +439,9 @@ pub enum UserAction {
     Remove {
         /// User name
         name: String,
+        /// Also revoke the API tokens that the user has created, even if it was removed earlier
+        #[arg(long)]
+        revoke_tokens: bool,
     },
     /// List all users and their roles
     #[command(visible_alias = "ls")]
@@ -483,6 +531,14 @@ impl Command {
                 | Tool::Serve(server),
             ) => server,
             _ => &self.server,
+        }
+    }
+
+    /// The properties file that `--config` names.
+    pub fn settings_file(&self) -> Option<&PathBuf> {
+        match &self.subcommand {
+            Some(Tool::Node(tool)) => tool.settings_file(),
+            _ => self.server_flags().config.as_ref(),
         }
     }
 

@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
             ("serve", "Run a node, as nacre does without a command"),
             ("settings", "List the settings, with their defaults"),
             ("check-config", "Validate the settings without starting a node"),
-            ("tls", "Create a test CA and certificates"),
+            ("tls", "Create or renew a private CA and certificates"),
             ("tuning", "Check this host's kernel settings"),
         ],
     ),

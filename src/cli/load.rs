@@ -1,11 +1,13 @@
 //! Loads the settings from the command line, environment variables and settings files.
 
 use crate::cli::command::{Command, Tool};
+use crate::settings::partial::{Overrides, PartialSettings};
 use crate::settings::source::SettingError;
 use crate::settings::text::read_bounded;
-use crate::settings::{self, Settings, Sources, image, text, unread};
+use crate::settings::{self, Settings, Sources, image, keys, text, unread};
 use crate::startup::data::DataDirError;
 use crate::startup::{address_server, host, late_dns};
+use nacre_node::kms::Kms;
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -82,7 +84,7 @@ fn read_sources_and_settings(
     let data = Settings::data_directory(&sources).map_err(settings_error)?;
     let mut directories = vec![data.join("conf")];
     directories.extend(image::conf_directory(&sources.environment));
-    let file = match &command.server_flags().config {
+    let file = match command.settings_file() {
         Some(given_path) => Some(given_path.clone()),
         None => directories.iter().map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists()),
     };
@@ -113,7 +115,7 @@ fn read_sources_and_settings(
         }
         settings.warnings.push(failure.text);
     }
-    if command.server_flags().config.is_none() && settings.data != data {
+    if command.settings_file().is_none() && settings.data != data {
         let text = format!(
             "nacre.data = \"{}\": a file inside the data directory {} cannot move it; specify \
              the file with --config, or the directory with --data",
@@ -137,13 +139,32 @@ pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<PathBuf, FatalError> {
-    let sources = Sources {
-        flags: command.flags(),
-        environment,
-        cpus: host::allowed_cpus(),
-        ..Sources::default()
-    };
-    Settings::data_directory(&sources).map_err(settings_error)
+    Ok(named_data_directory(command, environment)?.unwrap_or_else(|| keys::DATA.default.into()))
+}
+
+/// The data directory of `--data`, the environment or the file of `--config`.
+pub fn named_data_directory(
+    command: &Command,
+    environment: Vec<(String, String)>,
+) -> Result<Option<PathBuf>, FatalError> {
+    let overrides = Overrides { environment, flags: command.flags() };
+    let settings = PartialSettings::load(command.settings_file().map(PathBuf::as_path), &overrides);
+    settings.and_then(|it| it.data_directory()).map_err(settings_error)
+}
+
+/// Reads `nacre.data.kms` alone, because a tool must work although other settings are invalid.
+pub fn key_service(
+    command: &Command,
+    environment: Vec<(String, String)>,
+    data: &Path,
+) -> Result<Option<Kms>, FatalError> {
+    let directories = [data.join("conf")].into_iter().chain(image::conf_directory(&environment));
+    let default = directories.map(|conf| conf.join(DEFAULT_FILE)).find(|path| path.exists());
+    let file = command.settings_file().cloned().or(default);
+
+    let overrides = Overrides { environment, flags: command.flags() };
+    let settings = PartialSettings::load(file.as_deref(), &overrides);
+    settings.and_then(|it| it.key_service()).map_err(settings_error)
 }
 
 fn is_not_found(kind: io::ErrorKind) -> bool {

@@ -3,12 +3,12 @@
 
 use crate::cli::cluster::{Cluster, CountedRow};
 use crate::cli::command::{
-    ClusterAction, Command, InspectAction, KubernetesAction, ListOptions, NodeCommand,
-    PasswordSource, Tool, TraceAction, UserAction,
+    ClusterAction, Command, InspectAction, KubernetesAction, ListOptions, NodeCommand, Tool,
+    TraceAction,
 };
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{
-    check_config, context, help, load, manual, prompt, remote, scale, timeline, webhook,
+    check_config, context, help, load, manual, remote, scale, timeline, tls, user, webhook,
 };
 use crate::settings::keys;
 use crate::settings::source::Origin;
@@ -17,14 +17,12 @@ use clap::CommandFactory;
 use nacre_admin::commands::lists::table::{ListRow, Listing};
 use nacre_admin::commands::trace::text::Trace;
 use nacre_admin::commands::wire::{
-    CommandError, EventSelection, Hash, ListRequest, MemberChange, Request, Sink, TraceTarget,
-    UserChange, decode, decode_rows,
+    CommandError, EventSelection, ListRequest, MemberChange, Request, Sink, TraceTarget, decode,
 };
 use nacre_admin::commands::{
     backup, client, database_marker, events, inspect, offline, recover, reset, restore, status,
-    users, verify,
+    verify,
 };
-use nacre_auth::password::{self, Password};
 use nacre_messages::admin::Confirmation;
 use nacre_messages::health::ROLLING_CHANGE_CHECK;
 use nacre_messages::lists::{ListedConfig, ListedService};
@@ -41,14 +39,10 @@ use nacre_runtime::clock;
 use nacre_runtime::process::failure::FatalError;
 use nacre_shards::key::PUBLIC;
 use nacre_storage::raft::{DIR, check};
-use nacre_transport::tls;
 use serde_json::{Value, json};
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
 
 type ToolResult = Result<(String, u8), CommandError>;
 
@@ -80,7 +74,7 @@ pub fn run(
             Ok((page, u8::from(!is_tuned)))
         }
         Tool::Scale(options) => run_scale(options),
-        Tool::Tls { directory, names } => create_certificates(directory, &split_list_flags(names)),
+        Tool::Tls(options) => run_tls(options),
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = load::data_directory(command, environment.clone())?;
@@ -133,7 +127,7 @@ fn dispatch_node_command(
     let selected = remote::select_cluster(tool, command, &environment, || data().ok());
 
     let Some(resolved) = selected.map_err(fatal)? else {
-        let is_named = command.data.is_some() || get_variable(&environment, "NACRE_DATA").is_some();
+        let is_named = load::named_data_directory(command, environment.clone())?.is_some();
         let path = data()?;
         if tool.replaces_data() && !is_named {
             let has_store = path.join(DIR).exists() || reset::is_reset_interrupted(&path);
@@ -141,9 +135,20 @@ fn dispatch_node_command(
         }
 
         let on_risk = OnRisk::select(command.on_risk, &environment).map_err(fatal)?;
-        let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
+        let kms = match load::key_service(command, environment, &path) {
+            Err(error) if tool.replaces_data() || tool.settings_file().is_some() => {
+                return Err(error);
+            }
+            // The files name their key service, so the other commands do not need the settings.
+            result => result.unwrap_or_default(),
+        };
+
         silence_file_check_panics();
-        return print_result(run_local_command(tool, &path, on_risk, kms));
+        return print_result(run_local_command(
+            tool,
+            LocalNode { path: &path, kms: kms.as_ref() },
+            on_risk,
+        ));
     };
 
     let client = remote::connect(tool, &resolved).map_err(fatal)?;
@@ -197,62 +202,8 @@ fn split_list_flags(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_whole_input(value)).map(str::to_owned).collect()
 }
 
-fn create_certificates(directory: &Path, names: &[String]) -> ToolResult {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let local = ["localhost", "127.0.0.1", "::1", name.trim()].map(str::to_owned);
-    let mut all = names.to_vec();
-    all.extend(local.into_iter().filter(|name| !name.is_empty() && !names.contains(name)));
-    let created =
-        tls::generate(&all, Duration::from_millis(clock::wall_ms())).map_err(|reason| {
-            CommandError::cannot_run(format!("--name {}: {reason}", names.join(",")))
-        })?;
-    let written = write_certificates(directory, &created);
-    let shown = directory.display();
-    written.map_err(|error| CommandError::cannot_run(format!("{shown}: {error}")))?;
-    let path = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
-    let path = path.display();
-    let names = all.join(", ");
-    Ok((
-        format!(
-            "Created a test CA and certificates in {path}, valid for 13 months.
-Keep the *key.pem files secret. The server certificate is valid for
-{names}.
-
-TLS on the gRPC port, in application.properties or with -D:
-  nacos.remote.server.rpc.tls.enableTls=true
-  nacos.remote.server.rpc.tls.certChainFile={path}/server.pem
-  nacos.remote.server.rpc.tls.certPrivateKey={path}/server-key.pem
-
-HTTPS:
-  server.ssl.certificate={path}/server.pem
-  server.ssl.certificate-private-key={path}/server-key.pem
-
-Require client certificates (mTLS):
-  nacos.remote.server.rpc.tls.mutualAuthEnable=true
-  nacos.remote.server.rpc.tls.trustCollectionCertFile={path}/authority.pem
-
-Java clients need a server address that begins with https://, and these system properties (-D):
-  nacos.remote.client.rpc.tls.enable=true
-  nacos.remote.client.rpc.tls.trustCollectionChainPath=file:{path}/authority.pem
-Their login needs authority.pem in the JVM's trust store; see docs/tls.md.
-"
-        ),
-        EXIT_OK,
-    ))
-}
-
-fn write_certificates(directory: &Path, created: &[tls::GeneratedCert]) -> io::Result<()> {
-    fs::create_dir_all(directory)?;
-    if fs::read_dir(directory)?.next().is_some() {
-        return Err(io::Error::other("the directory is not empty; specify a new or empty one"));
-    }
-    for tls::GeneratedCert { name, certificate, key } in created {
-        fs::write(directory.join(format!("{name}.pem")), certificate)?;
-        let path = directory.join(format!("{name}-key.pem"));
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        file.write_all(key.as_bytes())?;
-    }
-    Ok(())
+fn run_tls(options: &tls::TlsOptions) -> ToolResult {
+    Ok((tls::run(options).map_err(CommandError::cannot_run)?, EXIT_OK))
 }
 
 fn check_data_dir_exists(tool: &NodeCommand, path: &Path) -> Result<(), CommandError> {
@@ -268,16 +219,25 @@ fn check_data_dir_exists(tool: &NodeCommand, path: &Path) -> Result<(), CommandE
     )))
 }
 
+/// A node on this host, which may be running or stopped.
+#[derive(Clone, Copy)]
+struct LocalNode<'a> {
+    /// The data directory.
+    path: &'a Path,
+    /// The key service in the node's settings.
+    kms: Option<&'a Kms>,
+}
+
 /// Where the requests of a node command go.
 enum Target<'a> {
-    Node(&'a Path),
+    Node(LocalNode<'a>),
     Cluster(Cluster<'a>),
 }
 
 impl Target<'_> {
     fn send(&self, request: &Request, sink: &mut dyn Sink) -> Result<Value, CommandError> {
         match self {
-            Self::Node(path) => send_request(path, request, sink),
+            Self::Node(node) => send_request(*node, request, sink),
             Self::Cluster(cluster) => cluster.send(request, sink),
         }
     }
@@ -297,18 +257,11 @@ impl Target<'_> {
     }
 }
 
-/// Runs a command on the node in `path`. `kms` loads `nacre.data.kms` lazily, because most commands
-/// need no settings and must work even if the settings are invalid.
-fn run_local_command(
-    tool: &NodeCommand,
-    path: &Path,
-    on_risk: OnRisk,
-    kms: impl FnOnce() -> Result<Option<Kms>, FatalError>,
-) -> ToolResult {
-    let kms = || kms().map_err(|failure| CommandError { exit: failure.exit, text: failure.text });
+fn run_local_command(tool: &NodeCommand, node: LocalNode<'_>, on_risk: OnRisk) -> ToolResult {
+    let LocalNode { path, kms } = node;
     let is_about_backups = matches!(
         tool,
-        NodeCommand::Verify { backup: Some(_) }
+        NodeCommand::Verify { backup: Some(_), .. }
             | NodeCommand::Inspect { action: Some(InspectAction::Backups { .. }), .. }
     );
     if !is_about_backups {
@@ -317,40 +270,38 @@ fn run_local_command(
     match tool {
         NodeCommand::Status { ready: true, .. } => check_readiness(path),
         NodeCommand::Status { json, ignore_settings, .. } => {
-            show_local_status(path, *json, *ignore_settings, on_risk)
+            show_local_status(node, *json, *ignore_settings, on_risk)
         }
-        NodeCommand::Verify { backup: Some(backup) } => {
-            verify::verify_backup(backup, kms()?.as_ref())
+        NodeCommand::Verify { backup: Some(backup), .. } => verify::verify_backup(backup, kms),
+        NodeCommand::Verify { backup: None, .. } if path.join(backup::MANIFEST).exists() => {
+            verify::verify_backup(path, kms)
         }
-        NodeCommand::Verify { backup: None } if path.join(backup::MANIFEST).exists() => {
-            verify::verify_backup(path, kms()?.as_ref())
-        }
-        NodeCommand::Verify { backup: None } => {
+        NodeCommand::Verify { backup: None, .. } => {
             let data = lock_directory(path)?;
-            Ok(verify::verify_data_dir(&data.path().join(DIR)))
+            Ok(verify::verify_data_dir(&data.path().join(DIR), kms))
         }
         NodeCommand::Cluster { action: ClusterAction::Recover, .. } => {
             let data = lock_directory(path)?;
-            Ok((recover::recover(data.path(), clock::wall_ms())?, EXIT_OK))
+            Ok((recover::recover(data.path(), kms, clock::wall_ms())?, EXIT_OK))
         }
         NodeCommand::Cluster { action: ClusterAction::Reset, .. } => {
-            let (kms, data) = (kms()?, lock_directory(path)?);
-            let reset = || reset::reset(data.path(), kms.as_ref(), clock::wall_ms());
-            Ok((carry_over(data.path(), kms.as_ref(), reset)?, EXIT_OK))
+            let data = lock_directory(path)?;
+            let reset = || reset::reset(data.path(), kms, clock::wall_ms());
+            Ok((carry_over(data.path(), kms, reset)?, EXIT_OK))
         }
-        _ => run_node_command(tool, &Target::Node(path), PUBLIC),
+        _ => run_node_command(tool, &Target::Node(node), PUBLIC),
     }
 }
 
 /// A script that changes a setting node by node waits for this command after each restart, so a
 /// recent difference between the members is only a warning.
 fn show_local_status(
-    path: &Path,
+    node: LocalNode<'_>,
     as_json: bool,
     ignore_settings: bool,
     on_risk: OnRisk,
 ) -> ToolResult {
-    let (_, status) = collect_parts(&Target::Node(path), &Request::Status)?;
+    let (_, status) = collect_parts(&Target::Node(node), &Request::Status)?;
     let mut health = status::read_health(&status);
     let text = if as_json {
         format!("{status:#}\n")
@@ -386,7 +337,7 @@ fn check_readiness(path: &Path) -> ToolResult {
 fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) -> ToolResult {
     match tool {
         NodeCommand::Inspect { action: None, json, .. } => match target {
-            Target::Node(path) => show_store_state(path, *json),
+            Target::Node(node) => show_store_state(*node, *json),
             Target::Cluster(cluster) => show_store_states(cluster, *json),
         },
         NodeCommand::Inspect { action: Some(action), json, .. } => {
@@ -406,9 +357,13 @@ fn run_node_command(tool: &NodeCommand, target: &Target<'_>, namespace: &str) ->
         NodeCommand::Webhook { action, .. } => {
             webhook::run(action, |request| target.send(request, &mut Vec::new()))
         }
-        NodeCommand::User { action, .. } => run_user_command(target, action),
+        NodeCommand::User { action, connection, .. } => {
+            let file =
+                connection.password_file.as_deref().filter(|_| matches!(target, Target::Node(_)));
+            Ok((user::run(action, file, &|request| collect_parts(target, request))?, EXIT_OK))
+        }
         NodeCommand::Cluster { action, .. } => run_cluster_command(action, target),
-        NodeCommand::Kubernetes { action: KubernetesAction::ConfirmDeletions } => {
+        NodeCommand::Kubernetes { action: KubernetesAction::ConfirmDeletions, .. } => {
             send_write_request(target, &Request::ConfirmKubernetesDeletions)
         }
         NodeCommand::Backup { directory, json, .. } => run_backup(target, directory, *json),
@@ -450,7 +405,7 @@ fn lock_directory(path: &Path) -> Result<LockedDirectory, CommandError> {
 
 /// Sends a request to the node running on this data directory, or else serves it from the files.
 fn send_request(
-    path: &Path,
+    LocalNode { path, kms }: LocalNode<'_>,
     request: &Request,
     sink: &mut dyn Sink,
 ) -> Result<Value, CommandError> {
@@ -466,7 +421,7 @@ fn send_request(
             format!("{}; the node is not responding, it may be starting or stopping", cause.text);
         CommandError { text, ..cause }
     })?;
-    offline::handle(data.path(), request, sink)
+    offline::handle(data.path(), kms, request, sink)
 }
 
 fn collect_parts(
@@ -488,11 +443,11 @@ fn watch_events(target: &Target<'_>, selection: EventSelection, as_json: bool) -
 }
 
 /// Shows the store's state, as reported by the running node or read from a stopped node's files.
-fn show_store_state(path: &Path, as_json: bool) -> ToolResult {
+fn show_store_state(LocalNode { path, kms }: LocalNode<'_>, as_json: bool) -> ToolResult {
     let running = client::connect(path).ok().flatten();
     let Some(stream) = running else {
         let data = lock_directory(path)?;
-        return Ok(inspect::inspect(&data.path().join(DIR), as_json));
+        return Ok(inspect::inspect(&data.path().join(DIR), kms, as_json));
     };
     let store = client::call(stream, &Request::Store, &mut Vec::new())?;
     Ok((to_output(as_json, &store, || inspect::to_text(&store)), EXIT_OK))
@@ -627,55 +582,9 @@ fn trace_target(action: &TraceAction, default_namespace: &str) -> TraceTarget {
     }
 }
 
-fn run_user_command(target: &Target<'_>, action: &UserAction) -> ToolResult {
-    let (change, generated) = match action {
-        UserAction::List { json } => {
-            let (parts, _) = collect_parts(target, &Request::Users)?;
-            let rows = decode_rows(&parts)?;
-            let all = json!({ "users": rows });
-            return Ok((to_output(*json, &all, || users::format_table(&rows)), EXIT_OK));
-        }
-        UserAction::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
-        UserAction::Admin(source) => {
-            let (hash, generated) = obtain_password(*source)?;
-            (UserChange::Admin { hash }, generated)
-        }
-        UserAction::Add { name, password_source: source } => {
-            let (hash, generated) = obtain_password(*source)?;
-            (UserChange::Add { name: name.clone(), hash }, generated)
-        }
-        UserAction::Password { name, password_source: source } => {
-            let (hash, generated) = obtain_password(*source)?;
-            (UserChange::Password { name: name.clone(), hash }, generated)
-        }
-    };
-    let (_, result) = collect_parts(target, &Request::User(change))?;
-    let Confirmation { user, done } = decode(&result)?;
-    let mut text = format!("{}: {done}\n", user.unwrap_or_default());
-    if let Some(Password(generated)) = generated {
-        text.push_str(&format!("password: {generated}\n"));
-    }
-    Ok((text, EXIT_OK))
-}
-
-/// The hash of the password to store, and the password itself if it was generated.
-fn obtain_password(source: PasswordSource) -> Result<(Hash, Option<Password>), CommandError> {
-    let read_error = |error: std::io::Error| {
-        CommandError::cannot_run(format!("failed to read the password: {error}"))
-    };
-    let password = match source.generate {
-        true => password::generate_plain(),
-        false => Password(prompt::prompt_new_password().map_err(read_error)?),
-    };
-    password::validate(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
-    let hash = password::hash(&password.0)
-        .ok_or_else(|| CommandError::rejected("failed to hash the password"))?;
-    Ok((Hash(hash), source.generate.then_some(password)))
-}
-
 fn run_backup(target: &Target<'_>, directory: &Path, as_json: bool) -> ToolResult {
     let (mut writer, database) = match target {
-        Target::Node(path) => {
+        Target::Node(LocalNode { path, .. }) => {
             (backup::BackupWriter::for_node(path, directory)?, database_marker::read(path))
         }
         Target::Cluster(_) => (backup::BackupWriter::new(directory, None)?, None),

@@ -63,13 +63,37 @@ pub fn select_cluster(
     let Some(connection) = tool.connection() else { return Ok(None) };
     let is_set = |name| variable::get_variable(environment, name).is_some();
 
-    if *connection != ConnectionArgs::default() {
+    let is_local = tool.is_local() || local_option(command).is_some();
+
+    // Without a login to use it for, the file has the password to set.
+    let password_file = connection.password_file.clone().filter(|_| tool.sets_password());
+    if password_file.is_some()
+        && *connection == (ConnectionArgs { password_file, ..Default::default() })
+    {
+        if is_local {
+            return Ok(None);
+        }
+        let resolved = resolve(connection, command, environment)?;
+        let is_remote = resolved.name.is_some()
+            || [variable::SERVER, variable::USER, variable::TOKEN].into_iter().any(is_set);
+        return Ok(is_remote.then_some(resolved));
+    }
+
+    if let Some(option) = first_option(connection) {
         if tool.is_local() {
-            return Err(Error::Input("this command runs on a node's host; use --data".to_owned()));
+            let advice = if local_option(command).is_some() { "" } else { "; use --data" };
+            let text =
+                format!("{option} does not apply: this command runs on a node's host{advice}");
+            return Err(Error::Input(text));
+        }
+        if let Some(local) = local_option(command) {
+            return Err(Error::Input(format!(
+                "{local} selects a local node, but {option} is for HTTP; omit one of them"
+            )));
         }
         return resolve(connection, command, environment).map(Some);
     }
-    if tool.is_local() || command.data.is_some() || is_set("NACRE_DATA") {
+    if is_local || is_set("NACRE_DATA") {
         return Ok(None);
     }
 
@@ -89,6 +113,35 @@ pub fn select_cluster(
         }
         (_, context) => Ok((context.is_some() || is_set(variable::SERVER)).then_some(resolved)),
     }
+}
+
+/// The option that selects a node on this host, if one is given.
+fn local_option(command: &Command) -> Option<&'static str> {
+    command.data.as_ref().map(|_| "--data").or(command.settings_file().map(|_| "--config"))
+}
+
+fn first_option(connection: &ConnectionArgs) -> Option<&'static str> {
+    let ConnectionArgs {
+        context,
+        server,
+        context_path,
+        ca_file,
+        user,
+        password_file,
+        token_file,
+        timeout,
+    } = connection;
+    let options = [
+        ("--server", server.is_some()),
+        ("--context", context.is_some()),
+        ("--context-path", context_path.is_some()),
+        ("--ca-file", ca_file.is_some()),
+        ("--user", user.is_some()),
+        ("--password-file", password_file.is_some()),
+        ("--token-file", token_file.is_some()),
+        ("--timeout", timeout.is_some()),
+    ];
+    options.into_iter().find_map(|(name, is_given)| is_given.then_some(name))
 }
 
 /// Returns a client for a node command that [`select_cluster`] has directed at a cluster.
@@ -132,7 +185,12 @@ fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
 
     let read = |(address, result): NodeResult| (address, result.and_then(|it| decode(&it)));
     let statuses: Vec<_> = nodes.into_iter().map(read).collect();
-    NodeStatuses { findings, text: status::text::format_nodes(&statuses), json }
+    let text = status::text::format_nodes(&statuses);
+
+    let lists =
+        statuses.iter().filter_map(|(node, it)| Some((&**node, &*it.as_ref().ok()?.expiry)));
+    let expiry = nacre_messages::expiry::merge(&lists.collect::<Vec<_>>());
+    NodeStatuses { findings, expiry, text, json }
 }
 
 pub fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {

@@ -8,6 +8,7 @@ mod settings;
 use arc_swap::ArcSwapOption;
 use futures_lite::future;
 use futures_util::task::AtomicWaker;
+use nacre_messages::expiry::Expiry;
 use nacre_messages::health::{
     ClusterHealth, HISTORY_CHECK, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK,
 };
@@ -17,7 +18,7 @@ use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCou
 use nacre_runtime::executor::{now, sleep, tick};
 use nacre_shards::retention::RetentionValues;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -28,6 +29,9 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// An older assessment is no evidence: the task that makes them is stuck.
 const AGE_MAX: Duration = Duration::from_secs(20);
+
+/// Each of these checks has an alert rule, whose series exists also while it passes.
+const ALERTED_CHECKS: [&str; 3] = ["database", "key-service", "ldap"];
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -42,12 +46,17 @@ pub struct NodeHealth {
     /// `None` if the node has not responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionValues>,
+    /// The node's certificates and CAs; `None` if it has not reported them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<Vec<Expiry>>,
 }
 
 #[derive(Debug)]
 pub struct Assessment {
     started_at: Instant,
     pub cluster: ClusterHealth,
+    /// The checks that fail or warn on this node.
+    failing_checks: BTreeSet<String>,
 }
 
 /// The latest assessment, shared by all cores.
@@ -95,8 +104,13 @@ impl HealthState {
         .await
     }
 
-    /// Combines the reports of all members.
-    pub(crate) fn publish(&self, started_at: Instant, reports: &[(String, NodeHealth)]) {
+    /// Combines the reports of all members. The first is that of this node.
+    pub(crate) fn publish(
+        &self,
+        started_at: Instant,
+        reports: &[(String, NodeHealth)],
+        expiry: Vec<Expiry>,
+    ) {
         let mut findings: Vec<HealthFinding> = Vec::new();
         for (node, report) in reports {
             for finding in &report.findings {
@@ -122,8 +136,12 @@ impl HealthState {
         findings.extend(settings::compare_webhooks(reports));
         findings.extend(retention::compare_memory(reports));
 
-        let cluster = ClusterHealth::new(findings);
-        self.latest.store(Some(Arc::new(Assessment { started_at, cluster })));
+        let local = reports.iter().take(1).flat_map(|(_, report)| &report.findings);
+        let failing = local.filter(|it| it.verdict == Verdict::No || it.is_warning());
+        let failing_checks = failing.map(|it| it.check.clone()).collect();
+
+        let cluster = ClusterHealth { expiry, ..ClusterHealth::new(findings) };
+        self.latest.store(Some(Arc::new(Assessment { started_at, cluster, failing_checks })));
     }
 }
 
@@ -143,8 +161,20 @@ impl MetricSource for HealthState {
             series: series.into(),
         }];
 
+        families.extend(latest.as_ref().map(|it| check_gauges(&it.failing_checks)));
         families.extend(latest.map(|it| webhook_warnings(&it.cluster)));
         families
+    }
+}
+
+fn check_gauges(failing: &BTreeSet<String>) -> GaugeFamily {
+    let checks: BTreeSet<_> = failing.iter().map(String::as_str).chain(ALERTED_CHECKS).collect();
+    let series =
+        |check: &str| (vec![("check", check.to_owned())], u64::from(failing.contains(check)));
+    GaugeFamily {
+        name: "nacre_check_failing",
+        help: "1 for each check of nacre status that fails or warns on this node",
+        series: checks.into_iter().map(series).collect(),
     }
 }
 

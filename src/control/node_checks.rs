@@ -1,8 +1,10 @@
 //! What a node checks about itself.
 
+pub mod credentials;
 mod webhooks;
 
 use crate::history_report::HistoryMonitor;
+use nacre_auth::AuthPolicy;
 use nacre_messages::health::HealthFinding;
 use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook::Webhooks;
@@ -25,6 +27,7 @@ pub struct NodeChecks {
     pub readiness: Readiness,
     pub members: Members,
     pub expiries: Arc<Expiries>,
+    pub auth: Arc<AuthPolicy>,
     pub replica: Rc<ReplicaHandle>,
     pub cores: CoreQuery,
     pub shard_client: ShardClient,
@@ -74,13 +77,7 @@ impl NodeChecks {
             fail("database", &database.status().to_string());
         }
 
-        // An expired client CA is only a warning, because the others in its file stay usable.
-        for it in self.expiries.certificates() {
-            if it.role == "server" && it.expires_s < self.expiries.now_s() {
-                fail("certificate", &format!("the certificate of port {} has expired", it.port));
-            }
-        }
-
+        findings.extend(credentials::check(&self.auth, &self.expiries));
         findings.extend(self.history.finding(&self.replica));
         findings.extend(
             webhooks::check(&self.webhooks, &self.replica.tables, &self.shard_client).await,

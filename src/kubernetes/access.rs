@@ -74,6 +74,11 @@ impl ApiAccess {
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
     }
 
+    /// Reads the CAs of the API server, in DER. Empty if they cannot be read.
+    pub fn read_cas(&self) -> Vec<Vec<u8>> {
+        self.load_config().ok().and_then(|config| config.root_cert).unwrap_or_default()
+    }
+
     /// Reloads the connection settings. Fails if the server has changed, because objects that are
     /// missing in the new cluster would appear deleted.
     pub(super) fn load_config(&self) -> Result<Config, AccessError> {

@@ -79,6 +79,9 @@ pub enum UserChange {
     },
     Remove {
         name: String,
+        /// Also revokes the API tokens that the user has created, even if the user is gone.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        revoke_tokens: bool,
     },
 }
 
@@ -120,6 +123,15 @@ pub struct Confirmation {
     /// The user that was changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
+}
+
+/// The response to [`UserChange::Remove`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct UserRemoval {
+    #[serde(flatten)]
+    pub confirmation: Confirmation,
+    /// The valid API tokens that the user had created. Releases up to 0.5.0 do not report them.
+    pub tokens: Option<Vec<String>>,
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Whether the cluster is healthy: `/v3/console/nacre/verdict`.
 
+use crate::expiry::Expiry;
 use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,17 @@ pub const ROLLING_CHANGE_CHECK: &str = "rolling-change";
 
 /// The warning that config history was deleted before its age limit. Its verdict is `yes`.
 pub const HISTORY_CHECK: &str = "history";
+
+/// The warnings that a login service is unavailable. Their verdict is `yes`: a restart is safe.
+pub const LDAP_CHECK: &str = "ldap";
+pub const PROVIDER_CHECK: &str = "identity-provider";
+
+/// The checks that fail if a login service rejects the node's own credentials.
+pub const LDAP_PASSWORD_CHECK: &str = "ldap-password";
+pub const PROVIDER_SECRET_CHECK: &str = "identity-provider-secret";
+
+/// The remark on the last use of the accepted token key.
+pub const ACCEPTED_KEY_CHECK: &str = "accepted-token-key";
 
 /// The checks of the webhooks. Their findings have the verdict `yes`, because a receiver's fault
 /// must not stop a rolling restart.
@@ -26,6 +38,9 @@ pub const WEBHOOK_SETTINGS_CHECK: &str = "webhook-settings";
 pub struct ClusterHealth {
     pub verdict: Verdict,
     pub findings: Vec<HealthFinding>,
+    /// Soonest first. Only users on call get it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expiry: Vec<Expiry>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -48,7 +63,7 @@ pub struct HealthFinding {
 impl ClusterHealth {
     pub fn new(findings: Vec<HealthFinding>) -> Self {
         let verdict = findings.iter().map(|it| it.verdict).max().unwrap_or(Verdict::Yes);
-        Self { verdict, findings }
+        Self { verdict, findings, expiry: Vec::new() }
     }
 
     /// The exit code of `nacre status`.
@@ -97,7 +112,8 @@ impl HealthFinding {
 
     /// Whether it needs attention, although it does not affect the verdict.
     pub fn is_warning(&self) -> bool {
-        WEBHOOK_CHECKS.contains(&&*self.check) || self.check == HISTORY_CHECK
+        WEBHOOK_CHECKS.contains(&&*self.check)
+            || [HISTORY_CHECK, LDAP_CHECK, PROVIDER_CHECK].contains(&&*self.check)
     }
 
     pub fn on_node(self, node: &str) -> Self {

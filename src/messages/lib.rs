@@ -15,6 +15,7 @@ pub mod delivery;
 pub mod drains;
 pub mod enforcement;
 pub mod events;
+pub mod expiry;
 pub mod explain;
 pub mod health;
 pub mod keys;

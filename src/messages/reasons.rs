@@ -122,6 +122,8 @@ pub enum ReasonCode {
     OriginInvalid,
 
     // Health.
+    AcceptedKeyUsed,
+    AcceptedKeyUnused,
     SettingDiffers,
     WebhookDiffers,
     WebhookFailing,

@@ -1,5 +1,6 @@
 //! The responses to the administration commands `status` and `store`.
 
+use crate::expiry::Expiry;
 use crate::health::HealthFinding;
 use crate::sites::MirrorStatus;
 use crate::timeline::OpenOutages;
@@ -45,6 +46,7 @@ pub struct NodeStatus {
     /// The users with a well-known password.
     pub known_passwords: Vec<String>,
     pub generated_signing_key: bool,
+    /// Soonest first.
     pub expiry: Vec<Expiry>,
     pub client_problems: usize,
     /// Only on the local socket, because users may not read all services.
@@ -70,19 +72,6 @@ pub struct NodeStatus {
     pub members: Vec<MemberState>,
     pub mirrors: Vec<MirrorStatus>,
     pub limits: Vec<LimitUsage>,
-}
-
-/// When a certificate or an API token expires.
-#[derive(Debug, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Expiry {
-    #[cfg_attr(test, schemars(extend("enum" = ["certificate", "client CA", "API token"])))]
-    pub kind: String,
-    pub name: String,
-    pub expires_s: u64,
-    /// Negative after the expiry.
-    pub left_s: i64,
-    pub near: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

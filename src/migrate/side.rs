@@ -66,7 +66,7 @@ impl Server {
     /// # Errors
     /// Fails if the server is unreachable, is not Nacos-compatible, or rejects the login.
     pub fn connect(http: HttpClient) -> Result<Self, HttpError> {
-        let v3_state = http.json(Method::Get, STATE.v3, &[], &[]);
+        let v3_state = http.get_server_state(STATE.v3);
         let (generation, state) = match v3_state {
             Ok(state) if state["version"].is_string() => (ApiVersion::V3, state),
             Err(error) if error.is_retryable() => return Err(error),

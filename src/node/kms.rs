@@ -41,6 +41,11 @@ impl Kms {
         Self { socket }
     }
 
+    /// Prefers the configured service to the one that an envelope names, which may be out of date.
+    pub fn select(configured: Option<&Self>, envelope: &KeyEnvelope) -> Self {
+        configured.cloned().unwrap_or_else(|| Self::new(envelope.kms.clone()))
+    }
+
     pub fn socket(&self) -> &Path {
         &self.socket
     }
@@ -150,9 +155,13 @@ impl Kms {
     }
 }
 
-/// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
-pub fn open_store_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
-    let open = |envelope: KeyEnvelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
+/// Opens an existing data directory. If it is encrypted, `configured` or else the KMS that its
+/// key envelope names decrypts the key.
+pub fn open_store_files(
+    directory: Directory,
+    configured: Option<&Kms>,
+) -> io::Result<Arc<dyn StoreFiles>> {
+    let open = |envelope: KeyEnvelope| Kms::select(configured, &envelope).unwrap_key(envelope);
     let key = KeyEnvelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))
 }

@@ -6,11 +6,13 @@ use crate::explain::DenialReason;
 use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
+use nacre_messages::expiry::{self, Expiry};
 use nacre_proto::list;
-use nacre_runtime::clock::Epoch;
+use nacre_runtime::clock::{Epoch, wall_ms};
 use nacre_runtime::escape;
 use nacre_shards::key::PUBLIC;
 use nacre_transport::outbound::{Endpoint, TrustRoots, authority};
+use nacre_transport::tls::Deadline;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs::File;
@@ -62,6 +64,7 @@ pub struct Client {
     /// Authentication is on, but the first administrator has not been created.
     lacks_administrator: AtomicBool,
     has_api_token: bool,
+    ca_expiry: Option<Expiry>,
 }
 
 struct ClusterNode {
@@ -99,6 +102,7 @@ impl Client {
             current: 0.into(),
             cluster_id,
             lacks_administrator,
+            ca_expiry: trust.as_ref().and_then(ca_expiry),
             has_api_token: login.is_api_token(),
         })
     }
@@ -106,6 +110,11 @@ impl Client {
     /// Whether any node has been reached and, if a password is set, has accepted it.
     pub fn is_connected(&self) -> bool {
         self.nodes.iter().any(|node| node.is_connected.load(Ordering::Relaxed))
+    }
+
+    /// When the first of the CAs expires that verify the servers.
+    pub fn ca_expiry(&self) -> Option<&Expiry> {
+        self.ca_expiry.as_ref()
     }
 
     pub fn servers(&self) -> Vec<&HttpClient> {
@@ -148,14 +157,13 @@ impl Client {
             return Ok(());
         }
         let (http, base) = (&node.http, node.http.base_url());
-        let state =
-            http.json(Method::Get, STATE_PATH, &[], &[]).map_err(|error| match error.status {
-                404 => Error::Input(format!(
-                    "{base}: {NO_API} (HTTP 404); check the context path, and \
+        let state = http.get_server_state(STATE_PATH).map_err(|error| match error.status {
+            404 => Error::Input(format!(
+                "{base}: {NO_API} (HTTP 404); check the context path, and \
                      that this is the HTTP port"
-                )),
-                _ => self.classify_error(http, &error),
-            })?;
+            )),
+            _ => self.classify_error(http, &error),
+        })?;
         let Some(id) = state["cluster_id"].as_str() else {
             let is_nacre = state.get("cluster_id").is_some();
             let reason = if is_nacre { "the server is starting" } else { NOT_NACRE };
@@ -310,7 +318,20 @@ pub fn parse_servers(
         endpoints.map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
 
     let trust = endpoints.iter().any(is_tls).then(|| load_trust_roots(ca_file)).transpose()?;
+    trust.iter().for_each(warn_if_ca_expires);
     Ok((endpoints, trust))
+}
+
+fn ca_expiry(trust: &TrustRoots) -> Option<Expiry> {
+    let Deadline { expires_s, warning_s } = trust.deadline()?;
+    Some(Expiry::new(expiry::CA, "--ca-file", expires_s, warning_s, wall_ms() / 1_000))
+}
+
+/// Writes to standard error if it is time to replace one of the CAs.
+fn warn_if_ca_expires(trust: &TrustRoots) {
+    if let Some(expiry) = ca_expiry(trust).filter(|it| it.near) {
+        note(&format!("warning: a {expiry}"));
+    }
 }
 
 /// Parses an address and fills in the default scheme, port and context path. The result's `target`

@@ -500,6 +500,19 @@ impl HttpClient {
         result
     }
 
+    /// Reads a route that is public unless `nacre.auth.metrics.enabled` is set, and logs in if so.
+    pub fn get_server_state(&self, path: &str) -> Result<Value, HttpError> {
+        let get = || self.json(Method::Get, path, &[], &[]);
+        match get() {
+            // A request without a token gets the same denial as a wrong password.
+            Err(error) if error.denial == Some(DenialReason::WrongPassword) => {
+                self.log_in_at("/v3/auth/user/login")?;
+                get()
+            }
+            result => result,
+        }
+    }
+
     /// Logs in at `path` if a password is configured. Later logins also use `path`.
     pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
         self.send_login(self.login_path.get_or_init(|| path))

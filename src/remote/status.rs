@@ -5,6 +5,7 @@ use crate::error::Error;
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, note, pluralize, table, to_cell};
 use crate::{diagnosis, outage, parallel};
+use nacre_messages::expiry::{self, Expiry};
 use nacre_messages::health::{ClusterHealth, HealthFinding};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
@@ -15,6 +16,7 @@ const VERDICT_PATH: &str = "/v3/console/nacre/verdict";
 /// The status of every node, which needs the on-call permission.
 pub struct NodeStatuses {
     pub findings: Vec<HealthFinding>,
+    pub expiry: Vec<Expiry>,
     pub json: Value,
     pub text: String,
 }
@@ -98,9 +100,10 @@ pub fn run(
 
     let reported = fetch_health(client, members.is_some())?;
     let health = assess(reported, nodes.as_ref(), &servers, members.as_deref());
+    let expiry = list_expiry(client, nodes.as_ref());
     let status = json!({
         "healthy": health.verdict == Verdict::Yes, "verdict": health.verdict,
-        "findings": health.findings,
+        "findings": health.findings, "expiry": expiry,
         "clusterId": cluster_id, "servers": servers, "members": members,
         "nodes": nodes.as_ref().map(|nodes| &nodes.json), "clientProblems": problems,
         "outages": outages.ok(),
@@ -127,8 +130,9 @@ pub fn run(
             text += &table(["MEMBER", "STATE", "LEADER"], members.iter().map(row));
         }
         text.extend(nodes.map(|nodes| format!("\n{}", nodes.text)));
-        for finding in &health.findings {
-            text += &format!("{}\n", escape::one_line(&finding.to_string()));
+        let findings = health.findings.iter().map(ToString::to_string);
+        for line in expiry::describe(&expiry).into_iter().chain(findings) {
+            text += &format!("{}\n", escape::one_line(&line));
         }
         if let Some(line) = outage_line {
             text += &format!("\n{}\n", escape::one_line(&line));
@@ -141,8 +145,15 @@ pub fn run(
     Ok(health)
 }
 
+fn list_expiry(client: &Client, nodes: Option<&NodeStatuses>) -> Vec<Expiry> {
+    let of_nodes = nodes.into_iter().flat_map(|nodes| &nodes.expiry);
+    let mut all: Vec<_> = of_nodes.chain(client.ca_expiry()).cloned().collect();
+    expiry::sort(&mut all);
+    all
+}
+
 fn server_status(http: &HttpClient, cluster_id: &str) -> Value {
-    let state = http.json(Method::Get, STATE_PATH, &[], &[]);
+    let state = http.get_server_state(STATE_PATH);
     let error = match &state {
         Err(failure) => Some(failure.to_string()),
         Ok(state)

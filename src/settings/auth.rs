@@ -1,31 +1,34 @@
 //! Reads and checks the settings of authentication (`auth.md` 1).
 
 use super::{Reader, Settings, ldap, oidc, read_secret_file};
+use crate::settings::keys::security::{ACCEPTED_TOKEN_KEY, AUTH_METRICS};
 use crate::settings::keys::{self, Key};
-use crate::settings::source::{NOT_SHOWN, Origin, SettingLayers};
+use crate::settings::source::{NOT_SHOWN, Origin};
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_auth::AuthPolicy;
 use nacre_auth::baselines::UnboundTokens;
 use nacre_auth::ext_authz;
 use nacre_auth::keys::GENERATED_KEY_WARNING;
-use nacre_auth::keys::TokenKeys;
-use nacre_auth::ldap::LdapConfig;
+use nacre_auth::keys::{AcceptedKey, ConfiguredKeys, TokenKeys};
+use nacre_auth::ldap::{LdapConfig, LdapDirectory};
 use nacre_auth::oidc::{OidcProvider, OidcSettings};
 use nacre_auth::password::{self, Password};
 use nacre_auth::token::{self, TokenSigner};
+use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::TrustRoots;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthSettings {
     pub clients: bool,
     pub admin: bool,
     pub console: bool,
     /// Whether clients are denied only in enforced namespaces. Implies the three fields above.
     pub observes: bool,
+    pub metrics: bool,
     pub token_ttl_s: u64,
     /// Whether repeated logins of a user return the same token for a while.
     pub token_cache: bool,
@@ -34,48 +37,32 @@ pub struct AuthSettings {
     pub directory: Option<LdapConfig>,
     pub oidc: Option<OidcSettings>,
     pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
-    pub signer: Option<TokenSigner>,
-    /// Whether the signing key comes from the properties file, with no override from elsewhere.
-    pub key_in_file: bool,
+    pub token_keys: ConfiguredKeys,
     /// The password with which the first administrator is created.
     pub admin_password: Option<Password>,
 }
-
-impl PartialEq for AuthSettings {
-    /// Compares all settings except the signing key, which is secret.
-    fn eq(&self, other: &Self) -> bool {
-        let fields = |settings: &Self| {
-            let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *settings;
-            let keys = (settings.signer.is_some(), settings.key_in_file);
-            (clients, admin, console, token_ttl_s, token_cache, keys)
-        };
-        fields(self) == fields(other)
-            && self.observes == other.observes
-            && self.unbound_tokens == other.unbound_tokens
-            && self.directory == other.directory
-            && self.oidc == other.oidc
-            && self.ext_authz == other.ext_authz
-            && self.admin_password == other.admin_password
-    }
-}
-
-impl Eq for AuthSettings {}
 
 impl AuthSettings {
     pub fn is_enabled(&self) -> bool {
         self.clients || self.admin || self.console
     }
 
+    pub fn uses_token_keys(&self) -> bool {
+        self.is_enabled() || self.ext_authz.is_some()
+    }
+
     /// Builds the authentication policy. `stored_key` is the local copy of the replicated key.
-    pub fn build_policy(&self, stored_key: Option<Vec<u8>>) -> AuthPolicy {
+    pub fn build_policy(&self, stored_key: Option<Vec<u8>>, epoch: Epoch) -> AuthPolicy {
         let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
-        let keys = Arc::new(TokenKeys::new(self.signer.clone(), stored_key));
-        let directory = self.directory.clone();
+        let keys =
+            Arc::new(TokenKeys::new(self.token_keys.clone(), stored_key, epoch.unix_ms() / 1_000));
+        let directory = self.directory.clone().map(|it| Arc::new(LdapDirectory::new(it, epoch)));
         let oidc = self.oidc.clone().map(|rules| Arc::new(OidcProvider::new(rules)));
         AuthPolicy {
             clients,
             admin,
             console,
+            metrics: self.metrics,
             observations: self.observes.then(Arc::default),
             token_ttl_s,
             token_cache,
@@ -114,6 +101,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         admin,
         console,
         observes,
+        metrics: reader.flag(&AUTH_METRICS),
         token_ttl_s: reader.integer(&keys::TOKEN_TTL),
         token_cache: reader.flag(&keys::TOKEN_CACHE),
         unbound_tokens: match reader.text(&keys::UNBOUND_TOKENS).0.to_ascii_lowercase().as_str() {
@@ -127,12 +115,19 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         ..AuthSettings::default()
     };
 
-    let uses_key = auth.is_enabled() || auth.ext_authz.is_some();
-    if !uses_key && let Some(warning) = invalid_unused_key_warning(reader) {
+    if auth.metrics && !auth.is_enabled() {
+        let (value, origin) = reader.text(&AUTH_METRICS);
+        let reason =
+            format!("nobody can log in while authentication is off; set {}=true", keys::AUTH.name);
+        reader.reject(&AUTH_METRICS, &value, origin, reason);
+    }
+
+    if !auth.uses_token_keys()
+        && let Some(warning) = invalid_unused_key_warning(reader)
+    {
         reader.warnings.push(warning);
     } else {
-        auth.signer = read_signer(reader);
-        auth.key_in_file = key_comes_from_file(reader);
+        auth.token_keys = read_token_keys(reader);
     }
 
     if auth.oidc.as_ref().is_none_or(|oidc| oidc.local_users) {
@@ -237,7 +232,10 @@ pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Tru
         },
     };
     match trust {
-        Ok(trust) => Some(trust),
+        Ok(trust) => {
+            reader.ca_deadlines.extend(trust.deadline().map(|deadline| (key.name, deadline)));
+            Some(trust)
+        }
         Err(reason) => {
             let reason = format!("{reason}; allowed: a PEM file with CA certificates");
             reader.reject(key, &file, origin, reason);
@@ -246,48 +244,39 @@ pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Tru
     }
 }
 
-/// Returns true unless the environment or a flag overrides the signing key of the properties file.
-fn key_comes_from_file(reader: &mut Reader<'_>) -> bool {
-    let origin = reader.valid_value(&keys::TOKEN_KEY).map(|(_, origin)| origin);
-    !matches!(origin, Some(Origin::Environment { .. } | Origin::Flag { .. }))
+pub(super) fn read_token_keys(reader: &mut Reader<'_>) -> ConfiguredKeys {
+    let signing = reader
+        .valid_value(&keys::TOKEN_KEY)
+        .filter(|(value, origin)| !is_nacos_default(value, origin))
+        .and_then(|it| {
+            parse_signer(reader, &keys::TOKEN_KEY, it, "an empty value to use a generated key")
+        });
+
+    let accepted = reader.valid_value(&ACCEPTED_TOKEN_KEY).and_then(|it| {
+        if it.0.eq_ignore_ascii_case("generated") {
+            return Some(AcceptedKey::Generated);
+        }
+        parse_signer(reader, &ACCEPTED_TOKEN_KEY, it, "`generated`").map(AcceptedKey::Configured)
+    });
+    ConfiguredKeys { signing, accepted }
 }
 
-/// Reads only the signing key, from a properties file that was changed while the node runs.
-pub fn read_signing_key(
-    path: &Path,
-    environment: Vec<(String, String)>,
-) -> Result<Option<TokenSigner>, String> {
-    let bytes = read_bounded(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let mut layers = SettingLayers::default();
-    layers.add_file(path, &bytes).map_err(|reason| format!("{}: {reason}", path.display()))?;
-    layers.add_environment(&environment);
-    let mut reader = Reader::new(&layers);
-    if let Some((_, origin)) =
-        reader.valid_value(&keys::TOKEN_KEY).filter(|(it, _)| token::is_well_known_key(it))
-    {
-        return Err(format!("the key in {origin} was published and is never used"));
-    }
-    let signer = read_signer(&mut reader);
-    match reader.errors.first() {
-        Some(first) => Err(first.to_string()),
-        None => Ok(signer),
-    }
-}
-
-fn read_signer(reader: &mut Reader<'_>) -> Option<TokenSigner> {
-    let (value, origin) = reader.valid_value(&keys::TOKEN_KEY)?;
-    if is_nacos_default(&value, &origin) {
-        return None;
-    }
+/// `alternative` is what the key allows besides Base64.
+fn parse_signer(
+    reader: &mut Reader<'_>,
+    key: &Key,
+    (value, origin): (String, Origin),
+    alternative: &str,
+) -> Option<Arc<TokenSigner>> {
     match token::decode_key(&value) {
-        Ok(key) => TokenSigner::new(&key),
+        Ok(bytes) => TokenSigner::new(&bytes).map(Arc::new),
         Err(reason) => {
             let reason = format!(
                 "{reason}; allowed: Base64 of at least 32 random bytes (openssl rand -base64 48), or \
-                 an empty value to use a generated key"
+                 {alternative}"
             );
             // Never show the value, which may be a secret.
-            reader.reject(&keys::TOKEN_KEY, NOT_SHOWN, origin, reason);
+            reader.reject(key, NOT_SHOWN, origin, reason);
             None
         }
     }
@@ -312,7 +301,7 @@ pub(super) fn ignored_key_warning(reader: &mut Reader<'_>) -> Option<String> {
 }
 
 pub(super) fn generated_key_warning(settings: &Settings) -> Option<String> {
-    let is_generated = settings.auth.is_enabled() && settings.auth.signer.is_none();
+    let is_generated = settings.auth.is_enabled() && settings.auth.token_keys.signing.is_none();
     (is_generated && settings.database.is_some()).then(|| GENERATED_KEY_WARNING.to_owned())
 }
 

@@ -3,6 +3,7 @@
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_node::telemetry::members::Members;
+use nacre_runtime::clock::wall_ms;
 use nacre_runtime::executor::{run_blocking, tick};
 use nacre_transport::tls::{self, CertificateExpiry, ClientAuth, Identity, ServerOptions, TlsPort};
 use rustls::ServerConfig;
@@ -133,62 +134,93 @@ impl CertificateSettings {
         }
     }
 
+    /// Gives the port the files if they differ from `used`, and returns them if so.
+    fn reload(
+        &self,
+        port: &TlsPort,
+        used: Option<&CertificateFiles>,
+    ) -> Result<Option<CertificateFiles>, ReloadError> {
+        let files = self.read_files().map_err(ReloadError::Invalid)?;
+        if used == Some(&files) {
+            return Ok(None);
+        }
+
+        let (config, expiry) = self.build_config(&files).map_err(ReloadError::Invalid)?;
+        expiry
+            .check_as_replacement(&port.expiry(), wall_ms() / 1_000)
+            .map_err(ReloadError::Dates)?;
+        port.set_config((config, expiry));
+        Ok(Some(files))
+    }
+
+    /// Files that were not taken are tried again each time, so they apply once they are valid.
     pub async fn reload_on_change(self, port: Arc<TlsPort>, members: Members) {
         let name = port.handshakes.port;
         let alert = if name == "grpc" { "reload-grpc-tls" } else { "reload-http-tls" };
-        let mut used = self.read_files().ok().map(Arc::new);
-        let mut last_error: Option<(String, u32)> = None;
+
+        // The files may have been renewed while the node was waiting for its peers.
+        let is_loaded = |files: &CertificateFiles| {
+            self.build_config(files).is_ok_and(|(_, expiry)| expiry == *port.expiry())
+        };
+        let mut used = self.read_files().ok().filter(is_loaded).map(Arc::new);
+        let mut last_error = None;
+
         loop {
             tick(RELOAD_INTERVAL).await;
-            let (certificates, unchanged) = (self.clone(), used.clone());
-            let read = run_blocking(move || {
-                let files = certificates.read_files()?;
-                let is_changed = unchanged.as_deref() != Some(&files);
-                let config = is_changed.then(|| certificates.build_config(&files));
-                Ok((files, config))
-            });
-            let reason = match read.await {
-                Ok((_, None)) => {
+            let (settings, port, unchanged) = (self.clone(), port.clone(), used.clone());
+            let result = run_blocking(move || settings.reload(&port, unchanged.as_deref())).await;
+
+            match result {
+                Ok(reloaded) => {
                     last_error = None;
                     members.set_alert(alert, None);
-                    continue;
-                }
-                Ok((files, Some(Ok(config)))) => {
-                    port.set_config(config);
+                    let Some(files) = reloaded else { continue };
+
                     used = Some(Arc::new(files));
-                    members.set_alert(alert, None);
-                    last_error = None;
                     tracing::info!(
                         target: "nacre::start",
                         port = %name,
                         "reloaded the TLS certificate for new connections"
                     );
-                    continue;
                 }
-                Ok((_, Some(Err(reason)))) | Err(reason) => reason,
-            };
-            let failures = match &last_error {
-                Some((last, failures)) if *last == reason => failures + 1,
-                _ => 1,
-            };
-            // Warn only on the second failure: the first may have read partly updated files.
-            if failures == 2 {
-                let (IdentitySource::Files { chain: path, .. }
-                | IdentitySource::Store { path, .. }) = &self.local_identity;
-                let file = path.display();
-                let message =
-                    format!("failed to reload {file}, so the next start will fail: {reason}");
-                members.set_alert(alert, Some(message));
-                tracing::warn!(
-                    target: "nacre::boot::certificates",
-                    port = %name,
-                    error = %reason,
-                    "failed to reload the TLS certificate; keeping the previous one"
-                );
+                // The first failure may have read partly updated files.
+                Err(error) if last_error.as_ref() != Some(&error) => last_error = Some(error),
+                Err(error) => {
+                    if members.set_alert(alert, Some(self.describe_failure(&error))) {
+                        tracing::warn!(
+                            target: "nacre::boot::certificates",
+                            port = %name,
+                            %error,
+                            "failed to reload the TLS certificate; keeping the previous one"
+                        );
+                    }
+                }
             }
-            last_error = Some((reason, failures));
         }
     }
+
+    fn describe_failure(&self, error: &ReloadError) -> String {
+        let (IdentitySource::Files { chain: path, .. } | IdentitySource::Store { path, .. }) =
+            &self.local_identity;
+        let file = path.display();
+        match error {
+            ReloadError::Invalid(reason) => {
+                format!("failed to reload {file}, so the next start will fail: {reason}")
+            }
+            ReloadError::Dates(error) => format!(
+                "a certificate in {file} {error}; the node keeps the previous one, but a restart \
+                 would load this one"
+            ),
+        }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum ReloadError {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("the certificate {0}")]
+    Dates(tls::DateError),
 }
 
 fn add_path_context<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {

@@ -8,6 +8,7 @@ mod newer;
 pub mod notifications;
 mod protective;
 pub mod reference;
+pub mod security;
 mod suggest;
 mod value_type;
 
@@ -36,6 +37,7 @@ impl Key {
     pub fn is_sensitive(&self, value: &str) -> bool {
         const SECRETS: &[&str] = &[
             TOKEN_KEY.name,
+            security::ACCEPTED_TOKEN_KEY.name,
             ADMIN_PASSWORD.name,
             OIDC_SECRET.name,
             LDAP_PASSWORD.name,
@@ -98,7 +100,7 @@ use keys;
 
 /// The keys that `--help` and the manual list.
 pub fn documented() -> impl Iterator<Item = &'static Key> {
-    USED.iter().chain(notifications::USED)
+    USED.iter().chain(notifications::USED).chain(security::USED)
 }
 
 /// All keys that have an effect.
@@ -553,7 +555,7 @@ keys! {
         "Spring profile of a file section. Not supported: a file that contains it is rejected.";
     TLS = "nacos.remote.server.rpc.tls.enableTls", ["nacos.remote.server.rpc.tls.enable"],
         ValueType::Flag, "false",
-        "Enable TLS on the gRPC port. `nacre tls` creates test certificates.";
+        "Enable TLS on the gRPC port. `nacre tls` creates certificates.";
     TLS_CHAIN = "nacos.remote.server.rpc.tls.certChainFile", [], ValueType::Text("a PEM file"), "",
         "Certificate chain of the gRPC port. Reloaded when the file changes.";
     TLS_KEY = "nacos.remote.server.rpc.tls.certPrivateKey", [], ValueType::Text("a PEM file"), "",

@@ -32,7 +32,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> LdapConfig {
 }
 
 /// Parses LDAP URLs separated by spaces, as in Java, or by commas.
-fn read_servers(reader: &mut Reader<'_>, key: &Key) -> Vec<LdapServer> {
+pub(super) fn read_servers(reader: &mut Reader<'_>, key: &Key) -> Vec<LdapServer> {
     let (urls, origin) = reader.text(key);
     let listed = list::words(&urls);
     let servers: Option<Vec<_>> = listed.map(LdapServer::parse).collect();

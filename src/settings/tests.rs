@@ -142,7 +142,7 @@ fn non_loopback_address_enables_auth_by_default() {
 #[test]
 fn reads_auth_switches_and_signing_key() {
     let auth = read("nacos.core.auth.enabled=true").unwrap().auth;
-    assert!(auth.clients && auth.admin && auth.console && auth.signer.is_none());
+    assert!(auth.clients && auth.admin && auth.console && auth.token_keys.signing.is_none());
     assert_eq!(auth.token_ttl_s, 18_000);
     let auth = read("nacos.core.auth.admin.enabled=true").unwrap().auth;
     assert!(!auth.clients && auth.admin && !auth.console);
@@ -174,9 +174,15 @@ fn reads_auth_switches_and_signing_key() {
     const KEY: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
     let key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
     for name in [KEY, "nacos.core.auth.default.token.secret.key", "NACOS_AUTH_TOKEN"] {
-        assert!(read(&format!("{name}={key}")).unwrap().auth.signer.is_some(), "{name}");
+        assert!(
+            read(&format!("{name}={key}")).unwrap().auth.token_keys.signing.is_some(),
+            "{name}"
+        );
     }
-    assert!(read(&format!("{KEY}=")).unwrap().auth.signer.is_none(), "empty is not set");
+    assert!(
+        read(&format!("{KEY}=")).unwrap().auth.token_keys.signing.is_none(),
+        "empty is not set"
+    );
     let text = expect_error(&format!("nacos.core.auth.enabled=true\n{KEY}=c2hvcnQ="));
     assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
 }
@@ -191,14 +197,14 @@ fn publicly_known_token_key_is_replaced_by_a_generated_key() {
     ] {
         let file = format!("nacos.core.auth.enabled=false\n{key}={PUBLISHED}\n");
         let settings = read(&file).unwrap();
-        assert!(settings.auth.signer.is_none());
+        assert!(settings.auth.token_keys.signing.is_none());
         let warning = &settings.warnings[0];
         assert!(warning.contains("was published") && !warning.contains(PUBLISHED), "{warning}");
         for value in
             [PUBLISHED.to_owned(), format!("\"{PUBLISHED}\""), format!("${{X:-{PUBLISHED}}}")]
         {
             let auth = read(&format!("server.address=0.0.0.0\n{key}={value}")).unwrap().auth;
-            assert!(auth.clients && auth.signer.is_none(), "{value}");
+            assert!(auth.clients && auth.token_keys.signing.is_none(), "{value}");
         }
     }
 }

@@ -28,7 +28,7 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
     let [Some(chain), Some(key)] = files else {
         let reason = "TLS needs a certificate and its private key: set \
                    nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
-                   DIRECTORY` creates test certificates";
+                   DIRECTORY` creates certificates";
         reject_setting(reader, &keys::TLS, reason);
         return None;
     };
@@ -80,7 +80,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
         ([chain, _], _) => {
             let reason = "HTTPS needs a certificate and its private key: set server.ssl.certificate \
                        and server.ssl.certificate-private-key, or server.ssl.key-store for a \
-                       PKCS #12 file; `nacre tls DIRECTORY` creates test certificates";
+                       PKCS #12 file; `nacre tls DIRECTORY` creates certificates";
             let blamed_key = match (enabled, chain) {
                 (Some(true), _) => &keys::HTTPS,
                 (_, Some(_)) => &keys::HTTPS_CHAIN,

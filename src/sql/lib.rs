@@ -21,6 +21,7 @@ mod jdbc_options;
 mod leftover;
 mod legacy_schema;
 mod limits;
+mod logins;
 #[cfg(feature = "drivers")]
 mod mysql;
 #[cfg(feature = "drivers")]
@@ -36,5 +37,6 @@ mod watcher;
 mod zone;
 
 pub use client::{Database, ReadyError};
+pub use logins::{AddressChangedError, ConfiguredTargets};
 pub use rows::TenantMapping;
 pub use thread::{DatabaseChannels, Health, start};

@@ -2,7 +2,7 @@
 //! statements use one connection, so reads are never older than its own writes.
 
 use super::change::{self, WriteError};
-use super::connection::{Connection, connect};
+use super::connection::Connection;
 use super::history;
 use super::legacy_schema;
 use super::limits::{
@@ -10,11 +10,11 @@ use super::limits::{
     POLL_PAUSE_MAX, POLL_PAUSE_MIN, PROBLEMS_LISTED_MAX, QUEUE_TIMEOUT, RECONNECT_INTERVAL,
     REPORTS_MAX, SWEEPS_MAX,
 };
+use super::logins::{ConfiguredTargets, Connector};
 use super::queue::{Job, JobQueue, QueuedJob};
 use super::rows::TenantMapping;
 use super::session::{Row, SqlError};
 use super::statements as sql;
-use super::target::DatabaseTarget;
 use super::watcher::{PendingVerification, TableWatcher};
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
@@ -93,7 +93,7 @@ pub struct DatabaseChannels {
 /// Starts the thread. Call it on the main thread before the cores start: a thread inherits the CPU
 /// affinity of its creator. It ends when the core drops its channels.
 pub fn start(
-    targets: Vec<DatabaseTarget>,
+    targets: ConfiguredTargets,
     tenants: TenantMapping,
     reads_configs: bool,
 ) -> io::Result<DatabaseChannels> {
@@ -128,7 +128,7 @@ impl ReportSender {
 struct LockError(String);
 
 struct DatabaseWorker {
-    targets: Vec<DatabaseTarget>,
+    connector: Connector,
     tenants: TenantMapping,
     connection: Option<Connection>,
     is_loaded: bool,
@@ -155,18 +155,15 @@ struct DatabaseWorker {
 
 impl DatabaseWorker {
     fn new(
-        targets: Vec<DatabaseTarget>,
+        targets: ConfiguredTargets,
         tenants: TenantMapping,
         reads_configs: bool,
         report_sender: ReportSender,
     ) -> Self {
+        let connector = Connector::new(targets, now());
         Self {
-            lock_timeout: targets
-                .iter()
-                .map(|target| target.response_timeout)
-                .max()
-                .unwrap_or_default(),
-            targets,
+            lock_timeout: connector.response_timeout(),
+            connector,
             tenants,
             connection: None,
             is_loaded: false,
@@ -248,22 +245,24 @@ impl DatabaseWorker {
 
     /// Opens a database connection. An existing connection is replaced only by a writable one.
     fn connect(&mut self) {
-        match connect(&self.targets) {
+        match self.connector.connect() {
             Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
-            Ok(opened) => {
-                // Rescan everything, because the new server's data may differ.
-                self.watcher.restart_table_scans();
-                self.warn_about_database_limitations(&opened);
-                self.check_at = now();
-                self.connection = Some(opened);
-                self.poll_at = now();
-            }
+            Ok(opened) => self.use_connection(opened),
             Err(failure) if self.connection.is_none() => self.disconnect(failure),
             Err(_) => {}
         }
         let pause =
             if self.connection.is_some() { FIND_WRITABLE_INTERVAL } else { RECONNECT_INTERVAL };
         self.connect_at = now() + pause;
+    }
+
+    fn use_connection(&mut self, opened: Connection) {
+        // Rescan everything, because the new server's data may differ.
+        self.watcher.restart_table_scans();
+        self.warn_about_database_limitations(&opened);
+        self.check_at = now();
+        self.connection = Some(opened);
+        self.poll_at = now();
     }
 
     fn warn_about_database_limitations(&mut self, connection: &Connection) {
@@ -306,6 +305,12 @@ impl DatabaseWorker {
         if self.connection.as_ref().is_some_and(|it| !it.is_writable) && now() >= self.connect_at {
             self.connect();
         }
+        if let Some(current) = &self.connection
+            && let Some(opened) = self.connector.test_if_due(current, now())
+        {
+            self.use_connection(opened);
+        }
+
         let started_at = now();
         let polled = self.check_clock_and_schema().and_then(|()| self.load_or_poll());
         let Some(connection) = &self.connection else { return };
@@ -401,7 +406,8 @@ impl DatabaseWorker {
     fn report_problems(&mut self) {
         let locked = self.locked_since.filter(|since| since.elapsed() > self.lock_timeout);
         let locked = locked.map(|_| "a table or row is locked: changes are delayed".to_owned());
-        let own = self.clock_problem.iter().chain(&locked).map(String::as_str);
+        let own = [&self.connector.problem, &self.clock_problem, &locked];
+        let own = own.into_iter().filter_map(Option::as_deref);
         let all: Vec<&str> = own.chain(self.watcher.problems()).collect();
         let listed = all.iter().take(PROBLEMS_LISTED_MAX).map(|it| (*it).to_owned()).collect();
         let problems = DatabaseProblems { count: all.len(), listed };
@@ -561,8 +567,12 @@ mod tests {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let report_sender = ReportSender { sender, core_waker, is_closed: false };
-        let mut worker =
-            DatabaseWorker::new(Vec::new(), TenantMapping { both: true }, true, report_sender);
+        let mut worker = DatabaseWorker::new(
+            ConfiguredTargets::default(),
+            TenantMapping { both: true },
+            true,
+            report_sender,
+        );
         // A write that has not expired fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };

@@ -4,6 +4,7 @@
 use crate::settings::certificates::ClientAuthMode;
 use crate::settings::{Settings, keys};
 use crate::startup::retention;
+use nacre_auth::keys::{AcceptedKey, ConfiguredKeys};
 use nacre_auth::token::TokenSigner;
 use nacre_node::hooks::webhook;
 use nacre_node::telemetry::members::Members;
@@ -25,7 +26,8 @@ pub fn record(settings: &Settings, members: &Members) {
     set(&keys::AUTH_CONSOLE, &[auth.console.into()]);
     if auth.clients || auth.admin || auth.console {
         set(&keys::AUTH_TYPE, &[auth.directory.is_some().into(), auth.oidc.is_some().into()]);
-        record_signing_key(members, auth.signer.as_ref());
+        set(&keys::security::AUTH_METRICS, &[auth.metrics.into()]);
+        record_token_keys(members, &auth.token_keys, None);
     }
 
     // The policy service may be a sidecar, so its address may differ.
@@ -79,8 +81,21 @@ fn record_webhooks(settings: &Settings, members: &Members) {
     }
 }
 
-/// Records the configured key by an expired token that it signs. `None` is the replicated key.
-pub fn record_signing_key(members: &Members, signer: Option<&TokenSigner>) {
-    let token = signer.map(|signer| signer.issue(&"".into(), 0)).unwrap_or_default();
-    members.common_settings().set(keys::TOKEN_KEY.name, token.as_bytes());
+/// Records the keys that differ from `old`, each by an expired token that it signs.
+pub fn record_token_keys(members: &Members, new: &ConfiguredKeys, old: Option<&ConfiguredKeys>) {
+    let token = |signer: &TokenSigner| signer.issue(&"".into(), 0);
+
+    if old.is_none_or(|old| old.signing != new.signing) {
+        let value = new.signing.as_deref().map(token).unwrap_or_default();
+        members.common_settings().set(keys::TOKEN_KEY.name, value.as_bytes());
+    }
+
+    if old.is_none_or(|old| old.accepted != new.accepted) {
+        let value = match &new.accepted {
+            None => String::new(),
+            Some(AcceptedKey::Generated) => "generated".to_owned(),
+            Some(AcceptedKey::Configured(signer)) => token(signer),
+        };
+        members.common_settings().set(keys::security::ACCEPTED_TOKEN_KEY.name, value.as_bytes());
+    }
 }

@@ -6,6 +6,7 @@ use crate::startup::{roster, saved_instances};
 use nacre_admin::commands::reset;
 use nacre_node::consistency::state_check;
 use nacre_node::kms::Kms;
+use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor::now;
@@ -32,6 +33,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often to check that the key file is still in place.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+const ALERT: &str = "key-service";
 
 #[derive(Debug)]
 pub struct KeyCheckMetrics {
@@ -97,8 +100,7 @@ pub fn decrypt(
         return Ok(None);
     };
 
-    // Prefer the configured KMS socket to the stored one, which may be out of date.
-    let kms = settings.kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
+    let kms = Kms::select(settings.kms.as_ref(), &envelope);
     let key_store = retry_while_kms_unreachable(signals, || kms.unwrap_key(envelope.clone()));
     key_store.map(Some).map_err(|error| {
         failed(io::Error::other(format!(
@@ -116,6 +118,7 @@ pub fn open(
     settings: &Settings,
     signals: &Signals,
     store: &CheckedStore,
+    members: &Members,
 ) -> Result<DataKey, FatalError> {
     let dir = settings.data.join(raft::DIR);
     let key_store = match (&store.key_store, &settings.kms) {
@@ -135,7 +138,8 @@ pub fn open(
         encrypt_file(&settings.data, &name, &cipher).map_err(failed)?;
     }
     saved_instances::encrypt_plaintext_file(&settings.data, &cipher).map_err(failed)?;
-    let (running, checks) = spawn_key_watcher(&key_store, &dir, &store.watch).map_err(failed)?;
+    let (running, checks) =
+        spawn_key_watcher(&key_store, &dir, &store.watch, members).map_err(failed)?;
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
@@ -193,6 +197,7 @@ fn spawn_key_watcher(
     key_store: &DataKeyStore,
     dir: &Path,
     watch: &Arc<FileWatch>,
+    members: &Members,
 ) -> io::Result<(SyncSender<()>, Arc<KeyCheckMetrics>)> {
     let (running, ended) = sync_channel(1);
     let checks = Arc::new(KeyCheckMetrics::new());
@@ -203,7 +208,7 @@ fn spawn_key_watcher(
         unsaved_key: None,
         watch: watch.clone(),
         checks: checks.clone(),
-        last_error: None,
+        members: members.clone(),
     };
     let body = move || {
         let mut rotation_due_at = now();
@@ -230,8 +235,7 @@ struct KeyWatcher {
     unsaved_key: Option<Base64Bytes>,
     watch: Arc<FileWatch>,
     checks: Arc<KeyCheckMetrics>,
-    /// The error of the last key check, kept so that a repeated error is logged only once.
-    last_error: Option<String>,
+    members: Members,
 }
 
 impl KeyWatcher {
@@ -257,22 +261,21 @@ impl KeyWatcher {
     fn check_rotation(&mut self) {
         match self.rewrap_if_rotated() {
             Ok(is_new) => {
-                if self.last_error.take().is_some() {
+                if self.members.set_alert(ALERT, None) {
                     tracing::warn!(target: "nacre::start", "the key service is available again");
                 }
                 if is_new { self.checks.renewed.inc() } else { self.checks.unchanged.inc() }
             }
             Err(error) => {
                 self.checks.failed.inc();
-                let message = error.to_string();
-                if self.last_error.as_ref() != Some(&message) {
+                let message = format!("{error}; the node keeps running, but cannot restart");
+                if self.members.set_alert(ALERT, Some(message)) {
                     tracing::warn!(
                         target: "nacre::start",
-                        error = %message,
+                        %error,
                         "key service check failed; the node keeps running, but cannot restart \
                          until it succeeds"
                     );
-                    self.last_error = Some(message);
                 }
             }
         }

@@ -49,6 +49,7 @@ pub fn start_store_threads(
     settings: &Settings,
     store: &CheckedStore,
     key: &DataKey,
+    targets: &nacre_sql::ConfiguredTargets,
 ) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::create_or_release_ballast(&dir)?;
@@ -59,7 +60,7 @@ pub fn start_store_threads(
     database_marker::write(&settings.data, database_ref.map(ToString::to_string).as_deref())?;
     let start_database = |database_ref: &DatabaseSettings| {
         let tenants = nacre_sql::TenantMapping { both: database_ref.both_names };
-        nacre_sql::start(database_ref.targets.clone(), tenants, database_ref.reads_configs)
+        nacre_sql::start(targets.clone(), tenants, database_ref.reads_configs)
     };
     let database = settings.database.as_ref().map(start_database).transpose()?;
     let key_service = key.key_store().map(|key_store| key_store.envelope.kms.clone());

@@ -1,8 +1,7 @@
 //! Starts the authentication threads. They start before the cores and exit after them.
 
-use crate::startup::token_key::{CHECK_INTERVAL, TokenKeyFiles};
 use nacre_auth::known_passwords::KnownPasswordChecker;
-use nacre_auth::ldap::LdapDirectory;
+use nacre_auth::ldap::DirectoryMonitor;
 use nacre_auth::oidc::client::OidcClient;
 use nacre_auth::worker::{self, JobSender, PasswordWorker};
 use nacre_auth::{AuthPolicy, Authenticator, baselines};
@@ -16,12 +15,12 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Starts the unpinned auth threads. They exit once all [`JobSender`]s and the policy are dropped.
 /// `cpus` is the number of CPUs that the process can keep busy.
 pub fn start_threads(
-    files: TokenKeyFiles,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
     epoch: Epoch,
@@ -35,14 +34,19 @@ pub fn start_threads(
         spawn_thread("oidc", move || worker::run_oidc_worker(inbox, client, CHECK_INTERVAL))?;
     }
 
-    let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
-    let mut key_files = Some(files);
     for inbox in inboxes {
-        let worker = PasswordWorker::new(inbox, directory.clone(), epoch);
-        let files = key_files.take();
-        spawn_thread("passwords", move || match files {
-            Some(mut files) => worker.run(CHECK_INTERVAL, || files.sync_if_due()),
-            None => worker.run(Duration::MAX, || {}),
+        let worker = PasswordWorker::new(inbox, policy.directory.clone(), epoch);
+        spawn_thread("passwords", move || worker.run())?;
+    }
+
+    if let Some(directory) = policy.directory.as_ref().filter(|_| policy.is_enabled()) {
+        let directory = Arc::downgrade(directory);
+        spawn_thread("ldap-check", move || {
+            let mut monitor = DirectoryMonitor::default();
+            while let Some(directory) = directory.upgrade() {
+                monitor.check_if_due(&directory);
+                thread::sleep(CHECK_INTERVAL);
+            }
         })?;
     }
 

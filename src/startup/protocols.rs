@@ -2,6 +2,7 @@
 
 use crate::settings::Settings;
 use crate::settings::certificates::CertificateSettings;
+use nacre_auth::AuthPolicy;
 use nacre_node::telemetry::expiry::Expiries;
 use nacre_node::telemetry::metrics::MetricsConfig;
 use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
@@ -28,6 +29,7 @@ impl PortProtocols {
     pub fn new(
         settings: &Settings,
         tables: &Arc<Tables>,
+        policy: &AuthPolicy,
         epoch: Epoch,
     ) -> Result<Self, FatalError> {
         let grpc_tls = settings.tls.grpc.as_ref().map(|it| load_port("grpc", it)).transpose()?;
@@ -37,7 +39,13 @@ impl PortProtocols {
         for port in &ports {
             port.handshakes.set_observer(HandshakeProblems { tables: Arc::clone(tables), epoch });
         }
-        let expiries = Arc::new(Expiries { ports, tables: Arc::clone(tables), epoch });
+        let expiries = Arc::new(Expiries {
+            ports,
+            trusted_cas: Default::default(),
+            token_keys: policy.keys.clone(),
+            tables: Arc::clone(tables),
+            epoch,
+        });
         let grpc_proxy = Arc::new(settings.proxy_protocol.build_for_grpc());
         let http_proxy = Arc::new(settings.proxy_protocol.build_for_http());
         Ok(Self { grpc_proxy, http_proxy, grpc_tls, http_tls, expiries })

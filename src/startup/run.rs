@@ -14,9 +14,11 @@ use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::sites::Sites;
-use crate::startup::token_key::{self, TokenKeyFiles};
+use crate::startup::store_check::CheckedStore;
+use crate::startup::token_key;
 use crate::startup::{
-    ai, backups, banner, clock_file, common_settings, passwords, ports, retention, timeline,
+    ai, backups, banner, clock_file, common_settings, passwords, ports, retention, secrets,
+    timeline,
 };
 use nacre_admin::commands::socket;
 use nacre_admin::run_console_operation;
@@ -83,18 +85,19 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let time = clock_file::start(&settings.data);
     let redo = ReregistrationPeriod::new(time.epoch, REDO_WINDOW);
     let limits = Arc::<RateLimits>::default();
-    let key = data_key::open(&settings, &signals, &store)?;
-    let config = metrics_config(&settings, (&limits, &key));
+    let members = Members::default();
+    let key = data_key::open(&settings, &signals, &store, &members)?;
+    let config = metrics_config(&settings, (&limits, &key), members);
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &config.members, &key)?;
-    let protocols = PortProtocols::new(&settings, &tables, time.epoch)?;
+    let policy = Arc::new(auth_policy(&settings, &key, time.epoch));
+    let protocols = PortProtocols::new(&settings, &tables, &policy, time.epoch)?;
     let config = kubernetes.add_metrics(webhook.add_metrics(protocols.add_metrics(config)));
     let sites = Sites::new(&tables, &settings.data, key.file_cipher());
     let config = sites.add_metrics(config.with_source(ProblemMetrics::start(&tables)));
     let readiness = config.readiness.clone();
     let (metrics, core_links, states) = start_metrics(&settings, &tables, config)?;
-    let policy = Arc::new(auth_policy(&settings, &key));
-    let passwords = start_auth_threads(&settings, &policy, &tables, &metrics, (time.epoch, &key))?;
+    let passwords = start_auth_threads(&settings, &policy, &tables, time.epoch)?;
     let shared = NodeContext {
         info: Arc::new(new_node_info(&settings, Arc::clone(&metrics), &limits, &sites)),
         states,
@@ -120,7 +123,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         was_killed: data.was_killed(),
     };
     let timeline = timeline::start(&shared, &key)?;
-    let disk = durable::start_store_threads(&settings, &store, &key).map_err(store_error)?;
+    let (disk, secrets) = start_store(&shared, &store, &key).map_err(store_error)?;
     let (mut disk, mut peers) = (Some(disk), open_peer_listeners(&settings)?);
     let (mut socket, (started, starts)) = (open_admin_socket(&settings.data), sync_channel(count));
     let threads = ports.into_iter().enumerate().map(|(core, port)| {
@@ -140,7 +143,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let reason = wait_for_stop(&shared, &signals, timeline.as_ref())?;
     let ended = join_cores(threads);
     stop_helpers(webhook, &settings.data);
-    drop((timeline, time, key, reserved, data));
+    drop((secrets, timeline, time, key, reserved, data));
     shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
 }
 
@@ -157,9 +160,19 @@ fn stop_helpers(webhook: WebhookThreads, data: &Path) {
     socket::remove_socket_file(data);
 }
 
-fn auth_policy(settings: &Settings, key: &DataKey) -> AuthPolicy {
+/// Starts the store's threads, and the one that reloads the database's password and other secrets.
+fn start_store(
+    shared: &NodeContext,
+    store: &CheckedStore,
+    key: &DataKey,
+) -> io::Result<(durable::StoreThreads, secrets::SecretsThread)> {
+    let secrets = secrets::start(shared, key.file_cipher())?;
+    Ok((durable::start_store_threads(&shared.settings, store, key, &secrets.database)?, secrets))
+}
+
+fn auth_policy(settings: &Settings, key: &DataKey, epoch: Epoch) -> AuthPolicy {
     let saved_key = token_key::read_saved_key(&settings.data, &key.file_cipher());
-    settings.auth.build_policy(saved_key)
+    settings.auth.build_policy(saved_key, epoch)
 }
 
 fn signal_error(error: io::Error) -> FatalError {
@@ -284,6 +297,7 @@ fn new_node_state(
 fn metrics_config(
     settings: &Settings,
     (limits, key): (&Arc<RateLimits>, &DataKey),
+    members: Members,
 ) -> metrics::MetricsConfig {
     let config = metrics::MetricsConfig {
         http2_reasons: report::http2_close_reasons(),
@@ -291,7 +305,7 @@ fn metrics_config(
             settings.engine.kind.name().to_owned(),
             settings.engine.fallback_reason.clone().unwrap_or_default(),
         ],
-        members: Members::default(),
+        members,
         readiness: Readiness::new(),
         handshakes: Vec::new(),
         paths: http_api::installed_routes()
@@ -313,13 +327,9 @@ fn start_auth_threads(
     settings: &Settings,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
-    metrics: &Metrics,
-    (epoch, key): (Epoch, &DataKey),
+    epoch: Epoch,
 ) -> Result<worker::JobSender, FatalError> {
-    let members = metrics.config().members.clone();
-    let files =
-        TokenKeyFiles::new(settings, &policy.keys, tables, epoch, key.file_cipher(), members);
-    passwords::start_threads(files, policy, tables, epoch, settings.cores.usable_cpus)
+    passwords::start_threads(policy, tables, epoch, settings.cores.usable_cpus)
         .map_err(|error| startup_error("failed to start a password thread", &error))
 }
 
@@ -364,6 +374,7 @@ fn new_node_info(
         members: metrics.config().members.clone(),
         transfers: LeaderTransferSlot::default(),
         metrics,
+        serves_metrics: api.metrics,
         discovery: api.discovery,
         consul: api.consul.then(|| consul::ConsulSettings {
             remove_after_ms: api.consul_remove_after_s * 1_000,

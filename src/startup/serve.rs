@@ -354,6 +354,7 @@ fn node_checks(
     NodeChecks {
         readiness: shared.readiness.clone(),
         members: shared.info.members.clone(),
+        auth: shared.policy.clone(),
         expiries: shared.expiries.clone(),
         replica: replica.clone(),
         cores: CoreQuery::new(shard_client.clone(), shared.info.cores),

@@ -12,9 +12,9 @@ mod session;
 mod socket;
 
 pub use client::{VerifyMode, insecure_config, verifying_client_config};
-pub use create::{GeneratedCert, generate};
+pub use create::{Authority, GeneratedCert, Purpose, certified_names, generate};
 pub use error::ConfigError;
-pub use expiry::CertificateExpiry;
+pub use expiry::{CertificateExpiry, DateError, Deadline, ca_deadline, format_date};
 pub use identity::{Identity, load_trust_store, parse_certificates};
 pub use port::TlsPort;
 pub use server::{ClientAuth, ServerOptions};

@@ -12,7 +12,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("gRPC", &["nacos.remote.", "nacre.grpc.", "nacre.connection."]),
     (
         "HTTP and console",
-        &["nacre.http.", "nacos.console.", "nacos.core.api.", "nacos.prometheus."],
+        &["nacre.http.", "nacos.console.", "nacos.core.api.", "nacos.prometheus.", "management."],
     ),
     ("Authentication", &["nacos.core.auth.", "nacre.auth."]),
     ("TLS and mTLS", &["nacos.remote.server.rpc.tls.", "server.ssl."]),

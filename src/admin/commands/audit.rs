@@ -20,7 +20,7 @@ fn describe(request: &Request) -> (&'static str, String, bool) {
         Request::User(
             UserChange::Add { name, .. }
             | UserChange::Password { name, .. }
-            | UserChange::Remove { name },
+            | UserChange::Remove { name, .. },
         ) => ("user", format!("user/{name}"), true),
         Request::Member(_) | Request::UnblockLocks => ("cluster", String::new(), true),
         Request::ConfirmKubernetesDeletions => ("kubernetes", String::new(), true),

@@ -167,7 +167,7 @@ struct BackupHead {
     index: u64,
     stale: Option<String>,
     families: BTreeMap<u8, TableSummary>,
-    /// The key service of a running node whose chunks the receiver must encrypt. The node's key
+    /// The key service of a node whose chunks the receiver must encrypt. The node's key
     /// file may be gone, so it is no evidence that the node is unencrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key_service: Option<PathBuf>,
@@ -425,7 +425,7 @@ impl BackupWriter {
 impl Sink for BackupWriter {
     fn on_part(&mut self, part: Value) -> io::Result<()> {
         if let Some(data) = &self.local_data {
-            // A stopped node, or one of an earlier release, does not name its key service.
+            // A node of an earlier release does not name its key service.
             let key_service = match BackupHead::deserialize(&part)?.key_service {
                 None => KeyEnvelope::read(&data.join(DIR))?.map(|envelope| envelope.kms),
                 named => named,

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+pub use nacre_messages::expiry::format_duration;
 use nacre_messages::lists::Gaps;
 pub use nacre_runtime::columns::align_columns;
 
@@ -65,18 +66,6 @@ pub fn format_bytes(bytes: u64) -> String {
         }
     }
     format!("{bytes} B")
-}
-
-/// Formats a duration in its two largest units, such as `2 h 5 min`.
-pub fn format_duration(seconds: u64) -> String {
-    let (days, hours) = (seconds / 86_400, seconds / 3_600 % 24);
-    let (minutes, rest) = (seconds / 60 % 60, seconds % 60);
-    match (days, hours, minutes) {
-        (0, 0, 0) => format!("{rest} s"),
-        (0, 0, _) => format!("{minutes} min {rest} s"),
-        (0, ..) => format!("{hours} h {minutes} min"),
-        _ => format!("{days} d {hours} h"),
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::labels;
 use super::verify::{EXIT_CORRUPT, EXIT_OK, unreadable_report};
-use nacre_node::kms::open_store_files;
+use nacre_node::kms::{Kms, open_store_files};
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckDepth, CheckReport, LogReport, StateReport, check_files};
 use nacre_storage::raft::encoding::table_of;
@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use std::path::Path;
 
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
-pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
-    let opened = open_store_files(Directory::open_read_only(dir));
+pub fn inspect(dir: &Path, kms: Option<&Kms>, as_json: bool) -> (String, u8) {
+    let opened = open_store_files(Directory::open_read_only(dir), kms);
     let report = match opened.and_then(|files| check_files(&*files, CheckDepth::Quick)) {
         Ok(report) => report,
         Err(error) => return unreadable_report(dir, &error),

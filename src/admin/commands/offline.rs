@@ -5,7 +5,7 @@
 use super::wire::{CommandError, CommandResult, Request, Sink, SinkWriter};
 use super::{backup, database_marker, lists, staleness, status, users};
 use nacre_messages::to_json;
-use nacre_node::kms::open_store_files;
+use nacre_node::kms::{Kms, open_store_files};
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
@@ -22,11 +22,16 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Executes a request on the files in `data`.
+/// Executes a request on the files in `data`. `kms` is the configured key service.
 ///
 /// # Errors
 /// The store cannot be opened or is corrupt, or the request needs a running node.
-pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandResult {
+pub fn handle(
+    data: &Path,
+    kms: Option<&Kms>,
+    request: &Request,
+    sink: &mut dyn Sink,
+) -> CommandResult {
     let only_running = |reason: &str| {
         Err(CommandError::cannot_run(format!(
             "no node is running on {}: {reason}; start it and retry",
@@ -56,25 +61,25 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         Request::TestWebhooks { .. } => only_running("testing a webhook requires a running node"),
         Request::Trace(_) => only_running("tracing requires a running node"),
         Request::Events(_) | Request::Timeline(_) => only_running("events require a running node"),
-        Request::Configs(listing) => with_read_only_store(data, async |group| {
+        Request::Configs(listing) => with_read_only_store(data, kms, async |group| {
             let tables = group.with_machine(|replica| replica.state().tables().clone());
             lists::list_configs(&tables, None, listing, &mut SinkWriter(sink)).await
         }),
-        Request::Users => with_read_only_store(data, async |group| {
+        Request::Users => with_read_only_store(data, kms, async |group| {
             let tables = group.with_machine(|replica| replica.state().tables().clone());
             users::list_users(&tables, &mut SinkWriter(sink)).await
         }),
-        Request::Backup => with_read_only_store(data, async |group| {
+        Request::Backup => with_read_only_store(data, kms, async |group| {
             let stale = staleness::stale_reason(group, data).await;
             backup::send_backup(group, stale, &mut SinkWriter(sink)).await
         }),
-        Request::Store => with_read_only_store(data, async |group| {
+        Request::Store => with_read_only_store(data, kms, async |group| {
             Ok(to_json(&status::store_status(&group.status())))
         }),
         Request::User(change) => {
             let dir = Directory::open_read_only(&data.join(DIR)).into_writable();
-            let files = open_store_files(dir).map_err(open_error)?;
-            with_store(data, files, false, async |group| {
+            let files = open_store_files(dir, kms).map_err(open_error)?;
+            with_store(data, kms, files, false, async |group| {
                 let tables = group.with_machine(|replica| replica.state().tables().clone());
                 let put = async |command| group.propose_and_wait(command).await;
                 users::apply_change(&tables, put, change).await
@@ -85,11 +90,13 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
 
 fn with_read_only_store(
     data: &Path,
+    kms: Option<&Kms>,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
 ) -> CommandResult {
-    let files = open_store_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
+    let files =
+        open_store_files(Directory::open_read_only(&data.join(DIR)), kms).map_err(open_error)?;
     let overlay = ReadOnlyDirectory::new(files);
-    with_store(data, Arc::new(overlay), true, work)
+    with_store(data, kms, Arc::new(overlay), true, work)
 }
 
 fn open_error(error: io::Error) -> CommandError {
@@ -98,6 +105,7 @@ fn open_error(error: io::Error) -> CommandError {
 
 fn with_store(
     data: &Path,
+    kms: Option<&Kms>,
     store: Arc<dyn StoreFiles>,
     is_read_only: bool,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
@@ -110,7 +118,8 @@ fn with_store(
         );
         return Err(CommandError::cannot_run(text));
     }
-    let files = open_store_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
+    let files =
+        open_store_files(Directory::open_read_only(&data.join(DIR)), kms).map_err(open_error)?;
     let mut checked = check::check_files(&*files, CheckDepth::Thorough).map_err(open_error)?;
     // Outdated files may be read, but a write would keep the current ones from being put back.
     if !is_read_only || !checked.findings.is_empty() {
@@ -123,12 +132,15 @@ fn with_store(
     }
     let core_waker = Arc::new(CoreWaker::new(event_fd().map_err(open_error)?));
     let disk = StorageThreads::start(store).map_err(open_error)?;
+    let envelope = at_rest::KeyEnvelope::read(&data.join(DIR)).map_err(open_error)?;
+    let key_service = envelope.map(|it| Kms::select(kms, &it).socket().to_owned());
     let result = cores::run_on_this_thread(async {
         let replica: Rc<ReplicaHandle> = ReplicaHandle::new(core_waker, Arc::default());
         // No disk space is reserved, because no clients are served.
         let settings = Settings {
             reserve_bytes: 0,
             dir: data.join(DIR),
+            key_service,
             applies_whole_log: is_read_only,
             ..Settings::default()
         };

@@ -20,7 +20,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// The store is incomplete or damaged, or the directory is not writable. The old store is kept.
-pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
+pub fn recover(data: &Path, kms: Option<&Kms>, now_ms: u64) -> Result<String, CommandError> {
     let failed = |error: io::Error| CommandError::cannot_run(format!("recovery failed: {error}"));
     let dir = data.join(DIR);
     if Marker::Joining.is_set(&dir) {
@@ -30,14 +30,14 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
         ));
     }
     let envelope = KeyEnvelope::read(&dir).map_err(failed)?;
-    let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
+    let kms = envelope.as_ref().map(|envelope| Kms::select(kms, envelope));
     // Only the backup gets a new data key. The store keeps its key, which other files share.
     let backup_key_store = kms.as_ref().map(Kms::create_data_key).transpose().map_err(failed)?;
     let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.unwrap_key(envelope));
     let key_store = key_store.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));
     let mut writer = BackupWriter::new(&backup, backup_key_store)?;
-    let done = offline::handle(data, &Request::Backup, &mut writer)?;
+    let done = offline::handle(data, kms.as_ref(), &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, database_marker::read(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
     // Leave the member's address empty; the node fills it in when it next starts.

@@ -2,9 +2,9 @@
 
 pub mod text;
 
-use super::expiry;
 use super::handler::{AdminContext, AdminHandler};
 use nacre_control::enforcement::unenforced_namespaces;
+use nacre_control::node_checks::credentials::{list_certificates, with_api_tokens};
 use nacre_control::timeline::outages::state::prepare_list;
 use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth, WEBHOOK_DELIVERY_CHECK};
 use nacre_messages::status::{
@@ -123,7 +123,7 @@ pub async fn collect_status(handler: &AdminHandler) -> NodeStatus {
         unenforced_namespaces: unenforced,
         known_passwords,
         generated_signing_key: settings.auth.is_enabled() && !settings.auth.keys.is_configured(),
-        expiry: expiry::collect(&settings.expiries),
+        expiry: with_api_tokens(list_certificates(&settings.expiries), &settings.expiries),
         client_problems: count_client_problems(handler),
         outages: None,
         memory_bytes: process.resident_bytes,

@@ -5,13 +5,15 @@ use super::display::cell;
 use super::wire::{CommandError, CommandResult, ResponseWriter, UserChange};
 use bytes::Bytes;
 use nacre_api::{identity_names, ownership};
-use nacre_messages::admin::Confirmation;
+use nacre_messages::admin::{Confirmation, UserRemoval};
 use nacre_messages::lists::ListedUser;
 use nacre_messages::to_json;
 use nacre_proto::code::Code;
+use nacre_runtime::clock::wall_ms;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::{CommandRejection, CommandReply};
+use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use serde_json::json;
@@ -42,6 +44,33 @@ pub async fn apply_change<E: Display>(
     propose: impl AsyncFn(Bytes) -> Result<CommandReply, E>,
     change: &UserChange,
 ) -> CommandResult {
+    let UserChange::Remove { name, revoke_tokens } = change else {
+        return Ok(to_json(&commit_change(tables, &propose, change).await?));
+    };
+
+    let list_tokens = || ownership::api_tokens_created_by(tables, name, wall_ms());
+    let confirmation = if *revoke_tokens && !user_exists(tables, name) && !list_tokens().is_empty()
+    {
+        Confirmation { done: "does not exist".to_owned(), user: Some(name.clone()) }
+    } else {
+        commit_change(tables, &propose, change).await?
+    };
+
+    let tokens = list_tokens();
+    for name in tokens.iter().filter(|_| *revoke_tokens) {
+        // The only rejection is that the token has been revoked meanwhile.
+        propose(Command::RevokeToken { name }.encode()).await.map_err(|error| {
+            CommandError::rejected(format!("failed to revoke API token {name}: {error}; retry"))
+        })?;
+    }
+    Ok(to_json(&UserRemoval { confirmation, tokens: Some(tokens) }))
+}
+
+async fn commit_change<E: Display>(
+    tables: &Tables,
+    propose: &impl AsyncFn(Bytes) -> Result<CommandReply, E>,
+    change: &UserChange,
+) -> Result<Confirmation, CommandError> {
     let (command, (user, done)) = match change {
         UserChange::Admin { hash } => {
             let hash = Secret(&hash.0);
@@ -57,7 +86,7 @@ pub async fn apply_change<E: Display>(
             IdentityChange::SetPassword { name, hash: Secret(&hash.0) },
             (name.as_str(), "password set"),
         ),
-        UserChange::Remove { name } => {
+        UserChange::Remove { name, .. } => {
             if !user_exists(tables, name) {
                 return Err(user_not_found(name));
             }
@@ -65,9 +94,9 @@ pub async fn apply_change<E: Display>(
         }
     };
     validate_change(&command)?;
-    match ownership::commit_identity_change(tables, command, &propose).await {
+    match ownership::commit_identity_change(tables, command, propose).await {
         Ok(CommandReply::Done { .. } | CommandReply::Lock(_)) => {
-            Ok(to_json(&Confirmation { done: done.to_owned(), user: Some(user.to_owned()) }))
+            Ok(Confirmation { done: done.to_owned(), user: Some(user.to_owned()) })
         }
         Ok(CommandReply::Rejected(rejection)) if rejection.code == Code::Conflict => {
             Err(CommandError::rejected(

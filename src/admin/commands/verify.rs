@@ -24,8 +24,8 @@ node, restore a backup. Keep the damaged files, and check the host's disk and me
 ";
 
 /// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
-pub fn verify_data_dir(dir: &Path) -> (String, u8) {
-    let checked = open_store_files(Directory::open_read_only(dir)).and_then(|files| {
+pub fn verify_data_dir(dir: &Path, kms: Option<&Kms>) -> (String, u8) {
+    let checked = open_store_files(Directory::open_read_only(dir), kms).and_then(|files| {
         let mut report = check_files(&*files, CheckDepth::Thorough)?;
         report.add_start_findings(&*files, dir.join(at_rest::FILE).exists());
         Ok(report)

@@ -151,6 +151,17 @@ fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, String> {
     let Some(path) = ca_file else {
         return TrustRoots::system().map_err(|error| format!("system trust store: {error}"));
     };
-    TrustRoots::from_file_content(&input::read_bytes(path)?)
-        .map_err(|error| format!("{}: {error}", path.display()))
+    let trust = TrustRoots::from_file_content(&input::read_bytes(path)?)
+        .map_err(|error| format!("{}: {error}", path.display()))?;
+
+    let now_s = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    if let Some(deadline) = trust.deadline().filter(|it| it.expires_s < now_s + it.warning_s) {
+        tracing::warn!(
+            target: "nacre::agent",
+            file = %path.display(),
+            expiry = nacre_transport::tls::format_date(deadline.expires_s),
+            "a CA expires soon or has expired; replace it"
+        );
+    }
+    Ok(trust)
 }

@@ -48,8 +48,19 @@ pub fn auth_provider(policy: &AuthPolicy) -> &'static str {
     }
 }
 
+/// The part of the server state that the console's login page needs. It is always public.
+pub(super) fn login_options(api: &Api) -> serde_json::Value {
+    let state = server_state(api);
+    let fields = ["auth_enabled", "auth_admin_request", "oidc_login", "local_login"];
+    fields.into_iter().filter_map(|name| Some((name, state.get(name)?.clone()))).collect()
+}
+
 /// The server state as JSON. As in Nacos, all values are strings or null.
 pub(super) fn server_state_json(api: &Api) -> String {
+    server_state(api).to_string()
+}
+
+fn server_state(api: &Api) -> serde_json::Value {
     let Api { info: node, authenticator, .. } = api;
     let policy = authenticator.policy();
     let lacks_administrator = || !authenticator.identities().load().has_administrator();
@@ -82,7 +93,7 @@ pub(super) fn server_state_json(api: &Api) -> String {
         state["oidc_login"] = (!oidc.settings.redirect_uri.is_empty()).to_string().into();
         state["local_login"] = oidc.settings.local_users.to_string().into();
     }
-    state.to_string()
+    state
 }
 
 pub(super) fn naming_health_reply(info: &NodeInfo) -> Reply {

@@ -44,6 +44,8 @@ pub struct NodeInfo {
     pub members: Members,
     pub transfers: LeaderTransferSlot,
     pub metrics: Arc<Metrics>,
+    /// False if the settings of Nacos' actuator turn the metrics off.
+    pub serves_metrics: bool,
     pub discovery: bool,
     /// The settings of the Consul API; `None` if it is disabled.
     pub consul: Option<consul::ConsulSettings>,

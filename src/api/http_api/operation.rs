@@ -135,6 +135,8 @@ pub struct Operation {
     pub target: AuthTarget,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
+    /// Whether `nacre.auth.metrics.enabled` makes a request need a login, and nothing else.
+    pub reveals_server: fn(&Input<'_>) -> bool,
     /// Whether the on-call permission replaces the read permission on `target`.
     pub admits_on_call: bool,
     /// Whether the handler omits unreadable rows, so that the console's route admits everyone who
@@ -196,6 +198,7 @@ impl Operation {
             requirement: AuthRequirement::Permission,
             target: AuthTarget::Path,
             allows_anonymous: false,
+            reveals_server: |_| false,
             admits_on_call: false,
             filters_rows: false,
             serves_clients: false,
@@ -237,6 +240,8 @@ impl Operation {
         or_on_call() { admits_on_call: true }
         filters_rows() { filters_rows: true }
         public() { requirement: AuthRequirement::Nothing }
+        reveals_server() { reveals_server: |_| true }
+        reveals_server_if(test: fn(&Input<'_>) -> bool) { reveals_server: test }
         authenticated() { requirement: AuthRequirement::Authentication }
         requires(requirement: AuthRequirement) { requirement: requirement }
         target(target: AuthTarget) { target: target }

@@ -28,6 +28,11 @@ pub(super) async fn authorize(
     route: &Route,
     input: &Input<'_>,
 ) -> Result<Option<Rc<Claims>>, Denial> {
+    if api.authenticator.policy().metrics && (route.operation.reveals_server)(input) {
+        let credentials = input.credentials();
+        return api.authenticator.verify_credentials(&credentials, input.source).await.map(Some);
+    }
+
     let required = required_auth(route, &input.method);
     if required == RequiredAuth::Nothing {
         return Ok(None);

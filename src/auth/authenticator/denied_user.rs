@@ -2,6 +2,7 @@
 
 use super::Authenticator;
 use crate::Credentials;
+use crate::token::unverified_owner;
 use nacre_shards::auth::{Denial, api_token};
 use nacre_shards::problems::Kind;
 
@@ -53,7 +54,10 @@ impl Authenticator {
             (Denial::InvalidToken, Some(token)) if token.starts_with(api_token::TEXT_PREFIX) => {
                 (Kind::RevokedToken, String::new())
             }
-            (Denial::InvalidToken | Denial::BadAlgorithm, _) => (Kind::InvalidToken, String::new()),
+            (Denial::InvalidToken | Denial::BadAlgorithm, token) => {
+                let owner = token.and_then(|token| unverified_owner(token, &identities));
+                (Kind::InvalidToken, owner.unwrap_or_default())
+            }
             (Denial::BadCredentials | Denial::LoginIncomplete, None) => {
                 match credentials.username {
                     Some(_) if known.is_empty() && !has_directory => (Kind::UnknownUser, known),
@@ -72,6 +76,6 @@ impl Authenticator {
             return format!("{}{name}", api_token::USER_PREFIX);
         }
         let state = self.0.state.borrow();
-        state.active_key.signer().and_then(|signer| signer.subject(token)).unwrap_or_default()
+        state.signers.iter().find_map(|signer| signer.subject(token)).unwrap_or_default()
     }
 }

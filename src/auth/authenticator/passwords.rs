@@ -124,7 +124,7 @@ impl Authenticator {
     }
 
     fn account_name(&self, name: &str, verifier: Verifier) -> String {
-        match (verifier, &self.0.policy.directory) {
+        match (verifier, self.0.policy.directory.as_ref().map(|it| it.config())) {
             (Verifier::Ldap, Some(directory)) => directory.account_name(name),
             _ => name.to_owned(),
         }

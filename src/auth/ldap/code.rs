@@ -6,12 +6,17 @@ use std::io;
 const SUCCESS: u32 = 0;
 pub const REFERRAL: u32 = 10;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DirectoryError {
     /// The server is unavailable: logins skip it for a while.
+    #[error("{0}")]
     Down(io::Error),
     /// The server responded but could not decide this login. It stays in use for other logins.
+    #[error("{0}")]
     Inconclusive(io::Error),
+    /// Logins skip the server as if it were down: a bind at each of them might lock the account.
+    #[error("invalid credentials of the search account")]
+    AccountRejected,
 }
 
 impl From<io::Error> for DirectoryError {
@@ -78,7 +83,7 @@ mod tests {
             Ok(true) => '+',
             Ok(false) => '-',
             Err(DirectoryError::Inconclusive(_)) => '?',
-            Err(DirectoryError::Down(_)) => '!',
+            Err(DirectoryError::Down(_) | DirectoryError::AccountRejected) => '!',
         }
     }
 

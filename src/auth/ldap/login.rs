@@ -2,6 +2,7 @@
 //!
 //! Referrals come from directory data, so only those to allow-listed TLS servers are followed.
 
+use super::account::{BindCredentials, SearchAccount};
 use super::code::{self, DirectoryError, REFERRAL};
 use super::{LdapConfig, LdapServer};
 use crate::limits::{DIRECTORY_MESSAGES_MAX, DIRECTORY_REFERRALS_MAX};
@@ -19,6 +20,7 @@ const NO_ATTRIBUTES: [&str; 1] = ["1.1"];
 
 pub struct LdapLogin<'a> {
     config: &'a LdapConfig,
+    account: &'a SearchAccount,
     name: &'a str,
     password: &'a str,
 }
@@ -31,8 +33,28 @@ struct SearchHits {
 }
 
 impl<'a> LdapLogin<'a> {
-    pub fn new(config: &'a LdapConfig, name: &'a str, password: &'a str) -> Self {
-        Self { config, name, password }
+    pub fn new(
+        config: &'a LdapConfig,
+        account: &'a SearchAccount,
+        name: &'a str,
+        password: &'a str,
+    ) -> Self {
+        Self { config, account, name, password }
+    }
+
+    /// Runs the steps that do not depend on a user. See [`SearchAccount::candidates`] for `retests`.
+    pub async fn check_server(
+        &self,
+        server: &LdapServer,
+        retests: bool,
+    ) -> Result<(), DirectoryError> {
+        let mut ldap = self.with_timeout(self.connect(server, self.config.start_tls)).await?;
+        if self.config.template.is_none() {
+            self.bind_as_account(&mut ldap, retests).await?;
+        }
+
+        self.unbind(ldap).await;
+        Ok(())
     }
 
     /// Runs the login against one server, and returns whether it accepts the password.
@@ -43,6 +65,8 @@ impl<'a> LdapLogin<'a> {
             let entry = template.replace("{0}", &dn_escape(self.name));
             return self.bind_as_user(ldap, &entry).await;
         }
+
+        self.bind_as_account(&mut ldap, false).await?;
         let SearchHits { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
         let mut candidates: Vec<_> =
             entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
@@ -98,16 +122,18 @@ impl<'a> LdapLogin<'a> {
     ) -> Result<(Ldap, SearchHits), DirectoryError> {
         let searched = async {
             let mut ldap = self.with_timeout(self.connect(server, true)).await?;
+            // Another directory's response says nothing about the account, so it is not recorded.
+            let BindCredentials { dn, password } = &self.account.candidates(false)[0];
+            if !dn.is_empty() && !self.bind(&mut ldap, dn, &password.0).await? {
+                return Err(DirectoryError::AccountRejected);
+            }
+
             let matches = self.search(&mut ldap, base).await?;
             Ok((ldap, matches))
         };
-        searched.await.map_err(
-            |(DirectoryError::Down(error) | DirectoryError::Inconclusive(error))| {
-                DirectoryError::Inconclusive(io::Error::other(format!(
-                    "referral to {server}: {error}"
-                )))
-            },
-        )
+        searched.await.map_err(|error: DirectoryError| {
+            DirectoryError::Inconclusive(io::Error::other(format!("referral to {server}: {error}")))
+        })
     }
 
     async fn with_timeout<T>(
@@ -155,17 +181,29 @@ impl<'a> LdapLogin<'a> {
 
     async fn bind_as_user(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
         let is_valid = self.bind(&mut ldap, entry, self.password).await?;
-        // The outcome is decided, so a failed unbind does not matter.
-        let _ = self.with_timeout(async { Ok(ldap.unbind().await?) }).await;
+        self.unbind(ldap).await;
         Ok(is_valid)
     }
 
-    async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<SearchHits, DirectoryError> {
-        let LdapConfig { bind_dn, bind_password, .. } = self.config;
-        if !bind_dn.is_empty() && !self.bind(ldap, bind_dn, &bind_password.0).await? {
-            // Treat this as an outage: retrying the bind at each login might lock the account.
-            return Err(io::Error::other("invalid credentials of the search account").into());
+    /// The outcome is decided by now, so a failure does not matter.
+    async fn unbind(&self, mut ldap: Ldap) {
+        let _ = self.with_timeout(async { Ok(ldap.unbind().await?) }).await;
+    }
+
+    async fn bind_as_account(&self, ldap: &mut Ldap, retests: bool) -> Result<(), DirectoryError> {
+        for credentials in self.account.candidates(retests) {
+            let BindCredentials { dn, password } = &credentials;
+            let is_accepted = dn.is_empty() || self.bind(ldap, dn, &password.0).await?;
+
+            self.account.record(&credentials, is_accepted);
+            if is_accepted {
+                return Ok(());
+            }
         }
+        Err(DirectoryError::AccountRejected)
+    }
+
+    async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<SearchHits, DirectoryError> {
         self.with_timeout(self.read_matches(ldap, base)).await
     }
 

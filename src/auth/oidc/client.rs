@@ -20,6 +20,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// The keys are fetched at least this often, so that an outage shows before a login fails.
+const CHECK_INTERVAL_MS: u64 = 60_000;
+
 #[derive(Clone, PartialEq, Eq)]
 pub struct CodeGrant {
     pub code: String,
@@ -41,8 +44,6 @@ pub struct OidcClient {
     clock: Clock,
     key_set: Value,
     next_refresh_ms: u64,
-    /// The last error, so that a long outage is logged once.
-    last_error: Option<ProviderError>,
 }
 
 impl fmt::Debug for OidcClient {
@@ -59,15 +60,7 @@ impl OidcClient {
             .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);
-        Self {
-            oidc,
-            tokens,
-            agent,
-            clock,
-            key_set: Value::Null,
-            next_refresh_ms: 0,
-            last_error: None,
-        }
+        Self { oidc, tokens, agent, clock, key_set: Value::Null, next_refresh_ms: 0 }
     }
 
     pub fn refresh_keys_if_due(&mut self) {
@@ -94,8 +87,9 @@ impl OidcClient {
         self.oidc.record_fetch(now_ms);
         match outcome {
             Ok(metadata) => {
-                self.next_refresh_ms = now_ms + self.oidc.settings.keys_ttl_s * 1_000;
-                if self.last_error.take().is_some() {
+                let ttl_ms = self.oidc.settings.keys_ttl_s * 1_000;
+                self.next_refresh_ms = now_ms + ttl_ms.min(CHECK_INTERVAL_MS);
+                if self.oidc.failure.swap(None).is_some() {
                     tracing::warn!(target: "nacre::auth", "identity provider is reachable again");
                 }
                 self.oidc.metadata.store(Some(Arc::new(metadata)));
@@ -103,7 +97,7 @@ impl OidcClient {
             }
             Err(fetch_error) => {
                 self.next_refresh_ms = now_ms + PROVIDER_BACKOFF_MS;
-                if self.last_error.as_ref() != Some(&fetch_error) {
+                if self.oidc.failure().as_deref() != Some(&fetch_error) {
                     let issuer = &self.oidc.settings.issuer;
                     tracing::warn!(
                         target: "nacre::auth",
@@ -112,7 +106,7 @@ impl OidcClient {
                         "failed to fetch the keys of the identity provider"
                     );
                 }
-                self.last_error = Some(fetch_error);
+                self.oidc.failure.store(Some(Arc::new(fetch_error)));
                 false
             }
         }
@@ -146,7 +140,12 @@ impl OidcClient {
         }
         let oidc = Arc::clone(&self.oidc);
         let metadata = oidc.metadata().ok_or(Denial::IdpUnreachable)?;
-        let tokens = self.request_tokens(&metadata, grant)?;
+        let tokens = self.request_tokens(&metadata, grant).inspect_err(|denial| {
+            // The fetch of the keys reports an outage, and later its end.
+            if *denial == Denial::IdpUnreachable {
+                self.next_refresh_ms = oidc.next_fetch_ms.load(Ordering::Relaxed);
+            }
+        })?;
         let text = |name: &str| tokens.get(name).and_then(Value::as_str);
         let id_token =
             text("id_token").ok_or_else(|| reject_login("the token response has no id_token"))?;
@@ -183,7 +182,8 @@ impl OidcClient {
         grant: &CodeGrant,
     ) -> Result<Value, Denial> {
         let settings = &self.oidc.settings;
-        let (id, secret) = (&settings.client_id, &settings.client_secret.0);
+        let id = &settings.client_id;
+        let secret = &self.oidc.client_secret.load_full().0;
         let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", &grant.code),
@@ -207,10 +207,16 @@ impl OidcClient {
         })?;
         let status = response.status().as_u16();
         let json = read_json(response).map_err(|reason| reject_login(&reason))?;
+        let error_code = json.get("error").and_then(Value::as_str).unwrap_or_default();
+
+        // RFC 6749, 5.2. Some providers use another error code with the status 401.
+        let is_secret_rejected = error_code == "invalid_client"
+            || status == 401 && ["unauthorized_client", "access_denied"].contains(&error_code);
+        self.oidc.is_secret_rejected.store(is_secret_rejected, Ordering::Relaxed);
         if status == 200 {
             return Ok(json);
         }
-        let error_code = json.get("error").and_then(Value::as_str).unwrap_or_default();
+
         let error_code = &error_code[..error_code.floor_char_boundary(PROVIDER_ERROR_BYTES_MAX)];
         Err(reject_login(&format!(
             "the token endpoint returned HTTP status {status}, error {error_code:?}"

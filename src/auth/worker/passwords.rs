@@ -12,9 +12,7 @@ use crate::password_cache::Verifier;
 use nacre_runtime::clock::Epoch;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::mpsc::RecvTimeoutError;
 use std::thread;
-use std::time::Duration;
 
 #[derive(Debug)]
 pub struct PasswordWorker {
@@ -30,20 +28,15 @@ impl PasswordWorker {
         Self { inbox, directory, epoch, backlog: Vec::new() }
     }
 
-    /// Runs until every [`JobSender`](super::JobSender) is dropped. Calls `housekeeping` after each
-    /// job, and at least once per `interval`, for other blocking work that must not run on a core.
-    pub fn run(mut self, interval: Duration, mut housekeeping: impl FnMut()) {
+    /// Runs until every [`JobSender`](super::JobSender) is dropped.
+    pub fn run(mut self) {
         loop {
-            housekeeping();
             if self.run_next_job(self.epoch.elapsed_ms()) {
                 continue;
             }
 
-            match self.inbox.jobs.recv_timeout(interval) {
-                Ok(job) => self.backlog.push(*job),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
+            let Ok(job) = self.inbox.jobs.recv() else { return };
+            self.backlog.push(*job);
         }
     }
 

@@ -4,11 +4,12 @@ use super::retention::{PeerRetention, assumed_values};
 use super::{HealthState, NodeHealth};
 use crate::admin_channel::AdminQuery;
 use crate::context::Context;
-use crate::node_checks::NodeChecks;
+use crate::node_checks::{NodeChecks, credentials};
 use crate::query::{NodeQuery, local_address, query_node};
 use futures_lite::future;
 use futures_util::future::join_all;
 use nacre_messages::admin::Request;
+use nacre_messages::expiry::{self, Expiry};
 use nacre_messages::health::{ClusterHealth, HealthFinding, SETTINGS_CHECK, StatusHealth};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::FingerprintKey;
@@ -54,7 +55,7 @@ async fn assess_continuously(cx: Context) {
         local.findings.extend(peer_retention.remembered_differences(&reports, retention.local()));
 
         reports.insert(0, (local_address(&cx), local));
-        cx.state::<HealthState>().publish(started_at, &reports);
+        cx.state::<HealthState>().publish(started_at, &reports, merge_expiry(&cx, &reports));
 
         let is_member = !retention.local().is_empty();
         if is_member && now() < learning_ends_at && !peer_retention.knows_all(&members) {
@@ -64,6 +65,15 @@ async fn assess_continuously(cx: Context) {
 
         sleep(INTERVAL_MIN).await;
         cx.state::<HealthState>().wait_until_due().await;
+    }
+}
+
+fn merge_expiry(cx: &Context, reports: &[(String, NodeHealth)]) -> Vec<Expiry> {
+    let lists = reports.iter().filter_map(|(node, it)| Some((&**node, it.expiry.as_deref()?)));
+    let merged = expiry::merge(&lists.collect::<Vec<_>>());
+    match &cx.checks {
+        Some(checks) => credentials::with_api_tokens(merged, &checks.expiries),
+        None => merged,
     }
 }
 
@@ -92,6 +102,7 @@ async fn local_health(cx: &Context, key: &FingerprintKey) -> NodeHealth {
         findings,
         settings: cx.members.common_settings().fingerprints(key),
         webhooks: cx.members.webhook_settings().fingerprints(key),
+        expiry: cx.checks.as_ref().map(|it| credentials::list_certificates(&it.expiries)),
         retention: Some(cx.tables.retention().local().clone()),
     }
 }

@@ -1,14 +1,19 @@
-//! When certificates and API tokens expire, for the metrics and `nacre status`.
+//! When certificates, CAs and API tokens expire, for the metrics and `nacre status`.
 
 use crate::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
+use arc_swap::ArcSwap;
+use nacre_auth::keys::TokenKeys;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::table::Tables;
-use nacre_transport::tls::TlsPort;
+use nacre_transport::tls::{Deadline, TlsPort};
 use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct Expiries {
     pub ports: Vec<Arc<TlsPort>>,
+    /// The CAs that verify other servers, by the setting or site that has them.
+    pub trusted_cas: ArcSwap<Vec<(String, Deadline)>>,
+    pub token_keys: Arc<TokenKeys>,
     pub tables: Arc<Tables>,
     pub epoch: Epoch,
 }
@@ -18,7 +23,7 @@ pub struct ExpiringCertificate {
     pub port: &'static str,
     /// `server` or `client_ca`.
     pub role: &'static str,
-    pub expires_s: u64,
+    pub deadline: Deadline,
 }
 
 impl Expiries {
@@ -31,26 +36,22 @@ impl Expiries {
         for tls in &self.ports {
             let port = tls.handshakes.port;
             let expiry = tls.expiry();
-            for (role, expires_s) in
-                [("server", expiry.server_s), ("client_ca", expiry.client_ca_s)]
-            {
-                certificates.extend(expires_s.map(|expires_s| ExpiringCertificate {
+            for (role, deadline) in [("server", expiry.server()), ("client_ca", expiry.client_ca)] {
+                certificates.extend(deadline.map(|deadline| ExpiringCertificate {
                     port,
                     role,
-                    expires_s,
+                    deadline,
                 }));
             }
         }
         certificates
     }
 
-    /// The name and expiry of the valid API token that expires first.
-    pub fn next_api_token(&self) -> Option<(String, u64)> {
+    fn next_api_token_expiry_s(&self) -> Option<u64> {
         let identities = self.tables.identities().load();
         let now_ms = self.epoch.unix_ms();
-        let valid = identities.api_tokens().iter().filter(|(_, token)| token.expires_ms > now_ms);
-        let (name, token) = valid.min_by_key(|(_, token)| token.expires_ms)?;
-        Some((name.clone(), token.expires_ms / 1_000))
+        let all = identities.api_tokens().values().map(|token| token.expires_ms);
+        Some(all.filter(|expires_ms| *expires_ms > now_ms).min()? / 1_000)
     }
 
     fn expired_api_token_count(&self) -> u64 {
@@ -67,16 +68,48 @@ impl MetricSource for Expiries {
 
     /// Token names are omitted, because metrics can be read without a login.
     fn gauges(&self) -> Vec<GaugeFamily> {
-        let certificates = self.certificates().into_iter().map(|it| {
-            (vec![("port", it.port.to_owned()), ("role", it.role.to_owned())], it.expires_s)
-        });
-        let next_token = self.next_api_token().map(|(_, expires_s)| (Vec::new(), expires_s));
+        let certificates = |value: fn(Deadline) -> u64| {
+            let series = |it: ExpiringCertificate| {
+                (
+                    vec![("port", it.port.to_owned()), ("role", it.role.to_owned())],
+                    value(it.deadline),
+                )
+            };
+            self.certificates().into_iter().map(series).collect()
+        };
+        let trusted = self.trusted_cas.load();
+        let cas = |value: fn(Deadline) -> u64| {
+            trusted.iter().map(|(name, it)| (vec![("name", name.clone())], value(*it))).collect()
+        };
+        let next_token = self.next_api_token_expiry_s().map(|expires_s| (Vec::new(), expires_s));
+        let key_use = self.token_keys.accepted_key_use();
+        let key_use = key_use.map(|it| (Vec::new(), it.last_used_s.unwrap_or(it.since_s)));
 
         let mut families = vec![
             GaugeFamily {
                 name: "nacre_tls_certificate_expiry_timestamp_seconds",
                 help: "Earliest expiry in a port's certificate chain, or among its client CAs",
-                series: certificates.collect(),
+                series: certificates(|it| it.expires_s),
+            },
+            GaugeFamily {
+                name: "nacre_tls_certificate_warning_seconds",
+                help: "How long before its expiry a certificate should be replaced",
+                series: certificates(|it| it.warning_s),
+            },
+            GaugeFamily {
+                name: "nacre_ca_expiry_timestamp_seconds",
+                help: "Earliest expiry among the CAs that verify another server",
+                series: cas(|it| it.expires_s),
+            },
+            GaugeFamily {
+                name: "nacre_ca_warning_seconds",
+                help: "How long before its expiry a CA should be replaced",
+                series: cas(|it| it.warning_s),
+            },
+            GaugeFamily {
+                name: "nacre_accepted_token_key_last_use_timestamp_seconds",
+                help: "Last request with a token of the accepted key, or else when it was loaded",
+                series: Vec::from_iter(key_use),
             },
             GaugeFamily {
                 name: "nacre_api_token_next_expiry_timestamp_seconds",

@@ -40,7 +40,7 @@ fn store_cipher(data: &Path, configured: Option<&Kms>) -> io::Result<SmallFileCi
         return Ok(SmallFileCipher::default());
     };
 
-    let kms = configured.cloned().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
+    let kms = Kms::select(configured, &envelope);
     Ok(SmallFileCipher::new(Some(kms.unwrap_key(envelope)?.key)))
 }
 

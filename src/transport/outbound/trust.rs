@@ -4,7 +4,7 @@
 //! configured host, signed by a trusted CA (RFC 4513 3.1.3, RFC 6125). Verification cannot be
 //! disabled; to trust a private CA, configure its file.
 
-use crate::tls::{ConfigError, parse_certificates};
+use crate::tls::{ConfigError, Deadline, ca_deadline, parse_certificates};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring;
@@ -68,6 +68,11 @@ impl TrustRoots {
 
     pub(super) fn roots(&self) -> &[CertificateDer<'static>] {
         &self.roots
+    }
+
+    /// When the first of these CAs expires; `None` for a public bundle.
+    pub fn deadline(&self) -> Option<Deadline> {
+        ca_deadline(&self.roots)
     }
 
     pub fn client_config(&self) -> Arc<ClientConfig> {

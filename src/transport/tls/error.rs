@@ -61,6 +61,10 @@ pub enum ConfigError {
     NoVersion,
     #[error("none of the configured ciphers supports the configured TLS versions")]
     CipherMismatch,
+    #[error("expected one CA that `nacre tls` has created; renew others with their own tools")]
+    ForeignCa,
+    #[error("the private key does not belong to this CA")]
+    CaKeyMismatch,
     #[error("{0}; allowed: host names and IP addresses")]
     Generation(#[from] rcgen::Error),
     #[error(transparent)]

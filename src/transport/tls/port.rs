@@ -23,8 +23,8 @@ impl TlsPort {
         Self { config, expiry: ArcSwap::from_pointee(expiry), allow_plaintext, handshakes }
     }
 
-    pub fn expiry(&self) -> CertificateExpiry {
-        **self.expiry.load()
+    pub fn expiry(&self) -> Arc<CertificateExpiry> {
+        self.expiry.load_full()
     }
 
     pub fn config(&self) -> Arc<ServerConfig> {

@@ -2,9 +2,10 @@
 
 use super::{DISK_LIMIT, NEAR_PERCENT};
 use crate::commands::display::{self, cell, escape_line, format_bytes, optional_cell, plural};
+use crate::commands::labels;
 use crate::commands::wire::CommandError;
-use crate::commands::{expiry, labels};
 use nacre_auth::keys::GENERATED_KEY_WARNING;
+use nacre_messages::expiry;
 use nacre_messages::health::{ClusterHealth, HISTORY_CHECK};
 use nacre_messages::status::{
     CoreStatus, LimitUsage, MemberState, NodeStatus, STATE_UP, THIS_NODE, UNREACHABLE,
@@ -32,6 +33,7 @@ pub fn format_node(status: &NodeStatus, health: &ClusterHealth) -> String {
         format_bytes(status.memory_bytes)
     );
     text += &display::align_columns(&overview_rows(status));
+    text.extend(expiry::describe(&status.expiry).iter().map(|line| escape_line(line) + "\n"));
     text += &finding_lines(health);
     text += &warning_lines(status);
 
@@ -74,7 +76,6 @@ fn overview_rows(status: &NodeStatus) -> Vec<Vec<String>> {
     if let Some(database) = &status.database {
         rows.push(row("database", escape_line(database)));
     }
-    rows.extend(expiry::table_row(&status.expiry));
     rows.extend(mirror_lines(status).map(Vec::from));
     rows.extend(member_rows(status));
     for core in &status.cores {
@@ -140,7 +141,7 @@ fn warning_lines(status: &NodeStatus) -> String {
     if status.generated_signing_key && status.database.is_some() {
         let _ = writeln!(text, "WARNING {GENERATED_KEY_WARNING}");
     }
-    text + &expiry::warnings(&status.expiry)
+    text
 }
 
 fn near_limit_lines(status: &NodeStatus) -> String {

@@ -217,6 +217,8 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(node::get_naming_metrics)
         .describes_node()
         .public()
+        // The 1.x SDKs check the status here.
+        .reveals_server_if(|input| matches!(input.flag("onlyStatus"), Ok(Some(false))))
         .takes(&["onlyStatus:b"])
         .legacy_route(Get, "/v1/ns/operator/metrics", Open, NO_PERMISSION)
         .legacy_route(Get, "/v1/ns/ops/metrics", Open, NO_PERMISSION)

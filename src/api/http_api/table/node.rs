@@ -13,15 +13,23 @@ const INNER_REASON: &str = "this version does not support requests between nodes
 pub static OPERATIONS: &[Operation] = &[
     handler!(|api, input| node::metrics_reply(&api.info, input))
         .public()
+        .reveals_server()
+        .enabled_if(|info| info.serves_metrics)
         .essential()
         .format(ReplyFormat::Text)
         .route(Get, "/metrics", NO_PERMISSION)
         .route(Get, "/actuator/prometheus", NO_PERMISSION),
-    handler!(|_, input| node::actuator_links(input)).public().route(
-        Get,
-        "/actuator",
-        NO_PERMISSION,
-    ),
+    handler!(|api, input| node::metrics_reply(&api.info, input))
+        .authenticated()
+        .essential()
+        .format(ReplyFormat::Text)
+        .reveals_server()
+        .route(Get, "/v3/console/nacre/metrics", READ_CONSOLE),
+    handler!(|_, input| node::actuator_links(input))
+        .public()
+        .reveals_server()
+        .enabled_if(|info| info.serves_metrics)
+        .route(Get, "/actuator", NO_PERMISSION),
     handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::Actuator))
         .public()
         .route(Get, "/actuator/health/liveness", NO_PERMISSION),
@@ -55,13 +63,20 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/health/readiness", NO_PERMISSION),
     handler!(|api, _| response::ok_envelope(node::server_state_json(api).as_bytes()))
         .public()
+        .reveals_server()
         .route(Get, "/v3/admin/core/state", NO_PERMISSION),
     handler!(|api, _| reply::json(StatusCode::OK, node::server_state_json(api)))
         .public()
+        .reveals_server()
         .format(ReplyFormat::Json)
         .legacy_route(Get, "/v1/console/server/state", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/state", NO_PERMISSION),
-    handler!(|api, _| describe::openapi_response(api)).public().route(
+    handler!(|api, _| node::login_options(api)).public().route(
+        Get,
+        "/v3/console/nacre/login-options",
+        NO_PERMISSION,
+    ),
+    handler!(|api, _| describe::openapi_response(api)).public().reveals_server().route(
         Get,
         "/openapi.json",
         NO_PERMISSION,

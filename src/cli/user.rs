@@ -1,0 +1,114 @@
+//! `nacre user`: lists and changes the users of a node or a cluster.
+
+use crate::cli::command::{PasswordSource, UserAction};
+use crate::cli::prompt;
+use nacre_admin::commands::users;
+use nacre_admin::commands::wire::{CommandError, Hash, Request, UserChange, decode, decode_rows};
+use nacre_auth::password::{self, Password};
+use nacre_messages::admin::{Confirmation, UserRemoval};
+use nacre_runtime::escape;
+use serde_json::{Value, json};
+use std::io::{self, IsTerminal};
+use std::path::Path;
+
+/// Sends a request, and returns the parts and the end of its response.
+type Sender<'a> = &'a dyn Fn(&Request) -> Result<(Vec<Value>, Value), CommandError>;
+
+/// `password_file` has the password to set. Returns the output.
+pub fn run(
+    action: &UserAction,
+    password_file: Option<&Path>,
+    send: Sender<'_>,
+) -> Result<String, CommandError> {
+    let (change, generated) = match action.clone() {
+        UserAction::List { json } => {
+            let rows = decode_rows(&send(&Request::Users)?.0)?;
+            let all = json!({ "users": rows });
+            return Ok(if json { format!("{all:#}\n") } else { users::format_table(&rows) });
+        }
+        UserAction::Remove { name, revoke_tokens } => return remove(&name, revoke_tokens, send),
+        UserAction::Admin(source) => {
+            let (hash, generated) = obtain_password(source, password_file)?;
+            (UserChange::Admin { hash }, generated)
+        }
+        UserAction::Add { name, password_source } => {
+            let (hash, generated) = obtain_password(password_source, password_file)?;
+            (UserChange::Add { name, hash }, generated)
+        }
+        UserAction::Password { name, password_source } => {
+            let (hash, generated) = obtain_password(password_source, password_file)?;
+            (UserChange::Password { name, hash }, generated)
+        }
+    };
+
+    let Confirmation { user, done } = decode(&send(&Request::User(change))?.1)?;
+    let mut text = format!("{}: {done}\n", user.unwrap_or_default());
+    if let Some(Password(generated)) = generated {
+        text.push_str(&format!("password: {generated}\n"));
+    }
+    Ok(text)
+}
+
+fn remove(name: &str, revoke_tokens: bool, send: Sender<'_>) -> Result<String, CommandError> {
+    let request = |revoke_tokens| {
+        let change = UserChange::Remove { name: name.to_owned(), revoke_tokens };
+        decode::<UserRemoval>(&send(&Request::User(change))?.1)
+    };
+
+    let UserRemoval { confirmation, tokens } = request(revoke_tokens)?;
+    let done = format!("{name}: {}", confirmation.done);
+    let tokens = match tokens {
+        Some(tokens) if !tokens.is_empty() => tokens.join(", "),
+        None if revoke_tokens => {
+            return Err(CommandError::rejected(format!(
+                "{done}, but the node runs an earlier release and has revoked no API token; see \
+                 nacre token list"
+            )));
+        }
+        _ => return Ok(format!("{done}\n")),
+    };
+
+    if !revoke_tokens {
+        if !ask(&format!("{name} has created the API tokens {tokens}. Revoke them too?")) {
+            return Ok(format!(
+                "{done}\nthe API tokens that this user has created stay valid: {tokens}\n\
+                 to revoke them, repeat this command with --revoke-tokens\n"
+            ));
+        }
+        request(true)?;
+    }
+    Ok(format!("{done}\nrevoked the API tokens {tokens}\n"))
+}
+
+/// Without a terminal, the answer is no.
+fn ask(question: &str) -> bool {
+    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        return false;
+    }
+    eprint!("nacre: {} [y/N] ", escape::one_line(question));
+
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).is_ok()
+        && ["y", "yes"].contains(&&*answer.trim().to_ascii_lowercase())
+}
+
+/// The hash of the password to store, and the password itself if it was generated.
+fn obtain_password(
+    source: PasswordSource,
+    file: Option<&Path>,
+) -> Result<(Hash, Option<Password>), CommandError> {
+    let password = match (source.generate, file) {
+        (true, Some(_)) => Err("specify either --generate or --password-file".to_owned()),
+        (true, None) => Ok(password::generate_plain()),
+        (false, Some(path)) => prompt::read_secret_file(path).map(Password),
+        (false, None) => prompt::prompt_new_password()
+            .map(Password)
+            .map_err(|error| format!("failed to read the password: {error}")),
+    };
+    let password = password.map_err(CommandError::cannot_run)?;
+
+    password::validate(&password.0).map_err(|error| CommandError::rejected(error.to_string()))?;
+    let hash = password::hash(&password.0)
+        .ok_or_else(|| CommandError::rejected("failed to hash the password"))?;
+    Ok((Hash(hash), source.generate.then_some(password)))
+}
