@@ -163,7 +163,7 @@ export const api = {
     }),
   file: (path: string, query?: Values, options?: Options) =>
     call<Blob>("GET", `v3/${path}`, { ...options, query, blob: true }),
-  metrics: (options?: Options) => call<string>("GET", "metrics", { ...options }),
+  metrics: (options?: Options) => call<string>("GET", "v3/console/nacre/metrics", { ...options }),
 };
 
 /** For `.catch()`: replaces a result that the user may not read. */

@@ -1,4 +1,4 @@
-import { send } from "./api";
+import { ApiError, send } from "./api";
 import { Store } from "./store";
 
 /** Nacos' server state. Booleans are strings. */
@@ -14,7 +14,13 @@ export interface ServerState {
 export const serverState = new Store<ServerState>({});
 
 export async function loadServerState(signal?: AbortSignal): Promise<ServerState> {
-  const state = await send<ServerState>("GET", "v3/console/server/state", { signal });
+  const get = (path: string) => send<ServerState>("GET", `v3/console/${path}`, { signal });
+
+  // With nacre.auth.metrics.enabled, only what the login page needs is public.
+  const state = await get("server/state").catch((error: unknown) => {
+    if (error instanceof ApiError && error.isForbidden) return get("nacre/login-options");
+    throw error;
+  });
   if (JSON.stringify(state) !== JSON.stringify(serverState.get())) serverState.set(state);
   return state;
 }

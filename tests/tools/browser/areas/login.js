@@ -49,6 +49,7 @@ module.exports = {
 
   "a session outlasts its token, serves all tabs and ends in all": {
     auth: "setup",
+    settings: { "nacre.auth.metrics.enabled": true },
     async run(tab) {
       const { page, server, open, see, click, fill } = tab;
       await server.createAdministrator();

@@ -1,7 +1,7 @@
 // The console for further administrators, users on call, and the user of one group.
 
 const assert = require("node:assert/strict");
-const { ADMIN } = require("../harness/server.js");
+const { ADMIN, passwordOf } = require("../harness/server.js");
 
 async function submit({ page, click }, label) {
   await click(label);
@@ -127,6 +127,34 @@ module.exports = {
       await click("Cluster", "link");
       await open("#/people");
       await see("Missing permission: administrator.");
+    },
+  },
+
+  "the overview lists a token until it is revoked with its creator": {
+    settings: { "nacre.auth.metrics.enabled": true, "nacre.auth.accepted-token-key": "generated" },
+    async run(tab) {
+      const { page, server, open, see, click } = tab;
+      await server.addUser("ann");
+      const login = { username: "ann", password: passwordOf("ann") };
+      const { accessToken } = await server.json("POST", "v3/auth/user/login", login);
+      await server.api("PUT", "v3/auth/administrator", { username: "ann" });
+      await server.api("POST", "v3/auth/role", { role: "deploy", username: ADMIN });
+      const token = { name: "pipeline", role: "deploy", ttlSeconds: 600 };
+      await server.api("POST", "v3/auth/token", token, { authorization: `Bearer ${accessToken}` });
+      await server.api("DELETE", "v3/auth/administrator", { username: "ann" });
+
+      await open();
+      await page.getByRole("row", { name: /pipeline.*Expires soon/ }).waitFor();
+      await see("not used since it was loaded");
+      await tab.shot("expiry-dates", { all: false });
+
+      await open("#/people");
+      await click("More actions for ann");
+      await click("Delete");
+      await see("stay valid until you revoke them: pipeline");
+      await page.getByLabel("Revoke these tokens too").check();
+      await submit(tab, "Delete");
+      assert.deepEqual(await server.json("GET", "v3/auth/token/list"), []);
     },
   },
 

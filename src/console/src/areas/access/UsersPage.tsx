@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import Eye from "~icons/eye";
 import KeyRound from "~icons/key-round";
 import ShieldCheck from "~icons/shield-check";
@@ -9,7 +10,17 @@ import { refreshAll } from "@/lib/query";
 import { type PageProps, navigate } from "@/lib/router";
 import { hasLocalPassword, reloadMe, useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Badge, Button, type Column, Menu, confirm, openDialog, toast } from "@/ui";
+import {
+  Badge,
+  Button,
+  Checkbox,
+  type Column,
+  FormDialog,
+  Menu,
+  confirm,
+  openDialog,
+  toast,
+} from "@/ui";
 import { AccessPage } from "./AccessPage";
 import { ADMIN_ROLE, type Access, type Role, deleteUser, isPersonal, rolesOf } from "./model";
 import { PermissionList } from "./parts";
@@ -26,19 +37,52 @@ const isAdmin = (user: User) => user.roles.some((role) => role.name === ADMIN_RO
 const edit = (access: Access, existing?: string) =>
   void openDialog((close) => <UserDialog access={access} existing={existing} close={close} />);
 
-async function remove(name: string) {
-  const run = () => deleteUser(name).finally(refreshAll);
-  if (
-    await confirm({
-      title: t.deleteUser(name),
-      reach: t.deleteUserReach,
-      action: common.delete,
-      danger: true,
-      run,
-    })
-  ) {
+/** The names of the valid API tokens that a user has created. */
+async function loadTokensOf(username: string): Promise<string[]> {
+  const tokens = await api.get<ApiToken[]>("auth/token/list");
+  const created = tokens.filter((it) => it.createdBy === username && it.expireTime > Date.now());
+  return created.map(({ name }) => name);
+}
+
+function DeleteDialog({
+  name,
+  tokens,
+  close,
+}: {
+  name: string;
+  tokens: string[];
+  close: () => void;
+}) {
+  const [revokes, setRevokes] = useState(false);
+  const submit = async () => {
+    await deleteUser(name);
+    for (const token of revokes ? await loadTokensOf(name) : [])
+      await api.delete("auth/token", { name: token });
     toast.success(t.userDeleted(name));
-  }
+  };
+
+  return (
+    <FormDialog
+      danger
+      title={t.deleteUser(name)}
+      submitLabel={common.delete}
+      onSubmit={() => submit().finally(refreshAll)}
+      onClose={close}
+    >
+      <p>{t.deleteUserReach}</p>
+      {tokens.length > 0 && (
+        <>
+          <p>{t.tokensStay(tokens.join(", "))}</p>
+          <Checkbox label={t.revokeTokensToo} checked={revokes} onChange={setRevokes} />
+        </>
+      )}
+    </FormDialog>
+  );
+}
+
+async function remove(name: string) {
+  const tokens = await loadTokensOf(name);
+  await openDialog((close) => <DeleteDialog name={name} tokens={tokens} close={close} />);
 }
 
 async function promote(username: string) {
@@ -52,14 +96,13 @@ async function promote(username: string) {
 }
 
 async function demote(username: string) {
-  const tokens = await api.get<ApiToken[]>("auth/token/list");
-  const created = tokens.filter((it) => it.createdBy === username && it.expireTime > Date.now());
+  const created = await loadTokensOf(username);
   await confirm({
     title: t.demoteTitle(username),
     reach: (
       <>
         <p>{t.demoteReach}</p>
-        {created.length > 0 && <p>{t.tokensStay(created.map(({ name }) => name).join(", "))}</p>}
+        {created.length > 0 && <p>{t.tokensStay(created.join(", "))}</p>}
       </>
     ),
     action: t.demote,

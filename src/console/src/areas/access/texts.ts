@@ -71,6 +71,7 @@ export const t = defineTexts(
       "The user keeps only the permissions of its other roles. This applies immediately, also to open sessions.",
     tokensStay: (names: string) =>
       `The API tokens that this user created stay valid until you revoke them: ${names}`,
+    revokeTokensToo: "Revoke these tokens too",
     viewAs: "View as this user",
     resetPassword: "Reset password",
     resetTitle: (name: string) => `Reset the password of ${name}`,
@@ -173,6 +174,7 @@ export const t = defineTexts(
     demoteTitle: (name) => `取消 ${name} 的管理员身份？`,
     demoteReach: "该用户将只保留其他角色的权限。此操作立即生效，已登录的会话也不例外。",
     tokensStay: (names) => `该用户创建的 API 令牌在吊销之前仍然有效：${names}`,
+    revokeTokensToo: "同时吊销这些令牌",
     viewAs: "以此用户视角查看",
     resetPassword: "重置密码",
     resetTitle: (name) => `重置 ${name} 的密码`,

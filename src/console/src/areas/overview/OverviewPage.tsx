@@ -16,6 +16,7 @@ import { EndedOutages } from "../timeline";
 import { useOutages, useWithoutOutages } from "../timeline/outages/store";
 import { Attention } from "./Attention";
 import { Charts } from "./Charts";
+import { Expiries, ExpiryWarning, needsRenewal } from "./Expiries";
 import { type Overview, loadOverview } from "./data";
 import { GettingStarted } from "./GettingStarted";
 import { RecentChanges } from "./RecentChanges";
@@ -98,6 +99,7 @@ function Findings({ query }: { query: Query<ClusterHealth> }) {
         </Alert>
       ))}
       <Warnings findings={query.data?.findings ?? []} />
+      <ExpiryWarning entries={query.data?.expiry ?? []} />
     </>
   );
 }
@@ -115,7 +117,8 @@ export function OverviewPage({ namespace }: PageProps) {
     [],
     { live: true },
   );
-  const hasWarnings = health.data?.findings.some(isWarning) ?? false;
+  const { findings = [], expiry = [] } = health.data ?? {};
+  const hasWarnings = findings.some(isWarning) || expiry.some(needsRenewal);
   const attention = (
     <Attention
       data={query.data}
@@ -146,6 +149,7 @@ export function OverviewPage({ namespace }: PageProps) {
           </>
         )}
       </Async>
+      {health.data && <Expiries {...health.data} />}
     </Page>
   );
 }

@@ -3,7 +3,14 @@ import { Alert } from "@/ui";
 import { FindingText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-const CHECKS = ["webhook-delivery", "webhook-filter", "webhook-settings", "history"] as const;
+const CHECKS = [
+  "webhook-delivery",
+  "webhook-filter",
+  "webhook-settings",
+  "history",
+  "ldap",
+  "identity-provider",
+] as const;
 
 export const isWarning = ({ check }: HealthFinding) => CHECKS.some((it) => it === check);
 

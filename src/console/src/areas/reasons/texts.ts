@@ -72,6 +72,8 @@ const CHINESE: Record<ReasonCode, string> = {
   "origin-too-large": "{server} 开放的内容超出了限额或配额",
   "origin-invalid": "{server} 的响应无效",
 
+  "accepted-key-used": "最近一次使用是在 {age} 前",
+  "accepted-key-unused": "自 {age} 前加载以来未被使用",
   "setting-differs": "{nodes} 上的 {key} 与 {others} 不一致",
   "webhook-differs": "{nodes} 上的 Webhook {number} 与 {others} 不一致",
   "webhook-failing": "Webhook {number} 无法投递到 {receiver}",
