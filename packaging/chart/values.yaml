@@ -126,6 +126,8 @@ podMonitor:
   interval: 15s
   # Needed with `probeScheme: HTTPS`.
   tlsConfig: {}
+  # A Secret whose key `token` has an API token. Needed with nacre.auth.metrics.enabled.
+  tokenSecret: ""
 
 # Restricts incoming connections. Only the release's own pods can then reach the peer port.
 networkPolicy:

@@ -425,7 +425,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: nacre, instance: a, port: grpc, role: server}
             exp_annotations:
-              summary: "The server certificate of the grpc port of a is valid for less than 14 days."
+              summary: "The server certificate of the grpc port of a expires soon."
               runbook: docs/monitoring.md#nacrecertificateexpiring
   - name: "NacreCertificateExpiryImminent: fires when the time left falls below the threshold"
     interval: 1m
@@ -439,8 +439,83 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: nacre, instance: a, port: grpc, role: server}
             exp_annotations:
-              summary: "The server certificate of the grpc port of a is valid for less than 2 days."
+              summary: "The server certificate of the grpc port of a is about to expire."
               runbook: docs/monitoring.md#nacrecertificateexpiryimminent
+  - name: "NacreCertificateExpiring: a certificate that lasts a day has its own threshold"
+    interval: 1m
+    input_series:
+      - series: 'nacre_tls_certificate_expiry_timestamp_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 21900x10
+      - series: 'nacre_tls_certificate_warning_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 21600x10
+    alert_rule_test:
+      - {alertname: NacreCertificateExpiring, eval_time: 2m, exp_alerts: []}
+      - {alertname: NacreCertificateExpiryImminent, eval_time: 8m, exp_alerts: []}
+      - alertname: NacreCertificateExpiring
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, port: grpc, role: server}
+            exp_annotations:
+              summary: "The server certificate of the grpc port of a expires soon."
+              runbook: docs/monitoring.md#nacrecertificateexpiring
+  - name: "NacreCaExpiring: fires when the time left falls below the threshold"
+    interval: 1m
+    input_series:
+      - series: 'nacre_ca_expiry_timestamp_seconds{job="nacre",instance="a",name="db.url"}'
+        values: 7776300x10
+      - series: 'nacre_ca_warning_seconds{job="nacre",instance="a",name="db.url"}'
+        values: 7776000x10
+    alert_rule_test:
+      - {alertname: NacreCaExpiring, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreCaExpiring
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, name: db.url}
+            exp_annotations:
+              summary: "A CA of db.url on a expires soon."
+              runbook: docs/monitoring.md#nacrecaexpiring
+  - name: "NacreCannotRestart: fires when the check keeps failing"
+    interval: 1m
+    input_series:
+      - series: 'nacre_check_failing{job="nacre",instance="a",check="key-service"}'
+        values: 1x10
+    alert_rule_test:
+      - {alertname: NacreCannotRestart, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreCannotRestart
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a, check: key-service}
+            exp_annotations:
+              summary: "Do not restart a: its check key-service fails."
+              runbook: docs/monitoring.md#nacrecannotrestart
+  - name: "NacreLoginServiceFailing: fires when the check keeps failing"
+    interval: 1m
+    input_series:
+      - series: 'nacre_check_failing{job="nacre",instance="a",check="ldap-password"}'
+        values: 1x10
+    alert_rule_test:
+      - {alertname: NacreLoginServiceFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreLoginServiceFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, check: ldap-password}
+            exp_annotations:
+              summary: "Logins on a may fail: see its check ldap-password."
+              runbook: docs/monitoring.md#nacreloginservicefailing
+  - name: "NacreDatabaseFailing: fires when the check keeps failing"
+    interval: 1m
+    input_series:
+      - series: 'nacre_check_failing{job="nacre",instance="a",check="database"}'
+        values: 1x10
+    alert_rule_test:
+      - {alertname: NacreDatabaseFailing, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreDatabaseFailing
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a, check: database}
+            exp_annotations:
+              summary: "a has a problem with its database."
+              runbook: docs/monitoring.md#nacredatabasefailing
   - name: "NacreApiTokenExpiring: fires when the time left falls below the threshold"
     interval: 1m
     input_series:

@@ -196,18 +196,50 @@ groups:
         annotations:
           summary: "A user of {{ $labels.instance }} has a well-known password."
           runbook: docs/monitoring.md#nacreknownpassword
+      # Nodes up to 0.5.0 export no warning period.
       - alert: NacreCertificateExpiring
-        expr: nacre_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: >-
+          nacre_tls_certificate_expiry_timestamp_seconds - time()
+          < (nacre_tls_certificate_warning_seconds or 0 * nacre_tls_certificate_expiry_timestamp_seconds + 14 * 86400)
         labels: {severity: warning}
         annotations:
-          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is valid for less than 14 days."
+          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires soon."
           runbook: docs/monitoring.md#nacrecertificateexpiring
       - alert: NacreCertificateExpiryImminent
-        expr: nacre_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        expr: >-
+          nacre_tls_certificate_expiry_timestamp_seconds - time()
+          < (clamp_max(nacre_tls_certificate_warning_seconds / 3, 2 * 86400) or 0 * nacre_tls_certificate_expiry_timestamp_seconds + 2 * 86400)
         labels: {severity: critical}
         annotations:
-          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is valid for less than 2 days."
+          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is about to expire."
           runbook: docs/monitoring.md#nacrecertificateexpiryimminent
+      - alert: NacreCaExpiring
+        expr: nacre_ca_expiry_timestamp_seconds - time() < nacre_ca_warning_seconds
+        labels: {severity: warning}
+        annotations:
+          summary: "A CA of {{ $labels.name }} on {{ $labels.instance }} expires soon."
+          runbook: docs/monitoring.md#nacrecaexpiring
+      - alert: NacreCannotRestart
+        expr: nacre_check_failing{check=~"key-service|reload-.*"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Do not restart {{ $labels.instance }}: its check {{ $labels.check }} fails."
+          runbook: docs/monitoring.md#nacrecannotrestart
+      - alert: NacreLoginServiceFailing
+        expr: nacre_check_failing{check=~"ldap.*|identity-provider.*"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Logins on {{ $labels.instance }} may fail: see its check {{ $labels.check }}."
+          runbook: docs/monitoring.md#nacreloginservicefailing
+      - alert: NacreDatabaseFailing
+        expr: nacre_check_failing{check="database"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a problem with its database."
+          runbook: docs/monitoring.md#nacredatabasefailing
       - alert: NacreApiTokenExpiring
         expr: min by (job) (nacre_api_token_next_expiry_timestamp_seconds) - time() < 7 * 86400
         labels: {severity: warning}
