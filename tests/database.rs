@@ -37,6 +37,7 @@ mod health;
 mod leaving;
 mod names;
 mod older;
+mod passwords;
 mod postgres;
 mod relay;
 mod rows;
@@ -56,6 +57,7 @@ use failures::*;
 use leaving::*;
 use names::*;
 use older::*;
+use passwords::*;
 use rows::*;
 use stalls::*;
 use starts::*;
@@ -81,6 +83,7 @@ for_each_engine! {
     changing_users_by_sql_revokes_tokens
     a_reader_of_one_group_cannot_see_other_groups
     acknowledged_writes_survive_a_database_crash
+    password_rotates_in_either_order
     failed_startup_logs_the_cause
     startup_keeps_one_copy_of_large_contents
     backup_warns_that_database_contents_are_excluded

@@ -82,6 +82,7 @@ mod push;
 mod quotas;
 mod restart;
 mod rollouts;
+mod rotation;
 mod scheduled_backups;
 mod sdk_models;
 mod shard_shares;

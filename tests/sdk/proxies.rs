@@ -1,6 +1,7 @@
 //! Three nodes behind real HAProxy, nginx and Envoy, with the configurations in `tuning/proxies`.
 
 mod proxy;
+mod rotation;
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use crate::sdk::properties_large::check_large_messages;
@@ -157,7 +158,7 @@ impl SecureCluster {
         let lines = section.expect("the section").lines().map(str::trim);
         let options = Vec::from_iter(lines.filter(|line| line.starts_with("-D"))).join(" ");
         let ca_file = self.certificates.path("authority");
-        let store = format!("{ca_file}.truststore");
+        let store = format!("{ca_file}.{sdk}.truststore");
         let mut keytool = Command::new("keytool");
         keytool.args(["-importcert", "-noprompt", "-file", &ca_file, "-keystore", &store]);
         run_ok(keytool.args(["-storepass", "changeit"]));

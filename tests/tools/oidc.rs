@@ -160,6 +160,33 @@ fn an_author_cannot_approve_with_a_token_that_has_another_name() {
 }
 
 #[test]
+fn a_rejected_client_secret_fails_the_status_until_it_is_replaced() {
+    let Some(provider) = OidcProvider::start() else { return };
+    let outdated = "nacos.core.auth.plugin.oidc.client-secret=outdated";
+    let server = provider.start_server(&[outdated.to_owned()]);
+
+    // The provider checks the client before the code.
+    let redeem_unknown_code = || {
+        let begun = nacre_testkit::http::send(&server, "GET", "/nacos/v1/auth/oidc/login");
+        let cookie = begun.header("set-cookie").unwrap().split(';').next().unwrap();
+        let mut query = begun.header("location").unwrap().split('&');
+        let state = query.find_map(|it| it.strip_prefix("state=")).unwrap();
+
+        let finish = nacre_testkit::http::request(&server, "POST", "/nacos/v3/auth/oidc/login");
+        let finish = finish.header("cookie", cookie).form(&[("code", "unknown"), ("state", state)]);
+        assert_eq!(finish.send().status, 403);
+    };
+    redeem_unknown_code();
+    server.run_command(&["status"]).assert_exit(1, "identity-provider-secret");
+
+    let path = server.home().join("application.properties");
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(outdated, "")).unwrap();
+    nacre_testkit::wait::until("the reload", || server.log().contains("reloaded the password"));
+    redeem_unknown_code();
+    server.run_command(&["status"]).expect_ok();
+}
+
+#[test]
 fn users_log_in_to_the_console_through_the_provider() {
     if !has_tool("browser") {
         return;

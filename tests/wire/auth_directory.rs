@@ -128,6 +128,17 @@ impl Slapd {
         });
     }
 
+    /// Restarts the server with another password for the account of [`ldap_settings`].
+    pub fn set_search_password(&mut self, password: &str) {
+        let path = self.home.path().join("slapd.conf");
+        let settings = fs::read_to_string(&path).expect("read its settings");
+        let settings = settings.replace("rootpw reader", &format!("rootpw {password}"));
+        fs::write(path, settings).expect("write its settings");
+
+        self.stop();
+        self.start_again();
+    }
+
     fn stop(&mut self) {
         self.child.kill().expect("kill slapd");
         self.child.wait().expect("reap slapd");

@@ -47,6 +47,7 @@ fn hung_ldap_server_does_not_block_local_logins() {
     let mut settings = ldap_settings(&format!("ldap://127.0.0.1:{port}"));
     settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
     let auth = AuthServer::start_with(&setting_args(&settings));
+    let _background_check = wait_for_connection(&listener);
     let begin = |number| {
         let mut http = RawConnection::connect(&auth.server);
         http.send_request("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");

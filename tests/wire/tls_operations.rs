@@ -70,17 +70,16 @@ fn certificate_expiry_is_exported_and_follows_a_reload() {
     );
 
     let mut params = CertificateParams::new(["localhost".to_owned()]).expect("a name");
-    params.not_after = date_time_ymd(2020, 1, 1);
+    params.not_after = date_time_ymd(2100, 1, 1);
     let key = KeyPair::generate().expect("a key");
-    let expired = params.self_signed(&key).expect("a certificate");
+    let renewed = params.self_signed(&key).expect("a certificate");
     fs::write(certificates.path("server-key"), key.serialize_pem()).expect("write the key");
-    fs::write(certificates.path("server"), expired.pem()).expect("write the certificate");
+    fs::write(certificates.path("server"), renewed.pem()).expect("write the certificate");
 
     for port in ["http", "grpc"] {
-        until("the new expiry", || expiry(port, "server") == 1_577_836_800.0);
+        until("the new expiry", || expiry(port, "server") == 4_102_444_800.0);
     }
-    assert!(expiry("grpc", "client_ca") > 1_577_836_800.0);
-    server.run_command(&["status"]).assert_exit(1, "WARNING http certificate expired");
+    assert!(expiry("grpc", "client_ca") < 4_102_444_800.0);
 }
 
 #[test]

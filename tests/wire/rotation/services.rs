@@ -1,0 +1,115 @@
+//! The key service, the directory and the identity provider, and the tools that need the settings.
+
+use super::{Properties, nacre, until_status};
+use crate::wire::at_rest::MockKms;
+use crate::wire::auth::{log_in, post};
+use crate::wire::auth_directory::{LOGIN, Slapd, ldap_settings};
+use crate::wire::support::until;
+use nacre_testkit::http::metric;
+use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::tool::data_dir;
+use std::fs;
+
+#[test]
+fn a_node_without_its_key_service_fails_its_status() {
+    let home = Directory::new("kms");
+    let service = MockKms::start(home.path());
+    let server = Server::start_with(&["-D", &service.kms_setting()]);
+    let [socket, moved] = ["kms.sock", "moved.sock"].map(|name| home.path().join(name));
+
+    fs::rename(&socket, &moved).unwrap();
+    until_status(&server, 1, "cannot restart");
+    until("the metric", || {
+        metric(&server, r#"nacre_check_failing{check="key-service"}"#) == Some(1.0)
+    });
+
+    fs::rename(&moved, &socket).unwrap();
+    until_status(&server, 0, "");
+}
+
+#[test]
+fn tools_take_the_directory_and_the_key_service_from_the_settings() {
+    let home = Directory::new("kms");
+    let path = |name: &str| home.path().join(name).display().to_string();
+    let service = MockKms::start(home.path());
+    let mut server = Server::start_with(&["-D", &service.kms_setting()]);
+    server.terminate();
+
+    fs::rename(path("kms.sock"), path("new.sock")).unwrap();
+    let file = Properties::new(&format!(
+        "nacre.data={}\nnacre.data.kms=unix:{}\nserver.port=invalid",
+        data_dir(&server).display(),
+        path("new.sock")
+    ));
+    for command in [
+        &["verify"][..],
+        &["inspect"],
+        &["user", "admin", "--generate"],
+        &["backup", &path("backup")],
+        &["verify", &path("backup")],
+        &["cluster", "recover"],
+        &["cluster", "reset"],
+    ] {
+        nacre(&[command, &["--config", &file.path()]].concat()).expect_ok();
+    }
+    nacre(&["status", "--config", &path("missing")]).assert_exit(3, "missing");
+}
+
+#[test]
+fn local_user_commands_read_the_new_password_from_a_file() {
+    let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
+    let path = server.home().join("password").display().to_string();
+    let run = |words: &[&str]| {
+        server.run_command(&[&["user"], words, &["--password-file", &path]].concat())
+    };
+
+    for (words, user) in
+        [(&["admin"][..], "nacos"), (&["add", "ann"], "ann"), (&["password", "ann"], "ann")]
+    {
+        let password = format!("set-by-{}", words[0]);
+        fs::write(&path, format!("{password}\n")).unwrap();
+        run(words).expect_ok();
+        log_in(&server, user, &password);
+    }
+    run(&["add", "bo", "--generate"]).assert_exit(2, "either");
+    run(&["list"]).assert_exit(2, "--password-file");
+}
+
+#[test]
+fn ldap_password_rotates_without_a_failed_login() {
+    let Some(mut slapd) = Slapd::start() else { return };
+    let settings = ldap_settings(&format!("ldap://127.0.0.1:{}", slapd.port)).join("\n");
+    let file = Properties::new(&settings.replace("=reader", "=outdated"));
+    let auth = file.start();
+    let server = &auth.server;
+
+    // Unlike a correct password, a wrong one is never cached. 503 means that the search has failed.
+    let search_status = || post(server, LOGIN, "username=bob&password=wrong", "").status;
+    until_status(server, 1, "LDAP users cannot log in");
+    assert_eq!(search_status(), 503);
+    file.write(&settings);
+    until_status(server, 0, "");
+    assert_eq!(search_status(), 403);
+
+    file.write(&settings.replace("=reader", "=rotated"));
+    until_status(server, 1, "logins use the previous password");
+    assert_eq!(search_status(), 403);
+    slapd.set_search_password("rotated");
+    log_in(server, "bob", "bobs-own");
+    until_status(server, 0, "");
+
+    drop(slapd);
+    assert_eq!(search_status(), 503);
+    until_status(server, 0, "WARNING ldap: ldap://127.0.0.1");
+}
+
+#[test]
+fn an_unavailable_identity_provider_warns() {
+    let file = Properties::new(&format!(
+        "nacos.core.auth.system.type=oidc\nnacre.auth.oidc.local-users=true\n\
+         nacos.core.auth.plugin.oidc.client-id=nacre\n\
+         nacos.core.auth.plugin.oidc.issuer-uri=http://127.0.0.1:{}",
+        free_port()
+    ));
+    until_status(&file.start().server, 0, "WARNING identity-provider");
+}
