@@ -78,7 +78,9 @@ pub(super) async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult<Json<R
     let session = open_session(api, input, Action::Write).await?;
     let planner = Planner::open(api, input).await?;
     let request = input.json_body::<RollbackRequest>()?;
-    session.check_limits(request.items.len(), None)?;
+    let plan_size =
+        request.plan.as_ref().map(|it| (it.stages.len(), it.services.len(), it.conditions.len()));
+    session.check_limits(request.items.len(), plan_size)?;
 
     Ok(Json::new(&submit::submit(session, &planner, &request).await?))
 }

@@ -45,8 +45,8 @@ struct Selection {
     result: RollbackResult,
 }
 
-/// Saves a change for as many of the items as fit, and publishes it unless it needs approvals.
-/// Repeating the call is harmless: it finds nothing left to undo, or the identical draft.
+/// Saves a change for as many of the items as fit, and publishes it unless it needs approvals or
+/// is only proposed. A repeated call finds nothing left to undo, or the identical draft.
 pub(super) async fn submit(
     session: ChangeSession<'_>,
     planner: &Planner<'_>,
@@ -61,6 +61,9 @@ pub(super) async fn submit(
     let comment = request.comment.clone().filter(|comment| !comment.trim().is_empty());
     let comment = comment
         .unwrap_or_else(|| format!("Roll back to {} UTC", plain_date(planner.lookback.since_ms)));
+
+    let requested_plan =
+        request.plan.clone().map(json::parse_plan).transpose().map_err(CallError::invalid)?;
 
     let mut attempts = 1;
     loop {
@@ -77,15 +80,19 @@ pub(super) async fn submit(
             dry_run: false,
             items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
         };
-        let plan = minimum_plan(&session, summaries);
+        let plan = requested_plan.clone().or_else(|| minimum_plan(&session, summaries));
         let draft = ChangeDraft {
-            needs_check: false,
+            needs_check: request.plan.as_ref().is_some_and(|plan| plan.check),
             replaces: None,
             comment: comment.clone(),
             plan,
             batch,
         };
-        match save_and_publish(&session, draft).await {
+        let saved = match request.propose {
+            true => session.save_draft(draft).await,
+            false => save_and_publish(&session, draft).await,
+        };
+        match saved {
             Err(error) if error.reason == ErrorKind::Conflict && attempts < ATTEMPTS_MAX => {
                 attempts += 1;
             }
