@@ -113,8 +113,9 @@ impl ServiceRecords {
         let hosts: Vec<InstanceJson<'_>> =
             hosts.into_iter().filter(|host| host.healthy && host.weight > 0.0).collect();
         let max_weight = hosts.iter().map(|host| host.weight).fold(0.0, f64::max);
+        let min_weight = hosts.iter().map(|host| host.weight).fold(1.0, f64::min);
         // All weights are scaled by the same factor, to preserve their ratios.
-        let scale = WEIGHT_SCALE.min(f64::from(u16::MAX) / max_weight);
+        let scale = WEIGHT_SCALE.max(min_weight.recip()).min(f64::from(u16::MAX) / max_weight);
         let (mut v4, mut v6, mut servers) = (Vec::new(), Vec::new(), Vec::new());
         for host in hosts {
             let weight = (host.weight * scale).round().max(1.0) as u16;
@@ -202,6 +203,7 @@ mod tests {
     fn srv_weights_keep_the_ratio_of_instance_weights() {
         for (weights, expected) in [
             ([1.0, 2.5], [100, 250]),
+            ([0.001, 1.0], [1, 1_000]),
             ([2_500.0, 10_000.0], [16_384, 65_535]),
             ([0.001, 10_000.0], [1, 65_535]),
         ] {

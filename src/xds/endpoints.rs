@@ -8,7 +8,7 @@ use nacre_proto::xds::envoy::{
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-/// xDS weights are integers. If any weight is fractional, all are scaled by this factor.
+/// xDS weights are integers. If any weight is fractional, all are scaled by at least this factor.
 const WEIGHT_SCALE: f64 = 100.0;
 
 /// The xDS endpoints of a service. The cluster name in `assignment` is not set yet.
@@ -45,7 +45,11 @@ pub fn usable_instances(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
     // Sums of weights must fit 32 bits.
     let weight_max = f64::from(u32::MAX) / all.len().max(1) as f64;
     let all_integers = all.iter().all(|it| it.instance.weight.fract() == 0.0);
-    let factor = if all_integers { 1.0 } else { WEIGHT_SCALE };
+    let smallest = all.iter().map(|it| it.instance.weight).fold(1.0, f64::min);
+    let largest = all.iter().map(|it| it.instance.weight).fold(0.0, f64::max);
+    let scale = smallest.recip().min(weight_max / largest).max(WEIGHT_SCALE);
+    let factor = if all_integers { 1.0 } else { scale };
+
     for it in &mut all {
         it.weight = (it.instance.weight * factor).round().clamp(1.0, weight_max.floor()) as u32;
     }
@@ -136,7 +140,8 @@ mod tests {
         };
         assert_eq!(usable_weights(&with_weights(&[1.0, 3.0])), [1, 3]);
         assert_eq!(usable_weights(&with_weights(&[1.0, 0.5])), [100, 50]);
-        assert_eq!(usable_weights(&with_weights(&[1.0, 0.001])), [100, 1], "never 0");
+        assert_eq!(usable_weights(&with_weights(&[1.0, 0.001])), [1_000, 1]);
+        assert_eq!(usable_weights(&with_weights(&[1.0, 1e-300]))[1], 1, "never 0");
         assert_eq!(usable_weights(&with_weights(&[0.0, 1.0])), [1], "0 is no traffic");
         assert!(
             usable_weights(&with_weights(&[1e12, 1e12]))

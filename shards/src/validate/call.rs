@@ -254,15 +254,13 @@ fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), CallError> {
 
 /// The largest weight that Nacos accepts.
 const WEIGHT_MAX: f64 = 10_000.0;
-/// The smallest non-zero weight; smaller ones are rounded up to it.
-const WEIGHT_MIN: f64 = 0.01;
 
 fn checked_weight(value: f64) -> Result<f64, CallError> {
     if !(0.0..=WEIGHT_MAX).contains(&value) {
         let text = "instance format invalid: The weights range from 0.0 to 10000.0";
         return Err(CallError::new(ErrorKind::Invalid, Code::WeightError, text));
     }
-    Ok(if value > 0.0 && value < WEIGHT_MIN { WEIGHT_MIN } else { value })
+    Ok(value)
 }
 
 fn checked_host(

@@ -84,7 +84,7 @@ fn registration_errors_are_reported_in_the_same_order_as_in_nacos() {
 }
 
 #[test]
-fn instance_gets_default_cluster_and_minimum_weight() {
+fn instance_gets_default_cluster_and_keeps_a_small_weight() {
     let input = Instance { weight: 0.001, ..instance() };
     let Ok(CheckedCall::Register { host, timeouts, .. }) =
         validate(register_call(name("s"), input))
@@ -93,7 +93,7 @@ fn instance_gets_default_cluster_and_minimum_weight() {
     };
     assert_eq!(
         (host.weight(), host.cluster(), timeouts),
-        (0.01, "DEFAULT", HeartbeatTimes::DEFAULT)
+        (0.001, "DEFAULT", HeartbeatTimes::DEFAULT)
     );
 }
 
