@@ -331,9 +331,9 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 /// count as one host, because their addresses are not known in advance.
 pub const CHECKS_BY_NAME_MAX: usize = 64;
 
-/// Maximum concurrent gRPC health checks per core; further ones are retried shortly. Each may take
+/// Maximum concurrent opt-in health checks per core; further ones are retried shortly. Each may take
 /// five seconds, so the limit leaves capacity for other kinds of checks.
-pub const GRPC_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
+pub const OPT_IN_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 
 /// Maximum health checks started per turn. Each takes about 10 system calls, or 20 µs.
 pub const CHECKS_STARTED_MAX: usize = 64;

@@ -50,6 +50,9 @@ impl Prober {
         let shared = self.0.clone();
         executor::spawn(async move {
             let outcome = match &check.to {
+                ProbeTarget::Address(address) if check.is_opt_in => {
+                    peer::run_opt_in_probe(*address, &check.probe).await
+                }
                 ProbeTarget::Address(address) => peer::run_probe(*address, &check.probe).await,
                 // Boxed, so that this future does not enlarge those of other checks.
                 ProbeTarget::Name(target) => {

@@ -16,6 +16,8 @@ pub struct ProbeRequest {
     pub id: ProbeId,
     pub to: ProbeTarget,
     pub probe: Probe,
+    /// The instance's metadata requests the check. A single failure counts, so it gets more time.
+    pub is_opt_in: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

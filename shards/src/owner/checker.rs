@@ -22,7 +22,7 @@ use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::{
     CHECKED_PER_CORE_MAX, CHECKS_BY_NAME_MAX, CHECKS_IN_FLIGHT_MAX, CHECKS_PER_HOST_MAX,
-    CHECKS_STARTED_MAX, GRPC_CHECKS_IN_FLIGHT_MAX, INSPECTION_VISITS_MAX,
+    CHECKS_STARTED_MAX, INSPECTION_VISITS_MAX, OPT_IN_CHECKS_IN_FLIGHT_MAX,
 };
 use crate::message::inspection::diagnosis::ForbiddenInstance;
 use crate::naming::host::CheckStatus;
@@ -128,7 +128,7 @@ struct RunningProbe {
     record: u32,
     record_generation: u32,
     generation: u32,
-    is_grpc: bool,
+    is_opt_in: bool,
     /// `None` for a host name.
     host: Option<IpAddr>,
     started_ms: u64,
@@ -181,7 +181,7 @@ pub struct Scheduler {
     /// The queue of records due for a probe, as (index, generation). Some may have been removed.
     queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
-    grpc_in_flight: usize,
+    opt_in_in_flight: usize,
     ephemeral_count: usize,
     /// Number of probes in flight by [`RunningProbe::host`].
     hosts: HashMap<Option<IpAddr>, usize, RandomState>,
@@ -201,7 +201,7 @@ impl Scheduler {
             index: RecordIndex::new(hasher.clone()),
             queue: VecDeque::new(),
             in_flight: Slab::default(),
-            grpc_in_flight: 0,
+            opt_in_in_flight: 0,
             ephemeral_count: 0,
             hosts: HashMap::with_hasher(hasher.clone()),
             probes: Interner::new(hasher),
@@ -442,8 +442,8 @@ impl Scheduler {
                 ProbeTarget::Name(_) => (None, CHECKS_BY_NAME_MAX),
             };
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
-            let is_grpc = matches!(probe, Probe::Grpc(_));
-            if is_grpc && self.grpc_in_flight >= GRPC_CHECKS_IN_FLIGHT_MAX {
+            let is_opt_in = record.is_ephemeral() || matches!(probe, Probe::Grpc(_));
+            if is_opt_in && self.opt_in_in_flight >= OPT_IN_CHECKS_IN_FLIGHT_MAX {
                 self.postpone_probe(at, context);
                 continue;
             }
@@ -453,7 +453,7 @@ impl Scheduler {
                 continue;
             }
             *probes += 1;
-            self.grpc_in_flight += usize::from(is_grpc);
+            self.opt_in_in_flight += usize::from(is_opt_in);
             match &probe {
                 Probe::Connect => self.counters.tcp_probes += 1,
                 Probe::Get(_) => self.counters.http_probes += 1,
@@ -467,14 +467,14 @@ impl Scheduler {
                     record: at,
                     record_generation: generation,
                     generation: self.generation,
-                    is_grpc,
+                    is_opt_in,
                     host,
                     started_ms: context.now_ms,
                     stalled_ms: context.stalled_ms,
                 }),
                 generation: self.generation,
             };
-            out.push(ProbeRequest { id, to, probe });
+            out.push(ProbeRequest { id, to, probe, is_opt_in });
         }
     }
 
@@ -495,7 +495,7 @@ impl Scheduler {
         let is_current = |probe: &&RunningProbe| probe.generation == id.generation;
         self.in_flight.get(id.slot).filter(is_current)?;
         let probe = self.in_flight.remove(id.slot)?;
-        self.grpc_in_flight -= usize::from(probe.is_grpc);
+        self.opt_in_in_flight -= usize::from(probe.is_opt_in);
         if let Some(probes) = self.hosts.get_mut(&probe.host) {
             *probes -= 1;
             if *probes == 0 {

@@ -10,6 +10,10 @@ pub const RESPONSE_MS: u64 = 500;
 /// Timeout of a gRPC check in milliseconds, including the connection.
 pub const GRPC_MS: u64 = 5_000;
 
+/// Replace [`CONNECT_MS`] and [`RESPONSE_MS`] in a check that an instance's metadata requests.
+pub const OPT_IN_CONNECT_MS: u64 = 2_000;
+pub const OPT_IN_RESPONSE_MS: u64 = 3_000;
+
 /// Timeout of a database check after connecting: 500 ms each for login and command, as in Nacos.
 pub const QUERY_MS: u64 = 1_000;
 

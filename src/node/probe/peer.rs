@@ -1,6 +1,8 @@
 //! Runs a single health check: connects, speaks the probe's protocol and classifies the result.
 
-use super::limits::{CONNECT_MS, QUERY_MS, READ_CHUNK_BYTES, RESPONSE_MS};
+use super::limits::{
+    CONNECT_MS, OPT_IN_CONNECT_MS, OPT_IN_RESPONSE_MS, QUERY_MS, READ_CHUNK_BYTES, RESPONSE_MS,
+};
 use super::{PREFER_MINIMAL, get, grpc, query};
 use nacre_runtime::executor::{Pollable, connect, with_timeout};
 use nacre_runtime::process::open_files;
@@ -21,6 +23,20 @@ pub(super) trait ClientProtocol {
 
 /// Runs a check. Takes at most [`CONNECT_MS`] plus [`RESPONSE_MS`] or [`QUERY_MS`], or `GRPC_MS`.
 pub(super) async fn run_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
+    run_with_timeouts(to, probe, CONNECT_MS, RESPONSE_MS).await
+}
+
+/// Runs a check that an instance's metadata requests.
+pub(super) async fn run_opt_in_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
+    run_with_timeouts(to, probe, OPT_IN_CONNECT_MS, OPT_IN_RESPONSE_MS).await
+}
+
+async fn run_with_timeouts(
+    to: SocketAddr,
+    probe: &Probe,
+    connect_ms: u64,
+    response_ms: u64,
+) -> ProbeOutcome {
     if !open_files::admit_outbound() {
         return ProbeOutcome::NotSent;
     }
@@ -28,7 +44,7 @@ pub(super) async fn run_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
         // Boxed, so that this large future does not enlarge the futures of other checks.
         return Box::pin(grpc::check_health(to, service)).await;
     }
-    let peer = match with_timeout(Duration::from_millis(CONNECT_MS), connect(to)).await {
+    let peer = match with_timeout(Duration::from_millis(connect_ms), connect(to)).await {
         Some(Ok(peer)) => peer,
         Some(Err(error)) => return classify_error(error),
         None => return ProbeOutcome::TimedOut,
@@ -39,7 +55,7 @@ pub(super) async fn run_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
         return close_and_classify(with_timeout(Duration::from_millis(QUERY_MS), exchange).await)
             .await;
     }
-    let timeout = Duration::from_millis(RESPONSE_MS);
+    let timeout = Duration::from_millis(response_ms);
     let Probe::Get(get) = probe else { return ProbeOutcome::Passed };
     match with_timeout(timeout, get::fetch_status(&peer, to, get)).await {
         Some(Ok((status, read))) => {

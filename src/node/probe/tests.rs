@@ -207,7 +207,12 @@ fn each_concurrent_probe_yields_exactly_one_outcome() {
         for slot in 0..PROBES as u32 {
             let id = ProbeId { slot, generation: 1 };
             let to = if slot % 2 == 0 { open } else { closed_port };
-            prober.start(ProbeRequest { id, to: ProbeTarget::Address(to), probe: Probe::Connect });
+            prober.start(ProbeRequest {
+                id,
+                to: ProbeTarget::Address(to),
+                probe: Probe::Connect,
+                is_opt_in: false,
+            });
         }
         let mut outcomes = Vec::new();
         while outcomes.len() < PROBES {

@@ -1,6 +1,7 @@
-//! The gRPC health checks that an instance requests in its metadata, and their results.
+//! The health checks that an instance requests in its metadata, and their results.
 
 use super::{Host, Publication};
+use crate::health::probe::Probe;
 use nacre_proto::text::Pairs;
 use std::sync::Arc;
 
@@ -9,11 +10,33 @@ const GRPC: &str = "grpc";
 const PORT_KEY: &str = "preserved.health.grpc.port";
 const SERVICE_KEY: &str = "preserved.health.grpc.service";
 const TLS_KEY: &str = "preserved.health.grpc.tls";
+const TCP_PORT_KEY: &str = "preserved.health.tcp.port";
+const HTTP_PORT_KEY: &str = "preserved.health.http.port";
+const HTTP_PATH_KEY: &str = "preserved.health.http.path";
 
 /// Metadata keys that mark instances imported from Kubernetes, via settings or `ServiceDiscovery`.
 pub const KUBERNETES_METADATA_KEYS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// An instance's opt-in to gRPC checks, cached from its metadata as every registration reads it.
+#[derive(Debug, Clone, Copy)]
+enum CheckProtocol {
+    Grpc,
+    Tcp,
+    Http,
+}
+
+impl CheckProtocol {
+    fn from_metadata(metadata: &Pairs<'_>) -> Option<Self> {
+        match metadata.get(CHECK_KEY)? {
+            // Checks over TLS are not implemented, and a plaintext check would only fail.
+            GRPC if metadata.get(TLS_KEY) != Some("true") => Some(Self::Grpc),
+            "tcp" | "TCP" => Some(Self::Tcp),
+            "http" | "HTTP" => Some(Self::Http),
+            _ => None,
+        }
+    }
+}
+
+/// An instance's opt-in to checks, cached from its metadata as every registration reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
@@ -24,10 +47,7 @@ pub(super) enum CheckOptIn {
 
 impl CheckOptIn {
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
-        // Checks over TLS are not implemented, and a plaintext check would only fail.
-        let is_requested =
-            metadata.get(CHECK_KEY) == Some(GRPC) && metadata.get(TLS_KEY) != Some("true");
-        if is_requested { CheckOptIn::Yes } else { CheckOptIn::No }
+        CheckProtocol::from_metadata(metadata).map_or(Self::No, |_| Self::Yes)
     }
 }
 
@@ -58,13 +78,30 @@ impl Host {
 
     /// Returns the port and gRPC service name to health-check, if the instance has opted in.
     pub fn grpc_check_target(&self) -> Option<(i32, Arc<str>)> {
+        match self.requested_check()? {
+            (port, Some(Probe::Grpc(service))) => Some((port, service)),
+            _ => None,
+        }
+    }
+
+    /// Returns the port and the probe that the metadata requests. An invalid path has no probe.
+    pub(crate) fn requested_check(&self) -> Option<(i32, Option<Probe>)> {
         if !self.opts_in_to_checks() {
             return None;
         }
+
         let metadata = self.metadata_pairs();
-        let port = metadata.get(PORT_KEY).and_then(|port| port.trim().parse().ok());
-        let service = metadata.get(SERVICE_KEY).unwrap_or_default();
-        Some((port.unwrap_or(self.port()), service.into()))
+        let value = |key: &str| metadata.get(key).unwrap_or_default();
+        let (port_key, probe) = match CheckProtocol::from_metadata(&metadata)? {
+            CheckProtocol::Grpc => (PORT_KEY, Some(Probe::Grpc(value(SERVICE_KEY).into()))),
+            CheckProtocol::Tcp => (TCP_PORT_KEY, Some(Probe::Connect)),
+            CheckProtocol::Http => {
+                (HTTP_PORT_KEY, Probe::http(value(HTTP_PATH_KEY).trim(), "").ok())
+            }
+        };
+
+        let port = value(port_key).trim().parse().unwrap_or(self.port());
+        Some((port, probe))
     }
 
     fn set_check_status(&mut self, status: CheckStatus) -> bool {
@@ -122,6 +159,23 @@ mod tests {
             let check = host(metadata).grpc_check_target();
             let check = check.as_ref().map(|(port, service)| (*port, &**service));
             assert_eq!(check, expected, "{metadata:?}");
+        }
+    }
+
+    #[test]
+    fn metadata_selects_a_tcp_or_http_check() {
+        let http = (CHECK_KEY, "http");
+        let get = |path| Probe::http(path, "").ok();
+
+        for (metadata, expected) in [
+            (&[(CHECK_KEY, "udp")][..], None),
+            (&[(CHECK_KEY, "tcp"), (PORT_KEY, "90")], Some((80, Some(Probe::Connect)))),
+            (&[(CHECK_KEY, "TCP"), (TCP_PORT_KEY, "90")], Some((90, Some(Probe::Connect)))),
+            (&[http], Some((80, get("/")))),
+            (&[http, (HTTP_PORT_KEY, "90"), (HTTP_PATH_KEY, "/up")], Some((90, get("/up")))),
+            (&[http, (HTTP_PATH_KEY, "/a\r\nB: c")], Some((80, None))),
+        ] {
+            assert_eq!(host(metadata).requested_check(), expected, "{metadata:?}");
         }
     }
 

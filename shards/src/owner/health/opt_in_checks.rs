@@ -1,9 +1,8 @@
-//! Ephemeral instances that opt in to gRPC health checks (`health-checks.md`).
+//! Ephemeral instances that opt in to health checks (`health-checks.md`).
 //!
 //! The client's node runs the checks, and replicates the results with the publication. A failing
 //! instance is hidden instead of removed, because its client would not register it again.
 
-use crate::health::probe::Probe;
 use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
@@ -64,8 +63,8 @@ impl HealthChecks {
         let publication = service.publishers.get(publisher);
         let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
         let targets = hosts.filter_map(|host| {
-            let (check_port, grpc_service) = host.grpc_check_target()?;
-            Some((host.ip().into(), host.port(), check_port, grpc_service))
+            let (check_port, probe) = host.requested_check()?;
+            Some((host.ip().into(), host.port(), check_port, probe))
         });
         let targets: Vec<(Box<str>, i32, i32, _)> = targets.collect();
         let removed = before.iter().filter(|(ip, port)| !is_address_opted_in(service, ip, *port));
@@ -73,13 +72,13 @@ impl HealthChecks {
         for (ip, port) in removed {
             self.checks.remove_instance(&key, ip, *port);
         }
-        for (ip, port, check_port, grpc_service) in targets {
+        for (ip, port, check_port, probe) in targets {
             let instance = CheckedInstance {
                 service: &key,
                 ip: &ip,
                 port,
                 check_port,
-                probe: Some(Probe::Grpc(grpc_service)),
+                probe,
                 healthy: true,
                 revision: EPHEMERAL_REVISION,
             };

@@ -1,7 +1,8 @@
 use super::*;
 use crate::health::check::{ProbeOutcome, ProbeRequest, ProbeTarget};
+use crate::health::probe::Probe;
 use crate::key::{ConnKey, Core, CoreMap, Home};
-use crate::limits::GRPC_CHECKS_IN_FLIGHT_MAX;
+use crate::limits::OPT_IN_CHECKS_IN_FLIGHT_MAX;
 use crate::message::CoreRequest;
 use crate::message::effect::{Effect, Effects};
 use crate::message::waiter::Waiter;
@@ -103,7 +104,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     let service = ("preserved.health.grpc.service", "shop.Orders");
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC, more, service]), host("10.0.0.2", &[])]);
     let checks = fixture.wait_for_checks(8_000);
-    let [ProbeRequest { id, to, probe }] = &checks[..] else { panic!("{checks:?}") };
+    let [ProbeRequest { id, to, probe, .. }] = &checks[..] else { panic!("{checks:?}") };
     assert_eq!(*to, ProbeTarget::Address("10.0.0.1:90".parse().unwrap()));
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
     fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
@@ -143,7 +144,7 @@ fn checks_require_opt_in_and_an_allowed_address() {
     let mut fixture = Fixture::new();
     let hosts = [
         host("10.0.0.1", &[]),
-        host("10.0.0.2", &[("preserved.health.check", "http")]),
+        host("10.0.0.2", &[("preserved.health.check", "udp")]),
         host("169.254.169.254", &[GRPC]),
         host("127.0.0.1", &[GRPC]),
         host("orders.example.org", &[GRPC]),
@@ -200,13 +201,13 @@ fn remote_clients_are_not_checked_locally() {
 #[test]
 fn grpc_checks_leave_capacity_for_other_checks() {
     let mut fixture = Fixture::new();
-    let hosts = 0..2 * GRPC_CHECKS_IN_FLIGHT_MAX;
+    let hosts = 0..2 * OPT_IN_CHECKS_IN_FLIGHT_MAX;
     let hosts = hosts.map(|at| host(&format!("10.1.{}.{}", at / 250, at % 250), &[GRPC]));
     fixture.publish(client(1), &hosts.collect::<Vec<_>>());
     let mut started = 0;
     for _ in 0..1_000 {
         started += fixture.wait_for_checks(100).len();
     }
-    assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "no check has completed");
+    assert_eq!(started, OPT_IN_CHECKS_IN_FLIGHT_MAX, "no check has completed");
     assert!(fixture.owner.health_check_counters().postponed > 0);
 }
