@@ -214,6 +214,9 @@ impl HomeState {
         }
         match core_reply {
             CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
+            CoreReply::Replaced { waiter, service, addresses } => {
+                requests::instance::on_replaced(self, waiter, &service, &addresses, turn);
+            }
             CoreReply::Queried { waiter, service, view, body, lease } => {
                 self.cx.respond_if_fits(waiter, body, || for_service(&service), turn);
                 self.query_cache.on_query_reply(&service, waiter, lease);

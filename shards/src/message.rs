@@ -352,6 +352,13 @@ pub enum CoreReply {
         waiter: Waiter,
         body: Body,
     },
+    /// The response to a `Register` whose instance has replaced one with another address.
+    Replaced {
+        waiter: Waiter,
+        service: ServiceKey,
+        /// The previous address and the new one.
+        addresses: Box<[inspection::clients::Address; 2]>,
+    },
     /// The response to a `Query`.
     Queried {
         waiter: Waiter,

@@ -13,6 +13,7 @@ pub mod maintenance;
 pub mod name_page;
 pub(crate) mod names;
 pub mod namespace_revisions;
+pub mod networks;
 pub(crate) mod publishers;
 pub mod replicated;
 pub mod rules;

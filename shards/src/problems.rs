@@ -8,6 +8,7 @@
 
 mod activity;
 pub mod names;
+pub mod sdk;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +33,9 @@ pub const MISSES_MAX: usize = 2_048;
 
 /// Maximum problems of one kind from one address. Beyond it, its least recent one is dropped.
 pub const PER_ADDRESS_MAX: usize = 32;
+
+/// Maximum requested names of one problem. Beyond it, the least recent one is dropped.
+pub const REQUESTED_MAX: usize = 8;
 
 /// Longer names and texts are truncated.
 const TEXT_BYTES_MAX: usize = 256;
@@ -64,6 +68,7 @@ kinds! {
     WrongPassword "wrong-password" "a client logs in with a wrong password",
     UnknownUser "unknown-user" "a client logs in as a user that does not exist",
     LoginThrottled "login-throttled" "a client's logins are throttled after too many failures",
+    OverdueToken "overdue-token" "a client has not renewed its token, which expires soon",
     ExpiredToken "expired-token" "a client's token has expired",
     RevokedToken "revoked-token" "a client's token was revoked",
     InvalidToken "invalid-token" "a client's token was not issued by this cluster",
@@ -71,9 +76,13 @@ kinds! {
     AccessKeyOnly "access-key-only" "a client sends only an access key, which nacre does not check",
     PermissionDenied "permission-denied" "a client lacks a permission",
     PolicyDenied "policy-denied" "the policy service denies a client's request",
-    UnknownNamespace "unknown-namespace" "a client uses a namespace that was never created",
+    UnknownNamespace "unknown-namespace" "a client uses a namespace that does not exist",
     MissingConfig "missing-config" "a client asks for a config that does not exist",
     NoProviders "no-providers" "a client asks for a service without available instances",
+    RefusedNetwork "refused-network" "a namespace accepts no registration from a client's network",
+    LocalAddress "local-address" "a remote client has registered a loopback or wildcard address",
+    DuplicateAddress "duplicate-address" "several hosts have registered the same address",
+    ReplacedInstance "replaced-instance" "a client's instances keep replacing each other",
     ForbiddenTarget "forbidden-target" "an instance is not an allowed health check target",
     Drained "drained" "a running instance has been drained for long",
     Unacknowledged "unacknowledged" "a client does not acknowledge changes",
@@ -92,15 +101,36 @@ impl Kind {
         Self::ALL.iter().copied().find(|kind| kind.name() == name)
     }
 
-    /// Whether a record is only a suspicion: a read of a missing name, or a login. It becomes a
-    /// problem through [`Problems::confirm`], when someone asks.
+    /// Whether a record is only a suspicion: a read of a missing name, a login or a registration.
+    /// It becomes a problem through [`Problems::confirm`], when someone asks.
     pub fn is_miss(self) -> bool {
-        matches!(self, Self::MissingConfig | Self::NoProviders | Self::NotConnected)
+        matches!(
+            self,
+            Self::MissingConfig | Self::NoProviders | Self::NotConnected | Self::LocalAddress
+        )
     }
 
-    /// The number of occurrences that make a problem. A busy client misses a single timeout.
+    /// Whether the cause affects all requests of the client. It then has one problem for each
+    /// namespace, which lists the names in [`Problem::requested`].
+    fn covers_namespace(self) -> bool {
+        matches!(
+            self,
+            Self::WrongPassword
+                | Self::UnknownUser
+                | Self::LoginThrottled
+                | Self::OverdueToken
+                | Self::ExpiredToken
+                | Self::RevokedToken
+                | Self::InvalidToken
+                | Self::NoCredentials
+                | Self::AccessKeyOnly
+        )
+    }
+
+    /// The number of occurrences that make a problem. A busy client misses a single timeout, and
+    /// a single replacement may be a change of address.
     fn threshold(self) -> u64 {
-        if self == Self::Unacknowledged { 2 } else { 1 }
+        if matches!(self, Self::Unacknowledged | Self::ReplacedInstance) { 2 } else { 1 }
     }
 }
 
@@ -167,6 +197,19 @@ pub struct Report<'a> {
     pub detail: &'a str,
 }
 
+impl<'a> Report<'a> {
+    /// The resource by which occurrences are aggregated.
+    fn scope(&self) -> Option<Resource<'a>> {
+        match self.resource? {
+            resource if !self.kind.covers_namespace() => Some(resource),
+            Resource::Item { namespace, kind, .. } => {
+                Some(Resource::Item { namespace, group: "", kind, name: "" })
+            }
+            Resource::Named(_) => None,
+        }
+    }
+}
+
 /// The owned form of a [`Resource`]. A named resource has no kind, namespace or group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
@@ -198,6 +241,39 @@ pub struct Problem {
     pub count: u64,
     pub first_ms: u64,
     pub last_ms: u64,
+    /// The SDK's name and version, for a problem with credentials; else empty.
+    pub sdk: Box<str>,
+    /// What the client has asked for, each with the time of its latest request. Oldest first.
+    pub requested: Vec<(Target, u64)>,
+}
+
+impl Problem {
+    /// A problem with one occurrence and no details.
+    pub fn new(kind: Kind, client: Client, resource: Option<Resource<'_>>, now_ms: u64) -> Self {
+        Self {
+            kind,
+            client,
+            target: resource.map(Target::from),
+            detail: Box::default(),
+            count: 1,
+            first_ms: now_ms,
+            last_ms: now_ms,
+            sdk: Box::default(),
+            requested: Vec::new(),
+        }
+    }
+
+    fn add_requested(&mut self, target: Target, now_ms: u64) {
+        if target.kind.is_none() || target.name.is_empty() {
+            return;
+        }
+
+        self.requested.retain(|(other, at_ms)| *other != target && now_ms <= at_ms + RETENTION_MS);
+        if self.requested.len() == REQUESTED_MAX {
+            self.requested.remove(0);
+        }
+        self.requested.push((target, now_ms));
+    }
 }
 
 #[derive(Debug)]
@@ -231,15 +307,9 @@ impl KindTable {
             Vec::new()
         });
         let index = found.unwrap_or_else(|| {
-            let problem = Problem {
-                kind: report.kind,
-                client: report.client.into_owned(),
-                target: report.resource.map(Target::from),
-                detail: Box::default(),
-                count: 0,
-                first_ms: now_ms,
-                last_ms: now_ms,
-            };
+            let problem =
+                Problem::new(report.kind, report.client.into_owned(), report.scope(), now_ms);
+            let problem = Problem { count: 0, ..problem };
             entries.push(Entry { identity, next_log_ms: 0, problem });
             self.len += 1;
             entries.len() - 1
@@ -300,6 +370,12 @@ impl Problems {
     /// Records an occurrence. `now_ms` is the Unix time.
     #[cold]
     pub fn record(&self, report: &Report<'_>, now_ms: u64) {
+        self.record_with_sdk(report, "", now_ms);
+    }
+
+    /// Like [`Self::record`], for a problem whose remedy depends on the SDK's version.
+    #[cold]
+    pub fn record_with_sdk(&self, report: &Report<'_>, sdk: &str, now_ms: u64) {
         let kind = report.kind;
         if !kind.is_miss() {
             self.counts[kind as usize].fetch_add(1, Ordering::Relaxed);
@@ -317,6 +393,12 @@ impl Problems {
         problem.client.connection = report.client.connection;
         if *problem.detail != *report.detail {
             problem.detail = truncate(report.detail);
+        }
+        if *problem.sdk != *sdk {
+            problem.sdk = truncate(sdk);
+        }
+        if let Some(resource) = report.resource.filter(|_| kind.covers_namespace()) {
+            problem.add_requested(resource.into(), now_ms);
         }
 
         if is_kind_due && problem.count >= kind.threshold() && now_ms >= entry.next_log_ms {
@@ -371,7 +453,7 @@ impl Problems {
     fn identity(&self, report: &Report<'_>) -> u64 {
         // A connection gets its user only with its first subscription, which follows its reads.
         let user = if report.kind.is_miss() { "" } else { report.client.user };
-        let resource = report.resource.map(|resource| match resource {
+        let resource = report.scope().map(|resource| match resource {
             Resource::Item { namespace, group, kind, name } => (Some(kind), namespace, group, name),
             Resource::Named(name) => (None, "", "", name),
         });

@@ -332,6 +332,13 @@ impl Shard {
         self.home.cx.conns.client(conn)
     }
 
+    /// The name and version of the connection's SDK; empty if it has reported none.
+    pub fn sdk(&self, conn: ConnKey) -> &str {
+        let conns = &self.home.cx.conns;
+        let profile = conns.get(conn).and_then(|connection| conns.try_profile(connection));
+        profile.map_or("", |profile| &profile.client_version)
+    }
+
     pub fn problems(&self) -> &Problems {
         self.home.cx.env.tables.problems()
     }

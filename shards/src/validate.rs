@@ -8,3 +8,4 @@ pub mod naming;
 pub mod poll;
 pub mod read;
 pub(crate) mod replicated;
+pub mod source;

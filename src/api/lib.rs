@@ -21,4 +21,5 @@ pub mod http_api;
 pub mod identity_names;
 pub mod names;
 pub mod ownership;
+pub mod registration;
 pub mod typed_api;

@@ -22,6 +22,7 @@ mod naming;
 mod reader;
 mod updates;
 
+use crate::registration::depends_on_source;
 use access::{Caller, StreamGrant};
 pub(crate) use contents::plain_content;
 pub use error::RpcError;
@@ -196,9 +197,13 @@ impl TaskCallHandler for TypedApi {
             _ => naming::parse_register_call(message),
         };
         match prepared {
-            // An audited write must run in a task, so that the audit log can name its caller.
+            // Only a task knows the caller, whom the audit log names and the networks must admit.
             Ok((message::call::Call::Register { instance, .. }, _))
-                if !instance.ephemeral && is_audited() =>
+                if !instance.ephemeral && is_audited()
+                    || depends_on_source(
+                        &self.tables,
+                        instance.ip.as_deref().unwrap_or_default(),
+                    ) =>
             {
                 return Some(reply);
             }

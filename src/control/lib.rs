@@ -27,6 +27,7 @@ pub mod history_report;
 pub mod link_problems;
 pub mod lookups;
 pub mod mirrors;
+pub mod network_preview;
 pub mod node_checks;
 pub mod permission_preview;
 pub mod problems;

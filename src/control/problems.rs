@@ -1,5 +1,6 @@
 //! The problems of the clients of all nodes.
 
+mod addresses;
 pub mod catalog;
 mod convert;
 mod near;
@@ -13,12 +14,13 @@ use crate::caller::Caller;
 use crate::context::Context;
 use crate::query::gather;
 use crate::timeline::outages::state::OutageState;
+pub use addresses::AddressesQuery;
 use nacre_messages::problems::{ClientProblem, ClientProblems, NearMatch, ProblemResource};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::message::result::CallError;
-use nacre_shards::problems::Kind;
 use nacre_shards::problems::names::dubbo_interface;
+use nacre_shards::problems::{Kind, REQUESTED_MAX};
 use nacre_types::ResourceName;
 pub use scan::ProblemsQuery;
 use std::cmp::Reverse;
@@ -45,6 +47,8 @@ pub async fn collect(
     if silent.is_empty() {
         replies.extend(presence::unconnected_logins(cx).await?);
     }
+
+    replies.extend(addresses::find(cx).await?);
 
     let outages = cx.state::<OutageState>().table();
     let mut merged = BTreeMap::new();
@@ -140,6 +144,10 @@ fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientPro
 
     let kind = resource_kind(resource);
     restrict_matches(caller, kind, &mut problem.matches);
+    problem
+        .requested
+        .retain(|it| may_see(caller, kind, [&it.namespace_id, &it.group_name, &it.name]));
+
     // Such a problem exists only because of its matches, so listing it would reveal them.
     let needs_match = problem.kind == Kind::MissingConfig.name()
         || problem.kind == Kind::NoProviders.name() && dubbo_interface(&resource.name).is_some();
@@ -165,6 +173,7 @@ fn restrict(caller: &dyn Caller, mut problem: ClientProblem) -> Option<ClientPro
     // A user who may not read a name learns only that one of its own requests failed.
     (problem.resource, problem.permission) = (None, None);
     problem.matches.clear();
+    problem.requested.clear();
     problem.outage = None;
     is_own.then_some(problem)
 }
@@ -184,6 +193,16 @@ fn merge(merged: &mut BTreeMap<[String; 8], ClientProblem>, problem: ClientProbl
         permission.unwrap_or_default(),
     ];
     let Some(first) = merged.get_mut(&key) else { return drop(merged.insert(key, problem)) };
+
+    for name in problem.requested {
+        if first.requested.len() < 2 * REQUESTED_MAX && !first.requested.contains(&name) {
+            first.requested.push(name);
+        }
+    }
+    if first.jvm_option.is_none() && problem.sdk.is_some() {
+        first.sdk = problem.sdk;
+        first.jvm_option = problem.jvm_option;
+    }
 
     first.ongoing |= problem.ongoing;
     first.count = if first.ongoing { 1 } else { first.count + problem.count };

@@ -9,8 +9,9 @@ use crate::enforcement::EvidenceQuery;
 use crate::failover::usage::UsageQuery;
 use crate::health::monitor::NodeHealthQuery;
 use crate::mirrors::{MirrorPageQuery, SitesQuery};
-use crate::problems::ProblemsQuery;
+use crate::network_preview::SourcesQuery;
 use crate::problems::presence::{LoginsQuery, PresenceQuery};
+use crate::problems::{AddressesQuery, ProblemsQuery};
 use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
 use crate::timeline::outages::legacy::OutageQuery;
@@ -19,6 +20,7 @@ use crate::timeline::sync::SyncQuery;
 
 /// The queries of this crate to which a node responds.
 pub static QUERIES: &[QueryHandler<Context>] = &[
+    QueryHandler::new::<AddressesQuery>(),
     QueryHandler::new::<AdminQuery>(),
     QueryHandler::new::<AudienceQuery>(),
     QueryHandler::new::<DeliveryQuery>(),
@@ -31,6 +33,7 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<PresenceQuery>(),
     QueryHandler::new::<ProblemsQuery>(),
     QueryHandler::new::<SitesQuery>(),
+    QueryHandler::new::<SourcesQuery>(),
     QueryHandler::new::<SurveyQuery>(),
     QueryHandler::new::<SyncQuery>(),
     QueryHandler::new::<TimelineQuery>(),

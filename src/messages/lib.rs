@@ -22,6 +22,7 @@ pub mod keys;
 pub mod limits;
 pub mod lists;
 pub mod locks;
+pub mod networks;
 pub mod overview;
 pub mod permissions;
 pub mod policies;

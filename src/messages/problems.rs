@@ -24,7 +24,8 @@ pub struct ClientProblem {
         "invalid-token", "no-credentials", "access-key-only", "permission-denied", "policy-denied",
         "unknown-namespace", "missing-config", "no-providers", "forbidden-target", "drained",
         "unacknowledged", "not-fetched", "too-large", "invalid-request", "unavailable",
-        "not-connected", "dns-refused", "limit", "tls-handshake",
+        "not-connected", "dns-refused", "limit", "tls-handshake", "overdue-token",
+        "refused-network", "local-address", "duplicate-address", "replaced-instance",
     ])))]
     pub kind: String,
     /// The address from which the client connects. Empty for an outage without a listed client.
@@ -37,9 +38,18 @@ pub struct ClientProblem {
     /// Empty if the user is unknown.
     pub user: String,
     pub resource: Option<ProblemResource>,
+    /// What a client with a problem of its credentials has recently asked for.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requested: Vec<ProblemResource>,
+    /// The name and version of such a client's SDK.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sdk: Option<String>,
+    /// Set if that SDK cannot log in again on a host with few CPUs, unless it has this option.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jvm_option: Option<String>,
     /// The permission that a denied request lacks.
     pub permission: Option<Permission>,
-    /// The text of the rejection or of the TLS error, or the gRPC port; else empty.
+    /// The text of the rejection or of the TLS error, the gRPC port, or instances; else empty.
     pub detail: String,
     /// A login from the same address has failed, which explains missing credentials.
     pub after_failed_login: bool,

@@ -1,5 +1,7 @@
 //! Records why requests are denied, and logs and counts all client problems.
 
+mod overdue_token;
+
 use crate::telemetry::health::{Readiness, ReadinessState};
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_auth::{Authenticator, Credentials};
@@ -13,8 +15,11 @@ use nacre_shards::durable::answer::CommitError;
 use nacre_shards::home::requests::config_batch_listen::required_permissions;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::body::Body;
-use nacre_shards::problems::{Client, Kind, PER_ADDRESS_MAX, Problem, Problems, Report};
+use nacre_shards::problems::{
+    Client, Kind, PER_ADDRESS_MAX, Problem, Problems, REQUESTED_MAX, Report,
+};
 use nacre_shards::shard::Shard;
+pub(crate) use overdue_token::check_token_renewal;
 use std::sync::Arc;
 
 /// The headers and parameters in which SDKs send an access key.
@@ -37,6 +42,16 @@ pub fn record_denial(
     request: &DeniedRequest<'_>,
     denial: Denial,
 ) {
+    record_denial_with_sdk(problems, authenticator, request, "", denial);
+}
+
+fn record_denial_with_sdk(
+    problems: &Problems,
+    authenticator: &Authenticator,
+    request: &DeniedRequest<'_>,
+    sdk: &str,
+    denial: Denial,
+) {
     let DeniedRequest { client, credentials, has_access_key, permission } = *request;
     let Some((kind, user)) = authenticator.classify_denial(&credentials, has_access_key, denial)
     else {
@@ -47,14 +62,10 @@ pub fn record_denial(
         (Kind::PermissionDenied | Kind::PolicyDenied, Some((action, resource))) => {
             (Some(resource), if action == Action::Read { "r" } else { "w" })
         }
-        // All requests of such a client fail, so one problem for each namespace is enough.
-        (_, Some((_, Resource::Item { namespace, kind, .. }))) => {
-            (Some(Resource::Item { namespace, group: "", kind, name: "" }), "")
-        }
-        _ => (None, ""),
+        _ => (permission.map(|(_, resource)| resource), ""),
     };
     let report = Report { kind, client: Client { user: &user, ..client }, resource, detail };
-    problems.record(&report, authenticator.now().unix_ms);
+    problems.record_with_sdk(&report, sdk, authenticator.now().unix_ms);
 }
 
 /// Records the denial of an SDK's gRPC request, or of some configs of its batch listen.
@@ -84,12 +95,14 @@ pub(crate) fn record_sdk_denial(
         needed.retain(|it| it.is_some_and(|(action, it)| granted.authorize(action, &it).is_err()));
         needed.truncate(PER_ADDRESS_MAX);
     } else {
-        needed.resize(1, None);
+        // Each name counts as an occurrence, and a problem lists only a few.
+        let names_max = if denial == Denial::PolicyDenied { 1 } else { REQUESTED_MAX };
+        needed.resize(needed.len().clamp(1, names_max), None);
     }
 
     for permission in needed {
         let request = DeniedRequest { client, credentials, has_access_key, permission };
-        record_denial(shard.problems(), authenticator, &request, denial);
+        record_denial_with_sdk(shard.problems(), authenticator, &request, shard.sdk(conn), denial);
     }
 }
 
@@ -260,7 +273,8 @@ fn log(problem: &Problem) {
     if problem.kind == Kind::TlsHandshake {
         return;
     }
-    let (client, target) = (&problem.client, problem.target.as_ref());
+    let client = &problem.client;
+    let target = problem.requested.last().map(|(target, _)| target).or(problem.target.as_ref());
     tracing::warn!(
         target: "nacre::problems",
         kind = problem.kind.name(),
@@ -270,6 +284,7 @@ fn log(problem: &Problem) {
         namespace = target.and_then(|it| present(&it.namespace)),
         group = target.and_then(|it| present(&it.group)),
         name = target.and_then(|it| present(&it.name)),
+        sdk = present(&problem.sdk),
         detail = present(&problem.detail),
         remedy = (problem.kind == Kind::NoCredentials).then_some(NO_CREDENTIALS_REMEDY),
         "{}; see nacre problems",

@@ -13,7 +13,7 @@ use nacre_messages::explain::{
     ConfigExplanation, ConfigVersion, ExplainedInstance, ExplanationContext, GrayRule,
     ServiceExplanation, WatchingClient,
 };
-use nacre_messages::problems::{ClientProblem, ClientProblems};
+use nacre_messages::problems::{ClientProblem, ClientProblems, ProblemResource};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
@@ -77,6 +77,11 @@ fn format_problem(problem: &ClientProblem) -> String {
     if !problem.address.is_empty() {
         lines.extend(client_lines(problem));
     }
+    for name in &problem.requested {
+        let ProblemResource { r#type, namespace_id, group_name, name } = name;
+        let noun = if r#type == "naming" { "service" } else { r#type };
+        lines.push(format!("  asks    {noun} {group_name}/{name} in namespace {namespace_id}"));
+    }
     lines.extend(problem.outage.iter().map(|it| format!("  outage  {}", outage::describe(it))));
 
     lines.push(format!("  remedy  {}", problem.remedy));
@@ -92,9 +97,11 @@ fn client_lines(problem: &ClientProblem) -> [String; 2] {
     ] {
         client.extend((!text.is_empty()).then(|| format!(", {label} {text}")));
     }
+    client.extend(problem.sdk.iter().map(|sdk| format!(", SDK {sdk}")));
 
     let (first, last) = (format_time(problem.first_time), format_time(problem.last_time));
     let time = match problem.count {
+        _ if problem.ongoing && problem.client_ids.is_empty() => "now".to_owned(),
         _ if problem.ongoing => format!("now; connected since {first} UTC"),
         1 => format!("once, at {last} UTC"),
         count => format!("{count} times from {first} to {last} UTC"),
@@ -153,7 +160,7 @@ fn opening(
     lines.extend([format!("{noun} {group_name}/{name} in namespace {namespace_id}"), verdict]);
 
     if !context.namespace_exists {
-        lines.push(format!("  namespace {namespace_id} was never created"));
+        lines.push(format!("  namespace {namespace_id} does not exist"));
     }
     lines.extend(context.matches.iter().map(|found| format!("  {found}")));
 

@@ -43,8 +43,15 @@ fn starting_shard() -> (Shard, Effects) {
 fn startup_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
-    match unary::translate(conn(0), 1, shard.is_started(), shard.function_mode(), DENY_ALL, &bytes)
-    {
+    match unary::translate(
+        conn(0),
+        1,
+        shard.is_started(),
+        shard.function_mode(),
+        DENY_ALL,
+        &bytes,
+        &|_| (),
+    ) {
         (_, UnaryOutcome::Response(body)) => {
             let Json::Owned(json) = &body.json else { panic!("an owned body: {body:?}") };
             Some((body.kind, String::from_utf8(json.clone()).unwrap()))

@@ -22,6 +22,7 @@ use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
 use crate::naming::cores::SharedCoreSet;
 use crate::naming::namespace_revisions::NamespaceRevisions;
+use crate::naming::networks::NetworkRules;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
 use crate::problems::Problems;
@@ -84,6 +85,7 @@ pub struct Tables {
     lock_counter: AtomicU64,
     capacities: ArcSwap<Capacities>,
     changes: ArcSwap<ChangeTable>,
+    networks: ArcSwap<NetworkRules>,
     budget: Arc<Budget>,
     identities: auth::SharedIdentities,
     switches: switches::SharedSwitches,
@@ -126,6 +128,7 @@ impl Tables {
             lock_counter: AtomicU64::new(0),
             capacities: ArcSwap::default(),
             changes: ArcSwap::default(),
+            networks: ArcSwap::default(),
             budget,
             identities: auth::SharedIdentities::default(),
             switches: switches::SharedSwitches::default(),
@@ -264,6 +267,15 @@ impl Tables {
 
     pub(crate) fn set_changes(&self, changes: ChangeTable) {
         self.changes.store(Arc::new(changes));
+    }
+
+    /// The networks from which namespaces accept registrations.
+    pub fn networks(&self) -> Guard<Arc<NetworkRules>> {
+        self.networks.load()
+    }
+
+    pub(crate) fn set_networks(&self, rules: NetworkRules) {
+        self.networks.store(Arc::new(rules));
     }
 
     /// Returns true once the log has been replayed. Until then config requests must not be served,

@@ -1,5 +1,7 @@
 //! Responds to the queries that find out why a client does not receive something.
 
+mod registrations;
+
 use super::audience;
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
@@ -71,6 +73,7 @@ pub(crate) fn respond(
             let (rows, next) = owner.check_scheduler().list_forbidden(*from);
             DiagnosisReply::ForbiddenInstances { rows, next }
         }
+        DiagnosisQuery::Registrations { filter, from } => registrations::list(owner, filter, *from),
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();

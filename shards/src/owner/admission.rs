@@ -23,8 +23,19 @@ pub(super) fn admit_publication(
     publisher: Option<ClientKey>,
     publication: &Publication,
 ) -> Result<(), BudgetRejection> {
-    let budget = cx.env.tables.budget();
     let publishers = cx.services.service(key).map(|service| &service.publishers);
+    admit_among(cx, key, publishers, publisher, publication)
+}
+
+/// Like [`admit_publication`], for a caller that has looked up the service's publishers.
+pub(super) fn admit_among(
+    cx: &Context<'_>,
+    key: &ServiceKey,
+    publishers: Option<&Publishers>,
+    publisher: Option<ClientKey>,
+    publication: &Publication,
+) -> Result<(), BudgetRejection> {
+    let budget = cx.env.tables.budget();
     let list_bytes = |it: HostTotals| estimate_list_bytes(key, it.instances, it.text_bytes);
     let mut new = HostTotals::from_hosts(publication.hosts());
     let listed_bytes = list_bytes(new) + publishers.map_or(0, |it| list_bytes(it.store().totals()));

@@ -2,12 +2,13 @@
 
 use crate::key::{Core, ServiceKey};
 use crate::message::event::Cause;
+use crate::message::inspection::clients::Address;
 use crate::message::waiter::{QueryPurpose, Waiter};
 use crate::message::{CoreReply, RetainReason};
 use crate::naming::host::Publication;
 use crate::naming::services::ViewContext;
 use crate::naming::view::{Filter, View, ViewParams};
-use crate::owner::admission::admit_publication;
+use crate::owner::admission::admit_among;
 use crate::owner::context::Context;
 use crate::owner::retention::Retention;
 use crate::response;
@@ -28,18 +29,23 @@ pub fn register_instances(
         Publication::Batch(_) => (Kind::BatchInstance, response::naming::batch_register_response),
     };
     let publisher = waiter.conn.into();
-    if let Err(rejection) = admit_publication(cx, key, Some(publisher), &publication) {
-        let is_published =
-            cx.services.service(key).is_some_and(|it| it.publishers.get(publisher).is_some());
-        let unpublished = (!is_published).then(|| key.clone());
+    let publishers = cx.services.service(key).map(|service| &service.publishers);
+    let previous = publishers.and_then(|all| all.get(publisher));
+    if let Err(rejection) = admit_among(cx, key, publishers, Some(publisher), &publication) {
+        let unpublished = previous.is_none().then(|| key.clone());
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
+
+    let replaced = previous.and_then(|previous| replaced_address(previous, &publication));
     let writable = cx.services.check_not_mirrored(key);
     match writable.and_then(|()| retention.store_local(cx, key, publisher, publication)) {
         Ok(id) => {
             let has_moved = retention.has_just_moved(id, publisher);
             cx.services.on_connection_registered(cx.now, (id, publisher), age_ms.into(), has_moved);
-            success_reply(waiter, response)
+            match replaced.filter(|_| waiter.response_stream().is_some()) {
+                Some(addresses) => CoreReply::Replaced { waiter, service: key.clone(), addresses },
+                None => success_reply(waiter, response),
+            }
         }
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,
@@ -47,6 +53,14 @@ pub fn register_instances(
         },
         Err(_) => CoreReply::Confirmed,
     }
+}
+
+/// Both addresses, if one instance takes the place of another. A batch does so on purpose.
+fn replaced_address(previous: &Publication, next: &Publication) -> Option<Box<[Address; 2]>> {
+    let (Publication::One(previous), Publication::One(next)) = (previous, next) else {
+        return None;
+    };
+    (!previous.has_addr(next.ip(), next.port())).then(|| Box::new([previous.into(), next.into()]))
 }
 
 pub fn deregister_instances(

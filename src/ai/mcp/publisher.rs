@@ -90,6 +90,8 @@ fn liveness_response() -> Response {
 async fn register(cx: &Context) -> Result<Response> {
     let (index, (record, mut endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
     let service = prepare_endpoint_registration(cx, &record, &mut endpoint).await?;
+    cx.store().admit_endpoint(&service, &endpoint)?;
+
     let entry = index_entry(&record.name, &service, &endpoint);
     let (replaced, others): (Vec<_>, Vec<_>) =
         cx.store().instances(&index).await?.into_iter().partition(|it| it.cluster == entry.cluster);

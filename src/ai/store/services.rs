@@ -2,6 +2,7 @@
 
 use super::{Store, unexpected_response};
 use crate::{Error, Result, work};
+use nacre_api::registration::Registrant;
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
@@ -12,6 +13,7 @@ use nacre_shards::message::call::{
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
 use nacre_shards::naming::replicated::Entry;
+use nacre_shards::problems::Client;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -231,6 +233,16 @@ impl Store {
             self.commit_write(Call::Register { name: service.to_name(), instance }).await?;
         }
         Ok(())
+    }
+
+    /// Fails unless the service's namespace accepts registrations from the caller's network.
+    pub fn admit_endpoint(&self, service: &Service, endpoint: &Instance) -> Result<()> {
+        let registrant = Registrant {
+            tables: &self.tables,
+            client: Client { user: &*self.user, ..Client::at(self.source) },
+            now_ms: self.now().unix_ms,
+        };
+        Ok(registrant.admit(&service.to_name(), (&endpoint.ip, endpoint.port.into()))?)
     }
 
     pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {

@@ -186,6 +186,13 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
         );
         return Err(CallError::invalid(text));
     }
+    for (ip, port) in &addresses {
+        let host = ip.to_string();
+        if let Some(registrant) = super::instance::registrant(api, input, &host) {
+            registrant.admit(&list_key.service_name(), (&host, i64::from(*port)))?;
+        }
+    }
+
     if !matches!(lookup_list(api, list_key).await?, ListLookupResult::Servers(_)) {
         create_list(api, list_key).await?;
     }

@@ -10,6 +10,7 @@ use super::response;
 use super::route::Version;
 use super::{Api, Reply};
 use crate::changes::record_signal;
+use crate::registration::{Registrant, depends_on_source};
 use nacre_node::audit;
 use nacre_node::audit::action::{Action, InstanceAction, InstanceAddress};
 use nacre_node::reactor::proposal::propose;
@@ -40,6 +41,10 @@ type Outcome = Result<Reply, CallError>;
 pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, instance) = (input.service_name()?, instance_from_params(api, input)?);
     let address = input.instance_address()?;
+    if let Some(registrant) = registrant(api, input, &address.ip) {
+        registrant.admit(&name, (&address.ip, address.port))?;
+    }
+
     if instance.enabled && input.is_from_sdk() {
         end_if_restarted(api, &name, &address).await;
     }
@@ -48,6 +53,19 @@ pub(super) async fn register(api: &Api, input: &Input<'_>) -> Outcome {
     record_signal(&api.tables, &api.shard_client, SignalKind::Registered, &address.ip).await;
     record_origin(api, input, address).await;
     Ok(response::ok_reply(input.version))
+}
+
+/// The sender of a request for an instance at `host`; `None` if it does not matter.
+pub(super) fn registrant<'a>(
+    api: &'a Api,
+    input: &'a Input<'_>,
+    host: &str,
+) -> Option<Registrant<'a>> {
+    depends_on_source(&api.tables, host).then(|| Registrant {
+        tables: &api.tables,
+        client: input.client(),
+        now_ms: api.authenticator.now().unix_ms,
+    })
 }
 
 /// Remembers who sends the requests for a valid instance, so that a rollout can match the two.
@@ -64,10 +82,24 @@ async fn send_heartbeat(
     api: &Api,
     input: &Input<'_>,
     (name, address): (RawName, RawAddress),
-    instance: Option<Instance<'static>>,
+    mut instance: Option<Instance<'static>>,
 ) -> Result<CallResult, CallError> {
+    // From a refused network, a heartbeat renews an instance but does not register one.
+    let mut refused = None;
+    if let Some(registrant) = registrant(api, input, &address.ip) {
+        registrant.on_heartbeat(&name, (&address.ip, address.port));
+        if instance.take_if(|_| registrant.is_refused(&name)).is_some() {
+            refused = Some(Box::new((registrant, name.clone(), address.clone())));
+        }
+    }
+
     let origin = api.tables.changes().has_rollouts().then(|| address.clone());
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
+    if let (Some((registrant, name, address)), CallResult::UnknownInstance) =
+        (refused.as_deref(), &reply)
+    {
+        registrant.admit(name, (&address.ip, address.port))?;
+    }
     if let (Some(address), CallResult::Heartbeat { .. }) = (origin, &reply) {
         record_origin(api, input, address).await;
     }

@@ -7,6 +7,7 @@ use super::feeds::Feed;
 use super::updates::send_latest;
 use super::{RpcResult, TypedApi, decode_request, require_field};
 use crate::changes::record_signal;
+use crate::registration::{Registrant, depends_on_source};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -27,6 +28,7 @@ use nacre_shards::message::call::{Call, ExistenceCheck, RawAddress, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
 use nacre_shards::naming::view::{Filter, View};
+use nacre_shards::problems::Client;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::grpc::Status;
 use std::ops::RangeInclusive;
@@ -77,6 +79,23 @@ impl InstanceRequest {
             return Err(RpcError::invalid("instance.port", text));
         }
         Ok(Self { name, instance, lease_ms: request.lease_ms })
+    }
+
+    /// The sender of the request; `None` if it does not matter.
+    fn registrant<'a>(&self, caller: &Caller<'a>) -> Option<Registrant<'a>> {
+        depends_on_source(&caller.api.tables, &self.instance.ip).then(|| Registrant {
+            tables: &caller.api.tables,
+            client: Client::at(caller.peer),
+            now_ms: caller.api.epoch.unix_ms(),
+        })
+    }
+
+    /// Like [`Self::into_register_call`], if the namespace accepts the caller's network.
+    fn admit(self, caller: &Caller<'_>) -> RpcResult<(Call, u32)> {
+        if let Some(registrant) = self.registrant(caller) {
+            registrant.admit(&self.name, (&self.instance.ip, self.instance.port.into()))?;
+        }
+        self.into_register_call()
     }
 
     fn address(&self) -> RawAddress {
@@ -171,7 +190,7 @@ pub fn parse_register_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
 
 pub async fn register(caller: &Caller<'_>, message: &[u8]) -> RpcResult<EncodedMessage> {
     let (call, lease_ms) =
-        InstanceRequest::parse_and_authorize(caller, message).await?.into_register_call()?;
+        InstanceRequest::parse_and_authorize(caller, message).await?.admit(caller)?;
     let reply = caller.api.call_shard(call).await?;
     ReplyEncoder::Registered { lease_ms }.encode(caller.api, reply)
 }
@@ -198,6 +217,11 @@ pub async fn renew_lease(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
 
 /// Renews the instance's lease. Returns false if the instance is not registered.
 async fn send_heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> RpcResult<bool> {
+    if let Some(registrant) = request.registrant(caller) {
+        registrant
+            .on_heartbeat(&request.name, (&request.instance.ip, request.instance.port.into()));
+    }
+
     let call =
         Call::Heartbeat { name: request.name.clone(), address: request.address(), instance: None };
     match caller.api.call_shard(call).await? {
@@ -218,7 +242,7 @@ pub async fn hold_instance(
         let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
         return Err(RpcError::invalid("instance.persistent", text));
     }
-    let (call, lease_ms) = request.clone().into_register_call()?;
+    let (call, lease_ms) = request.clone().admit(caller)?;
     check_write(caller.api.call_shard(call).await?)?;
     let _held = DeregisterGuard { caller, request: &request };
     client.push(EncodedMessage::default()).await;
@@ -226,7 +250,7 @@ pub async fn hold_instance(
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
         // The instance may have been removed while this process was paused, or by another client.
         if !send_heartbeat(caller, &request).await? {
-            check_write(caller.api.call_shard(request.clone().into_register_call()?.0).await?)?;
+            check_write(caller.api.call_shard(request.clone().admit(caller)?.0).await?)?;
         }
     }
 }

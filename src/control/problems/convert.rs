@@ -1,7 +1,8 @@
 //! Converts a node's record of a problem to its message.
 
 use nacre_messages::problems::{ClientProblem, NearMatch, Permission, ProblemResource};
-use nacre_shards::problems::{Kind, Problem, Target};
+use nacre_shards::auth::{ResourceKind, api_token};
+use nacre_shards::problems::{Kind, Problem, Target, sdk};
 
 pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> ClientProblem {
     let Problem { kind, client, target, detail, .. } = problem;
@@ -27,6 +28,9 @@ pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> 
         app_name: client.app.to_string(),
         user: client.user.to_string(),
         resource: target.as_ref().and_then(to_resource),
+        requested: problem.requested.iter().filter_map(|(target, _)| to_resource(target)).collect(),
+        sdk: (!problem.sdk.is_empty()).then(|| problem.sdk.to_string()),
+        jvm_option: jvm_option(problem).map(str::to_owned),
         permission,
         detail: if is_denial { String::new() } else { detail.to_string() },
         matches,
@@ -36,6 +40,18 @@ pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> 
         last_time: problem.last_ms,
         ..ClientProblem::default()
     }
+}
+
+/// The remedy for a config client that may have no thread with which to log in again.
+fn jvm_option(problem: &Problem) -> Option<&'static str> {
+    use Kind::{ExpiredToken, InvalidToken, NoCredentials, OverdueToken};
+    let needs_login =
+        matches!(problem.kind, OverdueToken | ExpiredToken | InvalidToken | NoCredentials);
+    let is_config_client = problem.target.as_ref()?.kind == Some(ResourceKind::Config);
+    let has_api_token = problem.client.user.starts_with(api_token::USER_PREFIX);
+
+    sdk::login_thread_option(&problem.sdk)
+        .filter(|_| needs_login && is_config_client && !has_api_token)
 }
 
 fn to_resource(target: &Target) -> Option<ProblemResource> {

@@ -30,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-const CACHE_TTL_US: u64 = 2_000_000;
+pub(super) const CACHE_TTL_US: u64 = 2_000_000;
 
 /// Maximum listeners of missing configs that one scan examines.
 const SUSPECTS_MAX: usize = 100_000;
@@ -178,8 +178,7 @@ impl<'a> Scan<'a> {
 
     fn ongoing(&self, kind: Kind, client: Client, resource: Resource<'_>) -> Problem {
         let first_ms = client.connection.map_or(self.now_ms, |connection| connection.id_ms);
-        let (target, detail) = (Some(resource.into()), Box::default());
-        Problem { kind, client, target, detail, count: 1, first_ms, last_ms: self.now_ms }
+        Problem { first_ms, ..Problem::new(kind, client, Some(resource), self.now_ms) }
     }
 
     fn add(&mut self, problem: Problem, matches: Vec<NearMatch>, is_ongoing: bool) {

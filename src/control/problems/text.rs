@@ -2,6 +2,7 @@
 
 use nacre_messages::problems::{ClientProblem, Permission};
 use nacre_node::problems::NO_CREDENTIALS_REMEDY;
+use nacre_shards::auth::api_token;
 use nacre_shards::problems::Kind;
 
 /// Returns the message and the remedy.
@@ -18,7 +19,9 @@ pub fn describe(problem: &ClientProblem) -> (String, String) {
 }
 
 fn subject(problem: &ClientProblem) -> String {
-    let Some(resource) = &problem.resource else { return String::new() };
+    let Some(resource) = &problem.resource else {
+        return "a name that you may not read".to_owned();
+    };
     let noun = if resource.r#type == "naming" { "service" } else { &resource.r#type };
     let (group, name, namespace) = (&resource.group_name, &resource.name, &resource.namespace_id);
     format!("{noun} {group}/{name} in namespace {namespace}")
@@ -44,9 +47,13 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
     let verb = if action == "w" { "write" } else { "read" };
 
     match kind {
+        Kind::WrongPassword if problem.user.is_empty() => {
+            "the user name or the password is wrong".to_owned()
+        }
         Kind::WrongPassword => format!("the password of {user} is wrong"),
         Kind::UnknownUser => "the user name does not exist".to_owned(),
         Kind::LoginThrottled => format!("the logins of {user} are throttled after failures"),
+        Kind::OverdueToken => format!("the token of {user} was not renewed when it was due"),
         Kind::ExpiredToken => format!("the token of {user} has expired"),
         Kind::RevokedToken if problem.user.is_empty() => {
             "the API token was revoked, or is mistyped".to_owned()
@@ -61,12 +68,16 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
         Kind::PermissionDenied if resource.is_empty() => format!("{user} lacks a permission"),
         Kind::PermissionDenied => format!("{user} may not {verb} {resource}"),
         Kind::PolicyDenied => format!("the policy service does not let {user} {verb} {resource}"),
-        Kind::UnknownNamespace => format!("namespace {namespace} was never created"),
+        Kind::UnknownNamespace => format!("namespace {namespace} does not exist"),
         Kind::MissingConfig => format!("{subject} does not exist"),
         Kind::NoProviders if problem.address.is_empty() => {
             format!("{subject} has no available instance of its own")
         }
         Kind::NoProviders => format!("{subject} has no available instance"),
+        Kind::RefusedNetwork => format!("{subject} accepts no registration from this address"),
+        Kind::LocalAddress => format!("other hosts cannot call instance {detail} of {subject}"),
+        Kind::DuplicateAddress => format!("several hosts have registered {detail} for {subject}"),
+        Kind::ReplacedInstance => format!("instances of {subject} replace each other: {detail}"),
         Kind::ForbiddenTarget => {
             format!("instance {detail} of {subject} is not an allowed health check target")
         }
@@ -85,8 +96,39 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
     }
 }
 
+/// Adds the known defect of the client's SDK. nacre cannot see how many CPUs the client has.
 fn remedy(kind: Kind, problem: &ClientProblem) -> String {
+    let general = general_remedy(kind, problem);
+    let Some(option) = &problem.jvm_option else { return general };
+
+    let defect = format!(
+        "with few CPUs, this SDK version never logs in a second time: restart the application with \
+         {option}, or upgrade the SDK"
+    );
     match kind {
+        Kind::OverdueToken | Kind::ExpiredToken => defect,
+        _ => format!("{general}. Also, {defect}"),
+    }
+}
+
+fn credentials_remedy(problem: &ClientProblem) -> String {
+    let asks_for_configs = problem.requested.iter().any(|it| it.r#type == "config");
+    let clients = match asks_for_configs {
+        true => "config, discovery and each Sentinel data source log in separately",
+        false => "config and discovery log in separately",
+    };
+    format!("set username and password in the application: {clients}; {NO_CREDENTIALS_REMEDY}")
+}
+
+fn general_remedy(kind: Kind, problem: &ClientProblem) -> String {
+    match kind {
+        Kind::OverdueToken => {
+            "check that the application's logins reach the HTTP port, before the token expires"
+        }
+        Kind::ExpiredToken if !problem.user.starts_with(api_token::USER_PREFIX) => {
+            "if the application has a password, check that its logins reach the HTTP port; \
+             otherwise give it one, or an API token"
+        }
         Kind::WrongPassword | Kind::LoginThrottled => {
             "correct the password in the application; a reset would disconnect the user's other \
              clients"
@@ -98,12 +140,7 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::NoCredentials if problem.after_failed_login => {
             "if that login is this application's, fix it; otherwise set username and password"
         }
-        Kind::NoCredentials | Kind::AccessKeyOnly => {
-            return format!(
-                "set username and password in the application, for both config and discovery; \
-                 {NO_CREDENTIALS_REMEDY}"
-            );
-        }
+        Kind::NoCredentials | Kind::AccessKeyOnly => return credentials_remedy(problem),
         Kind::PermissionDenied => match &problem.permission {
             Some(Permission { resource, .. }) if resource.starts_with("console/") => {
                 "only administrators may do this"
@@ -114,6 +151,19 @@ fn remedy(kind: Kind, problem: &ClientProblem) -> String {
         Kind::UnknownNamespace => "correct the namespace ID in the application, or create it",
         Kind::MissingConfig => "correct the name in the application, or publish the config",
         Kind::NoProviders => "start or enable a provider, or correct the name",
+        Kind::RefusedNetwork => {
+            "turn off this client's registration (Spring: \
+             spring.cloud.nacos.discovery.register-enabled=false), or allow its network with nacre \
+             namespace networks"
+        }
+        Kind::LocalAddress | Kind::DuplicateAddress => {
+            "register an address at which callers reach this host (Spring: \
+             spring.cloud.nacos.discovery.ip; Dubbo: DUBBO_IP_TO_REGISTRY)"
+        }
+        Kind::ReplacedInstance => {
+            "a connection has one instance per service: use batchRegisterInstance, or one client \
+             for each instance"
+        }
         Kind::ForbiddenTarget => {
             "register another address, or set the cluster's health check to NONE; \
              nacre.health.allow-targets can allow a loopback address"

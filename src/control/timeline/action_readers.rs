@@ -131,6 +131,7 @@ fn namespace_readers(action: &NamespaceAction, object: &Object) -> Option<Reader
         NamespaceAction::Create
         | NamespaceAction::Update
         | NamespaceAction::Delete
+        | NamespaceAction::SetNetworks { .. }
         | NamespaceAction::SetEnforcement { .. } => Readers::from_object(object),
         NamespaceAction::SetCapacity { .. } => Some(Readers::new(Scope::Administrator)),
     }

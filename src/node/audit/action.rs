@@ -109,6 +109,7 @@ pub enum NamespaceAction {
     Create,
     Update,
     Delete,
+    SetNetworks { networks: Box<str> },
     SetEnforcement { is_enforced: bool },
     SetCapacity { quota: u32, content_bytes: u32 },
 }

@@ -126,6 +126,10 @@ impl NamespaceAction {
             Self::Create => plain("namespace.create"),
             Self::Update => plain("namespace.update"),
             Self::Delete => plain("namespace.delete"),
+            Self::SetNetworks { networks } => {
+                let networks = if networks.is_empty() { "*" } else { networks };
+                detailed("namespace.networks", format!("networks={networks}"))
+            }
             Self::SetEnforcement { is_enforced: true } => plain("auth.enforce"),
             Self::SetEnforcement { is_enforced: false } => plain("auth.observe"),
             Self::SetCapacity { quota, content_bytes } => {

@@ -117,6 +117,7 @@ impl<'g> AuthGate<'g> {
 }
 
 /// Translates the bytes of one unary message. `started` is false until the node serves clients.
+/// `on_user` is called if the request is authenticated and permitted.
 pub fn translate<'a>(
     conn: ConnKey,
     stream: u32,
@@ -124,6 +125,7 @@ pub fn translate<'a>(
     mode: FunctionMode,
     gate: AuthGate<'_>,
     bytes: &'a [u8],
+    on_user: &dyn Fn(&Claims),
 ) -> (Kind, UnaryOutcome<'a>) {
     let view = match PayloadView::decode(bytes) {
         Ok(view) => view,
@@ -153,9 +155,9 @@ pub fn translate<'a>(
                 &format!("RequestHandler Not Found: {}", module.disabled_message()),
             )),
             None if view.body.len() > heap::UNCHECKED_BYTES => {
-                translate_large_request(conn, stream, kind, gate, &view)
+                translate_large_request(conn, stream, kind, gate, &view, on_user)
             }
-            None => translate_request(conn, stream, kind, gate, &view),
+            None => translate_request(conn, stream, kind, gate, &view, on_user),
         },
     };
     (kind, unary)
@@ -178,12 +180,13 @@ fn translate_large_request<'a>(
     kind: Kind,
     gate: AuthGate<'_>,
     view: &PayloadView<'a>,
+    on_user: &dyn Fn(&Claims),
 ) -> UnaryOutcome<'a> {
     if let Err(error) = gate.authenticate(view) {
         return handle_auth_error(conn, stream, kind, view, error);
     }
     let (code, error) = match heap::reserve_for_parsing(kind.max_parse_allocation(view.body)) {
-        Ok(_reservation) => return translate_request(conn, stream, kind, gate, view),
+        Ok(_reservation) => return translate_request(conn, stream, kind, gate, view, on_user),
         Err(error @ RequestMemoryError::Busy) => (Code::OverThreshold, error),
         Err(error @ RequestMemoryError::TooLarge) => (Code::InvalidParam, error),
     };
@@ -197,6 +200,7 @@ fn translate_request<'a>(
     kind: Kind,
     gate: AuthGate<'_>,
     view: &PayloadView<'a>,
+    on_user: &dyn Fn(&Claims),
 ) -> UnaryOutcome<'a> {
     let mut request = Request::parse(kind, view.body).map_err(|error| error.to_string());
     let (mut principal, mut author) = (None, None);
@@ -204,6 +208,10 @@ fn translate_request<'a>(
         let listened = listened_count(request);
         match gate.authorize(view, request) {
             Ok(claims) => {
+                if let Some(claims) = &claims {
+                    on_user(claims);
+                }
+
                 let needs_user = kind == Kind::ServiceList || is_durable_write(request);
                 if let Some(claims) = claims.as_ref().filter(|_| needs_user) {
                     author = Some(claims.user.name.clone());
@@ -280,8 +288,16 @@ mod tests {
     }
 
     fn rejection_for(kind: &str, started: bool) -> Option<(i32, String)> {
-        match translate(CONN, 1, started, FunctionMode::All, DENY_ALL, &encode_payload(kind, "{}"))
-            .1
+        match translate(
+            CONN,
+            1,
+            started,
+            FunctionMode::All,
+            DENY_ALL,
+            &encode_payload(kind, "{}"),
+            &|_| (),
+        )
+        .1
         {
             UnaryOutcome::Response(body) => {
                 assert_eq!(body.kind, "ErrorResponse");
@@ -318,17 +334,18 @@ mod tests {
     #[test]
     fn started_server_forwards_calls_to_the_shard() {
         let bytes = encode_payload("ServerCheckRequest", "not even JSON");
-        let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, DENY_ALL, &bytes);
+        let (kind, unary) = translate(CONN, 3, true, FunctionMode::All, DENY_ALL, &bytes, &|_| ());
         assert_eq!(kind, Kind::ServerCheck);
         assert!(matches!(unary, UnaryOutcome::Message(Message::ServerCheck { stream: 3, .. })));
         let bytes = encode_payload("InstanceRequest", "{\"type\":");
-        let (_, unary) = translate(CONN, 5, true, FunctionMode::All, DENY_ALL, &bytes);
+        let (_, unary) = translate(CONN, 5, true, FunctionMode::All, DENY_ALL, &bytes, &|_| ());
         assert!(matches!(unary, UnaryOutcome::Message(Message::Call { request: Err(_), .. })));
     }
 
     #[test]
     fn malformed_payload_fails_the_call() {
-        let (_, unary) = translate(CONN, 1, true, FunctionMode::All, DENY_ALL, &[0xff, 0xff, 0xff]);
+        let (_, unary) =
+            translate(CONN, 1, true, FunctionMode::All, DENY_ALL, &[0xff, 0xff, 0xff], &|_| ());
         assert!(matches!(unary, UnaryOutcome::Malformed(_)));
     }
 }

@@ -194,7 +194,15 @@ impl CoreState {
 
         let (started, mode) = (self.shard.is_started(), self.shard.function_mode());
         let (kind, outcome) =
-            unary::translate(call.conn, call.stream, started, mode, gate, &call.bytes);
+            unary::translate(call.conn, call.stream, started, mode, gate, &call.bytes, &|claims| {
+                problems::check_token_renewal(
+                    &self.shard,
+                    &self.authenticator,
+                    request,
+                    claims,
+                    self.now,
+                );
+            });
         if let Some(denial) = outcome.denial() {
             problems::record_sdk_denial(&self.shard, &self.authenticator, request, denial);
         }

@@ -169,7 +169,16 @@ impl IncomingHandler<'_> {
             user = observe::identify(shard, self.authenticator, (self.conn, bytes), None, self.now);
             gate = gate.observed(self.authenticator, user.as_ref());
         }
-        unary::translate(self.conn, stream, started, mode, gate, bytes)
+        let request = (self.conn, bytes);
+        unary::translate(self.conn, stream, started, mode, gate, bytes, &|claims| {
+            problems::check_token_renewal(
+                self.shard,
+                self.authenticator,
+                request,
+                claims,
+                self.now,
+            );
+        })
     }
 
     fn on_unary(&mut self, stream: u32, bytes: &[u8]) {

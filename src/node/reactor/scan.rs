@@ -12,7 +12,8 @@ use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
 use nacre_shards::message::inspection::diagnosis::{
-    DiagnosisQuery, DiagnosisReply, ForbiddenInstance, SuspectConfig, UsedNamesPage, Watcher,
+    DiagnosisQuery, DiagnosisReply, ForbiddenInstance, RegistrationCursor, RegistrationFilter,
+    RegistrationPage, SuspectConfig, UsedNamesPage, Watcher,
 };
 use nacre_shards::message::inspection::drain::{self, DrainAddress};
 use nacre_shards::message::inspection::health::HealthSource;
@@ -176,6 +177,14 @@ queries! {
     ForbiddenInstances {} -> Vec<ForbiddenInstance>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::ForbiddenInstances { from }),
     Reply::Diagnosis(DiagnosisReply::ForbiddenInstances { rows, next }) => (rows, next);
+
+    Registrations { filter: RegistrationFilter } -> RegistrationPage,
+    |from: RegistrationCursor| Query::Diagnosis(DiagnosisQuery::Registrations { filter, from }),
+    Reply::Diagnosis(DiagnosisReply::Registrations { rows, next }) => (rows, next);
+
+    Origins { instances: Vec<Address> } -> Vec<Option<(IpAddr, u64)>>,
+    |_: ()| Query::Rollout(RolloutQuery::Origins { instances }),
+    Reply::Rollout(RolloutReply::Origins(rows)) => (rows, None);
 
     Services { filter: RowFilter } -> Vec<ServiceRow>,
     |from: u32| Query::Services { from, filter },

@@ -2,7 +2,7 @@
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::service_permission;
-use crate::auth::resource::{Action, Resource};
+use crate::auth::resource::{Action, Resource, for_service};
 use crate::config::change::observation::SignalKind;
 use crate::home::HomeState;
 use crate::home::consumers::Consumers;
@@ -10,18 +10,20 @@ use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::limits::PUBLISHED_PER_CONNECTION_MAX;
 use crate::message::checked_call::CheckedCall;
+use crate::message::inspection::clients::Address;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::message::{CoreRequest, RetainReason};
 use crate::naming::check;
 use crate::naming::check::Params;
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
-use crate::response::naming::{GrpcRejection, over_limit_rejection};
+use crate::problems::{self, Report};
+use crate::response::naming::{GrpcRejection, over_limit_rejection, register_response};
 use crate::time::Now;
 use crate::validate::naming::{
     RawServiceName, check_params, check_stored_field_limits, missing_param,
 };
-use crate::validate::replicated;
+use crate::validate::{replicated, source};
 use nacre_proto::naming::{BatchInstanceRequest, Instance, InstanceRequest};
 use nacre_proto::request::Kind;
 
@@ -95,6 +97,52 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
     }
 }
 
+/// Responds to a registration that has replaced the connection's instance, and reports that.
+#[cold]
+pub(crate) fn on_replaced(
+    home: &mut HomeState,
+    waiter: Waiter,
+    service: &ServiceKey,
+    [previous, next]: &[Address; 2],
+    turn: &mut Turn<'_>,
+) {
+    if let Some(client) = home.cx.conns.client(waiter.conn) {
+        let report = Report {
+            kind: problems::Kind::ReplacedInstance,
+            client,
+            resource: Some(for_service(service)),
+            detail: &format!("{previous}, {next}"),
+        };
+        home.cx.env.tables.problems().record(&report, turn.now.unix_ms);
+    }
+    home.cx.conns.respond(waiter, register_response(), turn);
+}
+
+/// Applies the namespace's networks. A connection may still change what it has registered, because
+/// that is how SDKs disable an instance or remove one from a batch.
+fn check_network(
+    home: &HomeState,
+    waiter: Waiter,
+    service: &ServiceKey,
+    now: Now,
+) -> Result<(), GrpcRejection> {
+    let tables = &home.cx.env.tables;
+    if tables.networks().get(service.namespace()).is_none() {
+        return Ok(());
+    }
+
+    let resources = home.cx.conns.get(waiter.conn).and_then(|it| it.resources.as_ref());
+    if resources.is_some_and(|it| it.published.contains(service)) {
+        return Ok(());
+    }
+
+    let client = home.cx.conns.client(waiter.conn).expect("checked by the caller");
+    source::admit(tables, client, service, now.unix_ms).map_err(|error| GrpcRejection {
+        error_code: error.reason.http_status().into(),
+        ..GrpcRejection::typed_invalid(error.text)
+    })
+}
+
 fn signal_deregistration(home: &mut HomeState, waiter: Waiter, turn: &Turn<'_>) {
     home.history.record_departure(&home.cx, waiter.conn, false);
     if home.cx.env.tables.changes().has_rollouts()
@@ -121,6 +169,22 @@ fn handle_persistent_request(
     let call =
         check_persistent_request(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
     let service = call.service().expect("the call names a service");
+    if request.operation.as_deref() == Some("registerInstance") {
+        check_network(home, waiter, service, turn.now)?;
+        if let Some((client, instance)) =
+            home.cx.conns.client(waiter.conn).zip(request.instance.as_ref())
+        {
+            let address = (instance.ip.as_deref().unwrap_or_default(), instance.port);
+            source::record_local_address(
+                &home.cx.env.tables,
+                client,
+                service,
+                address,
+                turn.now.unix_ms,
+            );
+        }
+    }
+
     let owner = home.owner_unless_busy(service, turn)?;
     home.cx.env.queues.send(owner, CoreRequest::ApiCall { waiter, call: Box::new(call) }, turn);
     Ok(None)
@@ -134,6 +198,7 @@ fn register_publication(
     turn: &mut Turn<'_>,
 ) -> Outcome {
     home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
+    check_network(home, waiter, &service, turn.now)?;
     let owner = home.owner_unless_busy(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
     let published = &mut connection.resources.get_or_insert_default().published;

@@ -2,6 +2,7 @@
 
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::profile::{Abilities, ClientSource};
+use crate::naming::host::Host;
 
 /// A pagination cursor, valid only on the core that returned it. The default is the first page.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -32,6 +33,22 @@ impl Cursor {
 pub struct Address {
     pub ip: Box<str>,
     pub port: i32,
+}
+
+impl From<&Host> for Address {
+    fn from(host: &Host) -> Self {
+        Self { ip: host.ip().into(), port: host.port() }
+    }
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { ip, port } = self;
+        match ip.contains(':') && !ip.starts_with('[') {
+            true => write!(f, "[{ip}]:{port}"),
+            false => write!(f, "{ip}:{port}"),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]

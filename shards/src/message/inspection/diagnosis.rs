@@ -2,6 +2,8 @@
 
 use super::Topic;
 use super::audience::{DraftRule, GrayListener};
+use super::clients::Address;
+use super::rollout::Publisher;
 use crate::config::entry::Entry;
 use crate::config::md5::Md5;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
@@ -32,11 +34,34 @@ pub enum DiagnosisQuery {
     UsedNames { namespace: Box<str>, from: u32 },
     /// A page of the instances whose address health checks may not probe.
     ForbiddenInstances { from: u32 },
+    /// A page of instances. The rows of a service are consecutive, also across pages.
+    Registrations { filter: RegistrationFilter, from: RegistrationCursor },
 }
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum RegistrationFilter {
+    Namespace(Box<str>),
+    /// At least the services that have a loopback or wildcard address, or one address twice.
+    SuspectAddresses,
+}
+
+/// A service's slot, and the positions among its publishers and its persistent instances.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct RegistrationCursor {
+    pub(crate) slot: u32,
+    pub(crate) publisher: u32,
+    pub(crate) persistent: usize,
+}
+
+pub type RegistrationPage = Vec<(ServiceKey, Vec<(Address, Publisher)>)>;
 
 /// The response to the [`DiagnosisQuery`] with the same name.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DiagnosisReply {
+    Registrations {
+        rows: RegistrationPage,
+        next: Option<RegistrationCursor>,
+    },
     SuspectConfigs {
         rows: Vec<SuspectConfig>,
         next: Option<u32>,

@@ -5,6 +5,7 @@ use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY, T
 use super::registration::Registration;
 use super::request::Request;
 use crate::http_api::{Api, body_rejection};
+use crate::registration::Registrant;
 use nacre_node::audit::scope;
 use nacre_proto::code::Code;
 use nacre_proto::naming::Instance;
@@ -17,6 +18,7 @@ use nacre_shards::message::result::UnavailableCause;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Host;
 use nacre_shards::naming::replicated::{Cluster, Entry};
+use nacre_shards::problems::Client;
 use nacre_transport::http1::{Incoming, body};
 use std::collections::HashSet;
 use std::net::IpAddr;
@@ -48,6 +50,15 @@ pub async fn register(
     let registration = registration.map_err(|error| CallError::invalid(error.to_string()))?;
     let key = request.service_key(&registration.service)?;
     request.authorize(Action::Write, &key).await?;
+
+    let registrant = Registrant {
+        tables: &request.api.tables,
+        client: Client { user: request.user_name(), ..Client::at(request.source) },
+        now_ms: request.api.authenticator.now().unix_ms,
+    };
+    let host = registration.address.ip().to_string();
+    registrant.admit(&RawName::from_key(&key), (&host, registration.address.port().into()))?;
+
     loop {
         let attempt = pin!(write_registration(request, &key, &registration));
         match scope(request.audit.clone(), attempt).await {

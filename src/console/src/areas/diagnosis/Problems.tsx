@@ -43,7 +43,7 @@ const textsOf = ({ kind }: ClientProblem) =>
 export const titleOf = (problem: ClientProblem) => textsOf(problem)?.title ?? problem.kind;
 
 function Description({ problem }: { problem: ClientProblem }) {
-  const { resource, permission, matches, kind } = problem;
+  const { resource, permission, matches, kind, requested = [], jvmOption } = problem;
   const me = useMe();
   const namespace = resource?.namespaceId ?? "";
   const facts: Facts = {
@@ -58,6 +58,8 @@ function Description({ problem }: { problem: ClientProblem }) {
   const [message, remedy] = textsOf(problem)?.describe(facts) ?? [problem.message, problem.remedy];
   // A permission for a namespace that does not exist would not help.
   const isRemedyWrong = kind === "permission-denied" && matches.length > 0;
+  const isSdkDefect = jvmOption && (kind === "overdue-token" || kind === "expired-token");
+  const names = requested.map(({ groupName, name }) => t.subject(`${groupName}/${name}`, me.namespaceTitle(namespace)));
   return (
     <div class="problem">
       <p>
@@ -69,16 +71,18 @@ function Description({ problem }: { problem: ClientProblem }) {
       {matches.map((match, index) => (
         <Match key={index} match={match} type={typeOf(problem)} />
       ))}
-      {!isRemedyWrong && <p class="muted">{remedy}</p>}
+      {names.length > 0 && <p>{t.requested(names)}</p>}
+      {!isRemedyWrong && !isSdkDefect && <p class="muted">{remedy}</p>}
+      {jvmOption && <p class="muted">{t.needsThread(jvmOption)}</p>}
     </div>
   );
 }
 
-function Client({ address, reportedAddress, appName, user, clientIds, outage }: ClientProblem) {
+function Client({ address, reportedAddress, appName, user, clientIds, outage, sdk }: ClientProblem) {
   if (!address) return <div class="name">{outage?.subscribers.join(", ")}</div>;
 
   const shown = <span class="mono">{reportedAddress || address}</span>;
-  const details = [user && t.asUser(user), reportedAddress && t.via(address)];
+  const details = [user && t.asUser(user), reportedAddress && t.via(address), sdk];
   return (
     <>
       {appName && <div class="name">{appName}</div>}
@@ -88,11 +92,11 @@ function Client({ address, reportedAddress, appName, user, clientIds, outage }: 
   );
 }
 
-function Occurrence({ address, ongoing, count, firstTime, lastTime }: ClientProblem) {
+function Occurrence({ address, clientIds, ongoing, count, firstTime, lastTime }: ClientProblem) {
   return (
     <>
       {ongoing ? t.ongoing : <Time value={lastTime} />}
-      {address && (ongoing || count > 1) && (
+      {address && (ongoing ? clientIds.length > 0 : count > 1) && (
         <div class="muted small">
           {ongoing ? t.connected : t.times(count)} <Time value={firstTime} />
         </div>

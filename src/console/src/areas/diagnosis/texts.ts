@@ -24,15 +24,19 @@ const NEW_TOKEN = {
   en: "Give the application a new API token, or a password with which it can log in again.",
   zh: "请为应用配置新的 API 令牌，或可用于重新登录的密码。",
 };
+const OWN_ADDRESS = {
+  en: "Register an address at which callers reach this host. Spring: spring.cloud.nacos.discovery.ip. Dubbo: DUBBO_IP_TO_REGISTRY.",
+  zh: "请注册调用方能够访问该主机的地址。Spring：spring.cloud.nacos.discovery.ip。Dubbo：DUBBO_IP_TO_REGISTRY。",
+};
 const SET_LOGIN = {
-  en: "Set a user name and password in the application, for both configuration and discovery.",
-  zh: "请在应用中为配置和服务发现都设置用户名和密码。",
+  en: "Set a user name and password in the application. Configuration, discovery and each Sentinel data source log in separately.",
+  zh: "请在应用中设置用户名和密码。配置、服务发现和每个 Sentinel 数据源各自登录。",
 };
 
 const KINDS_EN: Kinds = {
   "wrong-password": {
     title: "Wrong password",
-    describe: ({ user }) => [`The login as ${user} fails.`, FIX_PASSWORD.en],
+    describe: ({ user }) => [user ? `The login as ${user} fails.` : "The user name or the password is wrong.", FIX_PASSWORD.en],
   },
   "unknown-user": {
     title: "Unknown user",
@@ -47,7 +51,11 @@ const KINDS_EN: Kinds = {
   },
   "expired-token": {
     title: "Expired token",
-    describe: () => ["Its token has expired.", NEW_TOKEN.en],
+    describe: () => ["Its token has expired.", "If the application has a password, check that its logins reach the HTTP port. Otherwise give it one, or a new API token."],
+  },
+  "overdue-token": {
+    title: "Token not renewed",
+    describe: () => ["Its token was not renewed when it was due.", "Check that the application's logins reach the HTTP port, before the token expires."],
   },
   "revoked-token": {
     title: "Revoked token",
@@ -98,7 +106,7 @@ const KINDS_EN: Kinds = {
   "unknown-namespace": {
     title: "Unknown namespace",
     describe: ({ namespace }) => [
-      `It uses the namespace ID ${namespace}, which was never created.`,
+      `It uses the namespace ID ${namespace}, which does not exist.`,
       "Correct the namespace ID in the application, or create the namespace.",
     ],
   },
@@ -115,6 +123,22 @@ const KINDS_EN: Kinds = {
       `${subject} has no available instance.`,
       "Start or enable a provider, or correct the name in the application.",
     ],
+  },
+  "refused-network": {
+    title: "Registration refused",
+    describe: ({ subject }) => [`${subject} accepts no registration from this address.`, "Turn off this client's registration, or add its network to the namespace's allowed networks."],
+  },
+  "local-address": {
+    title: "Local address",
+    describe: ({ subject, detail }) => [`${subject} has the instance ${detail}, which other hosts cannot call.`, OWN_ADDRESS.en],
+  },
+  "duplicate-address": {
+    title: "Duplicate address",
+    describe: ({ subject, detail }) => [`${subject} has the instance ${detail}, which several hosts have registered.`, OWN_ADDRESS.en],
+  },
+  "replaced-instance": {
+    title: "Instances replace each other",
+    describe: ({ subject, detail }) => [`${subject} keeps only the last of these instances: ${detail}.`, "A connection has one instance per service. Use batchRegisterInstance, or one client for each instance."],
   },
   "forbidden-target": {
     title: "Instance not checked",
@@ -198,7 +222,7 @@ const KINDS_EN: Kinds = {
 const KINDS_ZH: Kinds = {
   "wrong-password": {
     title: "密码错误",
-    describe: ({ user }) => [`用户 ${user} 登录失败。`, FIX_PASSWORD.zh],
+    describe: ({ user }) => [user ? `用户 ${user} 登录失败。` : "用户名或密码错误。", FIX_PASSWORD.zh],
   },
   "unknown-user": {
     title: "用户不存在",
@@ -210,7 +234,11 @@ const KINDS_ZH: Kinds = {
   },
   "expired-token": {
     title: "令牌已过期",
-    describe: () => ["客户端的令牌已过期。", NEW_TOKEN.zh],
+    describe: () => ["客户端的令牌已过期。", "如果应用已配置密码，请检查其登录请求能否到达 HTTP 端口。否则请为其配置密码或新的 API 令牌。"],
+  },
+  "overdue-token": {
+    title: "令牌未续期",
+    describe: () => ["客户端的令牌未按时续期。", "请在令牌过期前检查应用的登录请求能否到达 HTTP 端口。"],
   },
   "revoked-token": {
     title: "令牌已失效",
@@ -255,7 +283,7 @@ const KINDS_ZH: Kinds = {
   "unknown-namespace": {
     title: "命名空间不存在",
     describe: ({ namespace }) => [
-      `客户端使用的命名空间 ID ${namespace} 从未创建。`,
+      `客户端使用的命名空间 ID ${namespace} 不存在。`,
       "请修正应用中的命名空间 ID，或创建该命名空间。",
     ],
   },
@@ -269,6 +297,22 @@ const KINDS_ZH: Kinds = {
       `${subject} 没有可用实例。`,
       "请启动或上线提供者，或修正应用中的名称。",
     ],
+  },
+  "refused-network": {
+    title: "注册被拒绝",
+    describe: ({ subject }) => [`${subject} 不接受来自此地址的注册。`, "请关闭该客户端的注册，或将其网段加入命名空间允许的网段。"],
+  },
+  "local-address": {
+    title: "本机地址",
+    describe: ({ subject, detail }) => [`${subject} 的实例 ${detail} 无法被其他主机调用。`, OWN_ADDRESS.zh],
+  },
+  "duplicate-address": {
+    title: "地址重复",
+    describe: ({ subject, detail }) => [`${subject} 的实例 ${detail} 被多台主机注册。`, OWN_ADDRESS.zh],
+  },
+  "replaced-instance": {
+    title: "实例相互覆盖",
+    describe: ({ subject, detail }) => [`${subject} 只保留这些实例中的最后一个：${detail}。`, "一个连接在每个服务中只有一个实例。请使用 batchRegisterInstance，或为每个实例使用单独的客户端。"],
   },
   "forbidden-target": {
     title: "实例未被检查",
@@ -363,6 +407,8 @@ export const t = defineTexts(
       "Failed logins, denied requests, and names that are probably mistyped appear here.",
     unavailable: "This node does not report client problems to you",
     kinds: KINDS_EN,
+    requested: (names: string[]) => `It asks for ${names.join(", ")}.`,
+    needsThread: (option: string) => `With few CPUs, this SDK version never logs in a second time. Restart the application with ${option}, or upgrade the SDK.`,
     subject: (name: string, namespace: string) => `${name} in namespace ${namespace}`,
     differences: {
       "namespace-name": "That is a namespace's name. Use its ID instead: ",
@@ -395,6 +441,8 @@ export const t = defineTexts(
     noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",
     unavailable: "无法从此节点获取客户端问题",
     kinds: KINDS_ZH,
+    requested: (names) => `客户端请求了 ${names.join("、")}。`,
+    needsThread: (option) => `CPU 较少时，此版本的 SDK 不会再次登录。请加上 ${option} 重启应用，或升级 SDK。`,
     subject: (name, namespace) => `命名空间 ${namespace} 中的 ${name}`,
     differences: {
       "namespace-name": "这是命名空间的名称，请改用其 ID：",
