@@ -24,6 +24,7 @@ pub mod locks;
 pub mod namespace;
 mod namespace_cleanup;
 pub mod naming;
+mod networks;
 pub mod ownership;
 pub mod query;
 mod record;
@@ -68,10 +69,12 @@ pub enum Table {
     Site = 17,
     /// The namespaces that the observe mode enforces.
     Enforcement = 18,
+    /// The networks from which namespaces accept registrations.
+    Networks = 19,
 }
 
 impl Table {
-    pub const ALL: [Table; 18] = [
+    pub const ALL: [Table; 19] = [
         Table::Config,
         Table::Gray,
         Table::History,
@@ -90,6 +93,7 @@ impl Table {
         Table::Sharing,
         Table::Site,
         Table::Enforcement,
+        Table::Networks,
     ];
 
     /// The only table that is not loaded into memory; history queries read it from disk.

@@ -1,6 +1,8 @@
 //! Namespaces: `/v1/console/namespaces`, `/v2/console/namespace`, `/v3/…/core/namespace`
 //! (`http-api.md` 4.3, 5, 7.1, 8). The default namespace always exists and cannot be changed.
 
+pub mod networks;
+
 use crate::controllers::control;
 use nacre_api::http_api::config::check_committed;
 use nacre_api::http_api::config::reader::ReadAccess;
@@ -136,6 +138,11 @@ fn list_response(api: &Api, input: &Input<'_>, all: &NamespaceList) -> Reply {
         let mut json = namespace_json(entry);
         if let Some(mirror) = rules.mirror(&entry.0) {
             json["mirrorOf"] = format!("{}/{}", mirror.site, mirror.source_namespace).into();
+        }
+        if input.is_for_console()
+            && let Some(allowed) = api.tables.networks().get(&entry.0)
+        {
+            json["networks"] = allowed.to_strings().into();
         }
         if granted.as_ref().is_some_and(|it| !it.may_read_some(ResourceKind::Config, &entry.0)) {
             json["configsUnreadable"] = true.into();

@@ -24,6 +24,7 @@ static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         auth::enforcement_routes::OPERATIONS,
         console_api::OPERATIONS,
         namespace::OPERATIONS,
+        namespace::networks::OPERATIONS,
         sharing::OPERATIONS,
         site_routes::OPERATIONS,
         timeline_routes::OPERATIONS,

@@ -85,6 +85,8 @@ messages! {
     lists::ListedService,
     lists::ListedUser,
     locks::LockPage,
+    networks::NamespaceNetworks,
+    networks::NetworkPreview,
     overview::MetricsHistory,
     overview::NodeAlerts,
     overview::TroubledServices,

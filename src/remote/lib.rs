@@ -98,7 +98,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
         }
         RemoteCommand::Namespace { json, connection, command } => {
             let client = connect(connection, context)?;
-            namespace::run(client, Output { json: *json }, command)?;
+            namespace::run(client, Output { json: *json }, command, on_risk)?;
         }
         RemoteCommand::Problems { namespace, client, json, connection } => {
             let filter = diagnosis::problem_filter(namespace.as_deref(), client.as_deref());

@@ -2,6 +2,7 @@
 
 mod copy;
 mod export;
+pub mod networks;
 
 use crate::args::NamespaceCommand;
 use crate::client::{Client, Session};
@@ -9,6 +10,7 @@ use crate::error::Error;
 use crate::explain;
 use crate::http::{Method, Pair};
 use crate::output::{Output, note, pluralize, table};
+use crate::risk::OnRisk;
 use nacre_runtime::escape;
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
 use nacre_shards::key::PUBLIC;
@@ -39,12 +41,20 @@ struct Namespace {
     is_unreadable: bool,
 }
 
-pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result<(), Error> {
+pub fn run(
+    client: Client,
+    output: Output,
+    command: &NamespaceCommand,
+    on_risk: OnRisk,
+) -> Result<(), Error> {
     let session = |id: &String, client| Session { client, namespace: id.clone(), output };
     let (action, id, dry_run, result) = match command {
         NamespaceCommand::List => return list_namespaces(&client, output),
         NamespaceCommand::Copy(args) => return copy::run(&mut session(&args.id, client), args),
         NamespaceCommand::Export(args) => return export::run(&session(&args.id, client), args),
+        NamespaceCommand::Networks(args) => {
+            return networks::run(&session(&args.id, client), args, on_risk);
+        }
         NamespaceCommand::Create { id, name, description, dry_run } => {
             let name = name.as_deref().unwrap_or(id);
             ("create", id, *dry_run, create(&session(id, client), name, description, *dry_run))

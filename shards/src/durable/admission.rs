@@ -224,6 +224,7 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         Command::Lock(_)
         | Command::RevokeToken { .. }
         | Command::SetEnforcement { .. }
+        | Command::SetNetworks { .. }
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::TrimHistory(_)

@@ -49,6 +49,7 @@ pub(super) mod opcode {
     pub const SET_ENFORCEMENT: u8 = 67;
     pub const SHARING: u8 = 80;
     pub const SITE: u8 = 81;
+    pub const SET_NETWORKS: u8 = 82;
 }
 
 pub(super) const INVALID_CONFIG_NAME: DecodeError =
@@ -106,6 +107,11 @@ pub enum Command<'a> {
     },
     RevokeToken {
         name: &'a str,
+    },
+    /// Sets the networks, separated by commas, that may register instances. Empty allows all.
+    SetNetworks {
+        namespace: &'a str,
+        networks: &'a str,
     },
     /// Switches a namespace in the observe mode. `*` switches all, and replaces their rules.
     SetEnforcement {
@@ -192,6 +198,7 @@ impl<'a> Command<'a> {
             Command::Site { .. } => opcode::SITE,
             Command::CreateToken { .. } => opcode::CREATE_TOKEN,
             Command::RevokeToken { .. } => opcode::REVOKE_TOKEN,
+            Command::SetNetworks { .. } => opcode::SET_NETWORKS,
             Command::SetEnforcement { .. } => opcode::SET_ENFORCEMENT,
         }
     }
@@ -245,6 +252,10 @@ impl<'a> Command<'a> {
                 writer.bytes(token);
             }
             Command::RevokeToken { name } => writer.text(name),
+            Command::SetNetworks { namespace, networks } => {
+                writer.text(namespace);
+                writer.text(networks);
+            }
             Command::SetEnforcement { namespace, is_enforced, at_ms } => {
                 writer.text(namespace);
                 writer.u8(u8::from(*is_enforced));
@@ -308,6 +319,9 @@ impl<'a> Command<'a> {
                 Command::CreateToken { name: reader.text()?, token: reader.bytes()? }
             }
             opcode::REVOKE_TOKEN => Command::RevokeToken { name: reader.text()? },
+            opcode::SET_NETWORKS => {
+                Command::SetNetworks { namespace: reader.text()?, networks: reader.text()? }
+            }
             opcode::SET_ENFORCEMENT => Command::SetEnforcement {
                 namespace: reader.text()?,
                 is_enforced: reader.u8()? != 0,

@@ -6,8 +6,8 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::{
-    api_tokens, configs, enforcement, identity, locks, namespace, services, sharing, switches,
-    version,
+    api_tokens, configs, enforcement, identity, locks, namespace, networks, services, sharing,
+    switches, version,
 };
 
 #[cfg(any(test, feature = "sim"))]
@@ -108,6 +108,7 @@ kinds! {
     api_tokens: api_tokens::ApiTokenState,
     sharing: sharing::SharingState,
     enforcement: enforcement::EnforcementState,
+    networks: networks::NetworkState,
 }
 
 #[cfg(test)]

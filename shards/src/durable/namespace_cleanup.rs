@@ -35,8 +35,8 @@ pub(super) fn delete_dependents(configs: &mut Configs, namespace: &str, cx: &mut
             }
             // Clients still receive these.
             Table::Config | Table::Gray | Table::Instance => {}
-            // It protects what clients still receive.
-            Table::Enforcement => {}
+            // These protect what clients still receive.
+            Table::Enforcement | Table::Networks => {}
             // These expire by themselves. Until then, the history can restore a deleted config.
             Table::History | Table::HistoryRow | Table::Metadata | Table::Lock => {}
             // A namespace that has any of these cannot be deleted.

@@ -76,6 +76,9 @@ pub const CHECKS: u16 = 10;
 /// standalone node does so in any version; see [`crate::config::rules::Eviction`].
 pub const FAIR_HISTORY: u16 = 10;
 
+/// The first cluster version in which a namespace can restrict the networks of registrations.
+pub const NETWORKS: u16 = 10;
+
 const KEY: &[u8] = b"version";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

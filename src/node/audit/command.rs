@@ -72,6 +72,9 @@ fn describe_command(command: Command<'_>) -> Option<AuditEntry> {
         Command::CreateNamespace(draft) => namespace_entry(NamespaceAction::Create, draft.id),
         Command::UpdateNamespace(draft) => namespace_entry(NamespaceAction::Update, draft.id),
         Command::DeleteNamespace { id } => namespace_entry(NamespaceAction::Delete, id),
+        Command::SetNetworks { namespace, networks } => {
+            namespace_entry(NamespaceAction::SetNetworks { networks: networks.into() }, namespace)
+        }
         Command::SetEnforcement { namespace, is_enforced, .. } => {
             namespace_entry(NamespaceAction::SetEnforcement { is_enforced }, namespace)
         }

@@ -1,6 +1,7 @@
 //! The command line of `nacre namespace`.
 
 use super::WriteModeArgs;
+use crate::namespace::networks::NetworksArgs;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use std::path::PathBuf;
@@ -28,6 +29,8 @@ pub enum NamespaceCommand {
     Copy(Box<CopyArgs>),
     /// Save all configs as a zip file that Nacos and nacre can import
     Export(ExportArgs),
+    /// Show or set the networks from which a namespace accepts registrations
+    Networks(NetworksArgs),
     /// Delete a namespace that has no configs and no services
     Delete {
         /// ID of the namespace
@@ -43,7 +46,11 @@ pub enum NamespaceCommand {
 
 impl NamespaceCommand {
     pub(super) fn is_write(&self) -> bool {
-        !matches!(self, Self::List | Self::Export(_))
+        match self {
+            Self::List | Self::Export(_) => false,
+            Self::Networks(args) => args.is_write(),
+            _ => true,
+        }
     }
 
     pub(super) fn is_destructive(&self) -> bool {

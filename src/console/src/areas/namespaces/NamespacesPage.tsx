@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import Network from "~icons/network";
 import Pencil from "~icons/pencil";
 import Plus from "~icons/plus";
 import Trash from "~icons/trash";
@@ -29,6 +30,7 @@ import {
   toast,
 } from "@/ui";
 import { translateStored } from "../reasons/stored";
+import { editNetworks } from "./NetworksDialog";
 import { t } from "./texts";
 
 const PATH = "console/core/namespace";
@@ -41,6 +43,7 @@ interface Namespace {
   /** 0 for the default namespace. */
   type: number;
   mirrorOf?: string;
+  networks?: string[];
 }
 
 const nameOf = (each: Namespace) => each.namespaceShowName || each.namespace;
@@ -155,9 +158,8 @@ export function NamespacesPage({ query }: PageProps) {
         (a, b) => Number(b.type === 0) - Number(a.type === 0) || nameOf(a).localeCompare(nameOf(b)),
       );
   const firstList = me.isEnabled("configs") ? "configs" : "services";
-  const actions = (each: Namespace) =>
-    each.type !== 0 &&
-    !each.mirrorOf && (
+  const editActions = (each: Namespace) =>
+    each.type !== 0 && (
       <>
         <Button
           small
@@ -173,6 +175,15 @@ export function NamespacesPage({ query }: PageProps) {
           label={`${common.delete} ${nameOf(each)}`}
           onClick={() => remove(each, me)}
         />
+      </>
+    );
+  const actions = (each: Namespace) =>
+    !each.mirrorOf && (
+      <>
+        {me.isEnabled("services") && (
+          <Button small variant="ghost" icon={Network} label={t.networksOf(nameOf(each))} onClick={() => editNetworks(each.namespace, nameOf(each))} />
+        )}
+        {editActions(each)}
       </>
     );
   return (
@@ -217,6 +228,7 @@ export function NamespacesPage({ query }: PageProps) {
                           {t.mirror}
                         </Badge>
                       )}
+{each.networks && <Badge tone="info" title={each.networks.join(", ")}>{t.restricted}</Badge>}
                       {me.isProtected(each.namespace) && (
                         <Badge tone="warning">{common.protected}</Badge>
                       )}

@@ -1,0 +1,86 @@
+//! The networks from which a namespace accepts registrations: `/v3/console/nacre/networks`.
+
+use super::namespace_exists;
+use crate::controllers::{RequestCaller, control};
+use nacre_api::http_api::Api;
+use nacre_api::http_api::input::Input;
+use nacre_api::http_api::operation::prelude::*;
+use nacre_api::http_api::typed_reply::Json;
+use nacre_control::caller::Caller;
+use nacre_control::network_preview;
+use nacre_messages::networks::{ALL_NETWORKS, NamespaceNetworks, NetworkPreview};
+use nacre_node::reactor::proposal::propose;
+use nacre_proto::code::Code;
+use nacre_shards::durable::command::Command;
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::naming::networks::AllowedNetworks;
+
+pub static OPERATIONS: &[Operation] = &[
+    handler!(get).authenticated().exceeds_target().takes(&["namespaceId!"]).route(
+        Get,
+        "/v3/console/nacre/networks",
+        READ_CONSOLE,
+    ),
+    handler!(preview)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&["namespaceId! networks!"])
+        .route(Get, "/v3/console/nacre/networks/preview", READ_CONSOLE),
+    handler!(set)
+        .on("console/namespaces")
+        .exceeds_target()
+        .takes(&["namespaceId! networks!"])
+        .route(Put, "/v3/console/nacre/networks", WRITE_CONSOLE),
+];
+
+/// Rejects a mistyped ID, whose rule would protect nothing. A rule outlives its namespace.
+async fn check_namespace(api: &Api, id: &str) -> Result<(), CallError> {
+    let has_rule = api.tables.networks().contains_key(id);
+    if has_rule || namespace_exists(api, id).await? {
+        return Ok(());
+    }
+    Err(CallError::new(
+        ErrorKind::NotFound,
+        Code::NamespaceNotExist,
+        "the namespace does not exist",
+    ))
+}
+
+fn parse_networks(input: &Input<'_>) -> Result<AllowedNetworks, CallError> {
+    match input.required("networks")? {
+        ALL_NETWORKS => Ok(AllowedNetworks::default()),
+        list => AllowedNetworks::parse(list).map_err(|error| CallError::invalid(error.to_string())),
+    }
+}
+
+async fn get(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, CallError> {
+    let id = input.required("namespaceId")?.trim();
+    let caller = RequestCaller { api, input };
+    if !caller.may_read_in(id) && !caller.is_on_call() {
+        let text = "reading the networks needs a read permission in the namespace";
+        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
+    }
+    check_namespace(api, id).await?;
+
+    let networks = api.tables.networks().get(id).map(|it| it.to_strings()).unwrap_or_default();
+    Ok(Json::new(&NamespaceNetworks { namespace_id: id.to_owned(), networks }))
+}
+
+async fn preview(api: &Api, input: &Input<'_>) -> Result<Json<NetworkPreview>, CallError> {
+    let id = input.required("namespaceId")?.trim();
+    let allowed = parse_networks(input)?;
+    check_namespace(api, id).await?;
+
+    let caller = RequestCaller { api, input };
+    Ok(Json::new(&network_preview::preview(control(api), &caller, id, &allowed).await?))
+}
+
+async fn set(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, CallError> {
+    let id = input.required("namespaceId")?.trim();
+    let networks = parse_networks(input)?.to_strings();
+    check_namespace(api, id).await?;
+
+    let command = Command::SetNetworks { namespace: id, networks: &networks.join(",") }.encode();
+    propose(&api.shard_client, &api.metrics, command).await?;
+    Ok(Json::new(&NamespaceNetworks { namespace_id: id.to_owned(), networks }))
+}
