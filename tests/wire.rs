@@ -77,7 +77,7 @@ mod operator;
 mod outages;
 mod persistent;
 mod prometheus;
-mod proxy_protocol;
+pub mod proxy_protocol;
 mod push;
 mod quotas;
 mod restart;

@@ -103,3 +103,15 @@ fn endpoints_can_be_registered_without_a_quorum() {
     call_endpoint(&http, "DELETE", name, "81").data();
     until("the endpoint is removed", || endpoint_ports(&http, name).is_empty());
 }
+
+#[test]
+fn endpoint_from_a_refused_network_is_not_registered() {
+    let node = TestCluster::start_node(&[]);
+    let client = with_client_id(&node.admin(0), "laptop");
+    release_server(&client, "restricted");
+    let rule = [("namespaceId", "public"), ("networks", "10.0.0.0/8")];
+    client.put("/v3/console/nacre/networks", &rule).data();
+
+    assert_eq!(call_endpoint(&client, "POST", "restricted", "81").status, 403);
+    assert!(endpoint_ports(&client, "restricted").is_empty());
+}

@@ -1,5 +1,9 @@
 //! `nacre problems` and `nacre explain`, with clients that make the common mistakes.
 
+mod addresses;
+mod causes;
+mod networks;
+
 use super::support::{Cli, assert_contains, start};
 use crate::wire::auth::{AuthServer, post};
 use nacre_client::{AckMode, Client, Profile, ServiceName, instance};

@@ -1,5 +1,7 @@
 //! Properties that must hold for every SDK on a server that requires a login.
 
+mod renewal;
+
 use std::time::{Duration, Instant};
 
 use serde_json::Value;

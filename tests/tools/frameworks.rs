@@ -21,11 +21,19 @@ pub(super) fn start_in(
     arguments: &[String],
     ready: &str,
 ) -> (Process, Directory) {
+    start_command(home, tool_command(tool).args(arguments), ready)
+}
+
+/// Runs an application in `home`, and waits until it prints `ready`.
+pub(super) fn start_command(
+    home: Directory,
+    command: &mut std::process::Command,
+    ready: &str,
+) -> (Process, Directory) {
     let output = home.path().join("output");
     let file = File::create(&output).expect("create the log");
 
-    let mut command = tool_command(tool);
-    command.args(arguments).current_dir(home.path());
+    command.current_dir(home.path());
     command.stdout(file.try_clone().expect("share the log")).stderr(file);
     let mut process = Process(command.spawn().expect("start the application"));
 

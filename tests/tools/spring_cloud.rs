@@ -1,5 +1,7 @@
 //! Each version of Spring Cloud Alibaba in the guide, with the guide's settings and Sentinel rule.
 
+mod checklist;
+
 use super::frameworks::start_in;
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::http::{get_text, request, send, send_ok};
@@ -87,7 +89,11 @@ fn start_orders(tool: &str, mode: ConfigMode, server: &Server, port: u16) -> (Pr
     }
     save("application.properties", &properties);
 
-    let arguments = [
+    start_in(home, tool, &connection_arguments(server, port), "ready: orders")
+}
+
+fn connection_arguments(server: &Server, port: u16) -> Vec<String> {
+    vec![
         format!("--spring.cloud.nacos.server-addr={}", server.address()),
         "--spring.cloud.nacos.username=orders".to_owned(),
         format!("--spring.cloud.nacos.password={PASSWORD}"),
@@ -96,8 +102,7 @@ fn start_orders(tool: &str, mode: ConfigMode, server: &Server, port: u16) -> (Pr
         "--spring.cloud.nacos.discovery.ip=127.0.0.1".to_owned(),
         "--server.address=127.0.0.1".to_owned(),
         format!("--server.port={port}"),
-    ];
-    start_in(home, tool, &arguments, "ready: orders")
+    ]
 }
 
 /// `limited_status` is the status of a request that the rule covers: 429, or 200 without Sentinel.

@@ -36,7 +36,8 @@ fn header_count(outcome: &str) -> String {
 }
 
 /// Forwards one connection to `target`, after `header` in single bytes. Returns its own address.
-fn relay_once(target: SocketAddr, header: &'static [u8]) -> SocketAddr {
+pub fn relay_once(target: SocketAddr, header: &[u8]) -> SocketAddr {
+    let header = header.to_vec();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a listener");
     let address = listener.local_addr().expect("an address");
     let copy = |mut from: &TcpStream, mut to: &TcpStream| {

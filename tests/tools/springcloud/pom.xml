@@ -50,6 +50,12 @@
         <cloud.version>2025.0.0</cloud.version>
         <alibaba.version>2025.0.0.0</alibaba.version>
       </properties>
+      <dependencies>
+        <dependency>
+          <groupId>org.springframework.cloud</groupId>
+          <artifactId>spring-cloud-starter-loadbalancer</artifactId>
+        </dependency>
+      </dependencies>
     </profile>
     <profile>
       <id>springboot4</id>

@@ -36,6 +36,27 @@ async function submit({ page, click }, label) {
 }
 
 module.exports = {
+  "a namespace's networks are previewed, and then refuse a registration": {
+    async run(tab) {
+      const { server, open, see, click, dialog } = tab;
+      const instance = { serviceName: "orders", ip: "127.0.0.1", port: 1, ephemeral: false };
+      const register = async () => (await server.request("POST", "v1/ns/instance", instance)).status;
+      assert.equal(await register(), 200);
+
+      await open("#/namespaces");
+      await click("Allowed networks of public");
+      await dialog.getByRole("textbox").fill("10.0.0.0/8");
+      await click("Preview");
+      await see("1 instance could not register again after a reconnect or restart.");
+      await submit(tab, "Save");
+      await see("Restricted networks");
+      assert.equal(await register(), 403);
+
+      await open("#/problems");
+      await see("Registration refused");
+    },
+  },
+
   "a namespace is enforced despite a listed client, and switched back": {
     settings: { "nacos.core.auth.enabled": false, "nacre.auth.observe": true },
     async run(tab) {
