@@ -242,6 +242,8 @@ fn should_allow_caller(row: &Route, method: &str, caller: Caller) -> bool {
         // Nacos requires no login for these routes; nacre requires a login, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
         _ if is_route_without_namespace(row.path) => false,
+        _ if row.path.ends_with("/networks/preview") => false,
+        _ if row.path.ends_with("/networks") && method == "PUT" => false,
         Some((Action::Read, _)) => may_use_dev(caller, false),
         _ => may_use_dev(caller, true),
     }

@@ -71,6 +71,7 @@ fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
 fn response_body(core_reply: CoreReply) -> Body {
     match core_reply {
         CoreReply::Response { body, .. } | CoreReply::Queried { body, .. } => body,
+        CoreReply::Replaced { .. } => crate::response::naming::register_response(),
         other => panic!("an answer was expected, not {other:?}"),
     }
 }

@@ -2,6 +2,7 @@
 
 use super::namespace_exists;
 use crate::controllers::{RequestCaller, control};
+use nacre_api::denial::missing_permission;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
@@ -11,6 +12,7 @@ use nacre_control::network_preview;
 use nacre_messages::networks::{ALL_NETWORKS, NamespaceNetworks, NetworkPreview};
 use nacre_node::reactor::proposal::propose;
 use nacre_proto::code::Code;
+use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::durable::command::Command;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::networks::AllowedNetworks;
@@ -57,8 +59,9 @@ async fn get(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, Ca
     let id = input.required("namespaceId")?.trim();
     let caller = RequestCaller { api, input };
     if !caller.may_read_in(id) && !caller.is_on_call() {
-        let text = "reading the networks needs a read permission in the namespace";
-        return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
+        let services =
+            Resource::Item { namespace: id, group: "", kind: ResourceKind::Naming, name: "" };
+        return Err(missing_permission(Action::Read, &services));
     }
     check_namespace(api, id).await?;
 
