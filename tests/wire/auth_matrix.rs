@@ -151,6 +151,7 @@ fn is_public(path: &str) -> bool {
     OPEN.contains(&path)
         || path == "/v3/auth/user/admin"
         || path == "/v3/console/nacre/verdict"
+        || path == "/v3/console/nacre/login-options"
         || path.ends_with("/login")
         || path.ends_with("/oidc/callback")
         || path.contains("/console/health/")
@@ -194,6 +195,7 @@ fn needs_only_login(path: &str) -> bool {
         "core/namespace/exist",
         "ns/service/selector/types",
         "nacre/history",
+        "nacre/metrics",
         // These routes filter their results by the caller's read permissions.
         "nacre/alerts",
         "nacre/verdict/details",

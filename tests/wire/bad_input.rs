@@ -254,7 +254,7 @@ fn ignores_query(path: &str, method: &str) -> bool {
         || ends(&["/serverlist", "/openapi.json", "/login", "/names", "/announcement", "/guide"])
         || ends(&["/readiness", "/liveness", "/nacre/me", "/nacre/troubles", "/nacre/clients"])
         || ends(&["/nacre/history", "/ops/histograms", "/nacre/locks", "/nacre/alerts"])
-        || ends(&["/change/attention", "/nacre/problems", "/core/sites"])
+        || ends(&["/change/attention", "/nacre/problems", "/core/sites", "/login-options"])
         || ends(&["/nacre/timeline", "/timeline/outages"])
         || path.contains("/nacre/verdict")
         || path.starts_with("/actuator")

@@ -80,6 +80,7 @@ const OTHERS: &[&str] = &[
     "nacre/alerts",
     "nacre/history",
     "nacre/me",
+    "nacre/metrics",
     "nacre/verdict/details",
     "ns/service/selector/types",
 ];
