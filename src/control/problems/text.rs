@@ -59,7 +59,13 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
             "the API token was revoked, or is mistyped".to_owned()
         }
         Kind::RevokedToken => format!("{user} was deleted or has a new password"),
-        Kind::InvalidToken => "the token is malformed, or another cluster issued it".to_owned(),
+        Kind::InvalidToken if problem.user.is_empty() => {
+            "the token is malformed, its signing key was replaced, or another cluster issued it"
+                .to_owned()
+        }
+        Kind::InvalidToken => format!(
+            "the token signing key was replaced after {user} logged in, or differs between nodes"
+        ),
         Kind::NoCredentials if problem.after_failed_login => {
             "requests have no credentials, and a login from the same address fails".to_owned()
         }
@@ -134,6 +140,10 @@ fn general_remedy(kind: Kind, problem: &ClientProblem) -> String {
              clients"
         }
         Kind::UnknownUser => "correct the user name in the application, or add the user",
+        Kind::InvalidToken if !problem.user.is_empty() => {
+            "restart the application; or, unless the previous key has leaked, set \
+             nacre.auth.accepted-token-key to it"
+        }
         Kind::ExpiredToken | Kind::RevokedToken | Kind::InvalidToken => {
             "give the application a new API token, or a password with which it can log in again"
         }

@@ -36,7 +36,10 @@ const SET_LOGIN = {
 const KINDS_EN: Kinds = {
   "wrong-password": {
     title: "Wrong password",
-    describe: ({ user }) => [user ? `The login as ${user} fails.` : "The user name or the password is wrong.", FIX_PASSWORD.en],
+    describe: ({ user }) => [
+      user ? `The login as ${user} fails.` : "The user name or the password is wrong.",
+      FIX_PASSWORD.en,
+    ],
   },
   "unknown-user": {
     title: "Unknown user",
@@ -51,11 +54,17 @@ const KINDS_EN: Kinds = {
   },
   "expired-token": {
     title: "Expired token",
-    describe: () => ["Its token has expired.", "If the application has a password, check that its logins reach the HTTP port. Otherwise give it one, or a new API token."],
+    describe: () => [
+      "Its token has expired.",
+      "If the application has a password, check that its logins reach the HTTP port. Otherwise give it one, or a new API token.",
+    ],
   },
   "overdue-token": {
     title: "Token not renewed",
-    describe: () => ["Its token was not renewed when it was due.", "Check that the application's logins reach the HTTP port, before the token expires."],
+    describe: () => [
+      "Its token was not renewed when it was due.",
+      "Check that the application's logins reach the HTTP port, before the token expires.",
+    ],
   },
   "revoked-token": {
     title: "Revoked token",
@@ -68,7 +77,16 @@ const KINDS_EN: Kinds = {
   },
   "invalid-token": {
     title: "Invalid token",
-    describe: () => ["Its token is malformed, or was not issued by this cluster.", NEW_TOKEN.en],
+    describe: ({ user }) =>
+      user
+        ? [
+            `The token signing key was replaced after ${user} logged in, or differs between nodes.`,
+            "Restart the application. Or, unless the previous key has leaked, set nacre.auth.accepted-token-key to it.",
+          ]
+        : [
+            "Its token is malformed, has a replaced signing key, or is from another cluster.",
+            NEW_TOKEN.en,
+          ],
   },
   "no-credentials": {
     title: "No credentials",
@@ -126,19 +144,31 @@ const KINDS_EN: Kinds = {
   },
   "refused-network": {
     title: "Registration refused",
-    describe: ({ subject }) => [`${subject} accepts no registration from this address.`, "Turn off this client's registration, or add its network to the namespace's allowed networks."],
+    describe: ({ subject }) => [
+      `${subject} accepts no registration from this address.`,
+      "Turn off this client's registration, or add its network to the namespace's allowed networks.",
+    ],
   },
   "local-address": {
     title: "Local address",
-    describe: ({ subject, detail }) => [`${subject} has the instance ${detail}, which other hosts cannot call.`, OWN_ADDRESS.en],
+    describe: ({ subject, detail }) => [
+      `${subject} has the instance ${detail}, which other hosts cannot call.`,
+      OWN_ADDRESS.en,
+    ],
   },
   "duplicate-address": {
     title: "Duplicate address",
-    describe: ({ subject, detail }) => [`${subject} has the instance ${detail}, which several hosts have registered.`, OWN_ADDRESS.en],
+    describe: ({ subject, detail }) => [
+      `${subject} has the instance ${detail}, which several hosts have registered.`,
+      OWN_ADDRESS.en,
+    ],
   },
   "replaced-instance": {
     title: "Instances replace each other",
-    describe: ({ subject, detail }) => [`${subject} keeps only the last of these instances: ${detail}.`, "A connection has one instance per service. Use batchRegisterInstance, or one client for each instance."],
+    describe: ({ subject, detail }) => [
+      `${subject} keeps only the last of these instances: ${detail}.`,
+      "A connection has one instance per service. Use batchRegisterInstance, or one client for each instance.",
+    ],
   },
   "forbidden-target": {
     title: "Instance not checked",
@@ -222,7 +252,10 @@ const KINDS_EN: Kinds = {
 const KINDS_ZH: Kinds = {
   "wrong-password": {
     title: "密码错误",
-    describe: ({ user }) => [user ? `用户 ${user} 登录失败。` : "用户名或密码错误。", FIX_PASSWORD.zh],
+    describe: ({ user }) => [
+      user ? `用户 ${user} 登录失败。` : "用户名或密码错误。",
+      FIX_PASSWORD.zh,
+    ],
   },
   "unknown-user": {
     title: "用户不存在",
@@ -234,11 +267,17 @@ const KINDS_ZH: Kinds = {
   },
   "expired-token": {
     title: "令牌已过期",
-    describe: () => ["客户端的令牌已过期。", "如果应用已配置密码，请检查其登录请求能否到达 HTTP 端口。否则请为其配置密码或新的 API 令牌。"],
+    describe: () => [
+      "客户端的令牌已过期。",
+      "如果应用已配置密码，请检查其登录请求能否到达 HTTP 端口。否则请为其配置密码或新的 API 令牌。",
+    ],
   },
   "overdue-token": {
     title: "令牌未续期",
-    describe: () => ["客户端的令牌未按时续期。", "请在令牌过期前检查应用的登录请求能否到达 HTTP 端口。"],
+    describe: () => [
+      "客户端的令牌未按时续期。",
+      "请在令牌过期前检查应用的登录请求能否到达 HTTP 端口。",
+    ],
   },
   "revoked-token": {
     title: "令牌已失效",
@@ -249,7 +288,13 @@ const KINDS_ZH: Kinds = {
   },
   "invalid-token": {
     title: "令牌无效",
-    describe: () => ["令牌格式有误，或不是由本集群签发的。", NEW_TOKEN.zh],
+    describe: ({ user }) =>
+      user
+        ? [
+            `用户 ${user} 登录之后令牌签名密钥已被替换，或各节点的密钥不一致。`,
+            "请重启应用。如果旧密钥没有泄露，也可以将 nacre.auth.accepted-token-key 设为旧密钥。",
+          ]
+        : ["令牌格式有误、其签名密钥已被替换，或由其他集群签发。", NEW_TOKEN.zh],
   },
   "no-credentials": {
     title: "缺少凭据",
@@ -300,19 +345,31 @@ const KINDS_ZH: Kinds = {
   },
   "refused-network": {
     title: "注册被拒绝",
-    describe: ({ subject }) => [`${subject} 不接受来自此地址的注册。`, "请关闭该客户端的注册，或将其网段加入命名空间允许的网段。"],
+    describe: ({ subject }) => [
+      `${subject} 不接受来自此地址的注册。`,
+      "请关闭该客户端的注册，或将其网段加入命名空间允许的网段。",
+    ],
   },
   "local-address": {
     title: "本机地址",
-    describe: ({ subject, detail }) => [`${subject} 的实例 ${detail} 无法被其他主机调用。`, OWN_ADDRESS.zh],
+    describe: ({ subject, detail }) => [
+      `${subject} 的实例 ${detail} 无法被其他主机调用。`,
+      OWN_ADDRESS.zh,
+    ],
   },
   "duplicate-address": {
     title: "地址重复",
-    describe: ({ subject, detail }) => [`${subject} 的实例 ${detail} 被多台主机注册。`, OWN_ADDRESS.zh],
+    describe: ({ subject, detail }) => [
+      `${subject} 的实例 ${detail} 被多台主机注册。`,
+      OWN_ADDRESS.zh,
+    ],
   },
   "replaced-instance": {
     title: "实例相互覆盖",
-    describe: ({ subject, detail }) => [`${subject} 只保留这些实例中的最后一个：${detail}。`, "一个连接在每个服务中只有一个实例。请使用 batchRegisterInstance，或为每个实例使用单独的客户端。"],
+    describe: ({ subject, detail }) => [
+      `${subject} 只保留这些实例中的最后一个：${detail}。`,
+      "一个连接在每个服务中只有一个实例。请使用 batchRegisterInstance，或为每个实例使用单独的客户端。",
+    ],
   },
   "forbidden-target": {
     title: "实例未被检查",
@@ -408,7 +465,8 @@ export const t = defineTexts(
     unavailable: "This node does not report client problems to you",
     kinds: KINDS_EN,
     requested: (names: string[]) => `It asks for ${names.join(", ")}.`,
-    needsThread: (option: string) => `With few CPUs, this SDK version never logs in a second time. Restart the application with ${option}, or upgrade the SDK.`,
+    needsThread: (option: string) =>
+      `With few CPUs, this SDK version never logs in a second time. Restart the application with ${option}, or upgrade the SDK.`,
     subject: (name: string, namespace: string) => `${name} in namespace ${namespace}`,
     differences: {
       "namespace-name": "That is a namespace's name. Use its ID instead: ",
@@ -442,7 +500,8 @@ export const t = defineTexts(
     unavailable: "无法从此节点获取客户端问题",
     kinds: KINDS_ZH,
     requested: (names) => `客户端请求了 ${names.join("、")}。`,
-    needsThread: (option) => `CPU 较少时，此版本的 SDK 不会再次登录。请加上 ${option} 重启应用，或升级 SDK。`,
+    needsThread: (option) =>
+      `CPU 较少时，此版本的 SDK 不会再次登录。请加上 ${option} 重启应用，或升级 SDK。`,
     subject: (name, namespace) => `命名空间 ${namespace} 中的 ${name}`,
     differences: {
       "namespace-name": "这是命名空间的名称，请改用其 ID：",
