@@ -560,3 +560,24 @@ fn linked_services_are_resolved_while_they_are_exported() {
     send_ok(&node.server, "DELETE", export);
     until("no address", || hosts("lent").is_empty());
 }
+
+#[test]
+fn only_a_name_that_is_queried_repeatedly_can_have_an_outage() {
+    let node = DnsNode::start(&[]);
+    for name in ["viewed", "used"] {
+        node.register(name, "ip=127.0.0.7");
+        assert_eq!(node.resolve_when_ready(&format!("{name}.nacos"), A).last_octets(), [7]);
+        send_ok(
+            &node.server,
+            "DELETE",
+            &format!("/nacos/v1/ns/instance?serviceName={name}&ip=127.0.0.7&port=80"),
+        );
+    }
+
+    let outages = || nacre_testkit::timeline::fetch(&node.server, "/outages").to_string();
+    until("the outage", || {
+        node.resolve("used.nacos", A);
+        outages().contains("used")
+    });
+    assert!(!outages().contains("viewed"));
+}

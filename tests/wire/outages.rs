@@ -2,8 +2,8 @@
 
 use crate::wire::support::*;
 use nacre_client::{Client, ServiceName, instance};
-use nacre_testkit::http::{mock::MockServer, send, send_ok};
-use nacre_testkit::server::{Server, binary, setting_args};
+use nacre_testkit::http::{mock::MockServer, send, send_ok, send_with};
+use nacre_testkit::server::{Server, binary, free_port, setting_args};
 use nacre_testkit::timeline::{expect_rows, fetch};
 use nacre_testkit::tool::{ToolOutput, data_dir, run, run_tool};
 use serde_json::{Value, json};
@@ -193,4 +193,39 @@ fn alerts_need_no_timeline() {
     node.run("outage dismiss orders").expect_ok();
     node.expect_views("orders", false);
     assert!(!data_dir(&node.server).join("timeline").exists());
+}
+
+#[test]
+fn a_job_that_polls_its_own_service_and_times_out_is_no_outage() {
+    let node = Node::start(&[LONG_DELAY]);
+    let timeouts = "preserved.heart.beat.interval=500,preserved.heart.beat.timeout=2000";
+    for (name, ip) in [("job", "127.0.0.1"), ("orders", "127.0.0.7")] {
+        let query = format!("serviceName={name}&ip={ip}&port=1&metadata={timeouts}");
+        send_ok(&node.server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
+
+        let poll = format!("/nacos/v1/ns/instance/list?serviceName={name}&udpPort={}", free_port());
+        send_with(&node.server, "GET", &poll, "user-agent: Nacos-Java-Client:v1.4.8\r\n", b"");
+    }
+
+    node.expect_views("orders", true);
+    node.expect_views("job", false);
+}
+
+#[test]
+fn an_outage_is_listed_for_a_link_and_ends_with_a_service_that_was_cleaned_up() {
+    let cleanup = ["interval=100", "expired-time=0"]
+        .map(|it| format!("nacos.naming.clean.empty-service.{it}"));
+    let node = Node::start(&[LONG_DELAY, &cleanup[0], &cleanup[1]]);
+    node.run("namespace create shop").expect_ok();
+    node.run("sharing export sms --service sms --to shop").expect_ok();
+    node.run("sharing link sms -n shop --service sms --from public").expect_ok();
+
+    let _consumer = node.cause_outage(&service("sms"));
+    let linked = node.run("outage list -n shop");
+    assert!(linked.exit == 1 && !linked.text.contains("127.0.0.1"), "{}", linked.text);
+
+    let path = "/nacos/v1/ns/service?serviceName=sms";
+    until("the cleanup", || send(&node.server, "GET", path).status != 200);
+    send_ok(&node.server, "DELETE", path);
+    expect_rows(&node.server, "kind=outage", &[DOWN, "service-retired operator"]);
 }
