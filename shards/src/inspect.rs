@@ -9,6 +9,7 @@ pub(crate) mod diagnosis;
 mod drain;
 mod health;
 pub(crate) mod history;
+pub(crate) mod processes;
 pub(crate) mod rollout;
 mod visible_clients;
 

@@ -12,6 +12,7 @@ pub mod sdk;
 #[cfg(test)]
 mod tests;
 
+use crate::application::reported_name;
 use crate::auth::{Resource, ResourceKind};
 use crate::key::{ConnKey, PUBLIC};
 pub use activity::Activity;
@@ -160,8 +161,7 @@ impl Client<&str> {
     }
 
     pub fn into_owned(self) -> Client {
-        // SDKs send these in place of an application name.
-        let app = if matches!(self.app, "-" | "unknown") { "" } else { self.app };
+        let app = reported_name(self.app).unwrap_or_default();
         Client {
             address: self.address.to_canonical(),
             reported_address: truncate(self.reported_address),

@@ -2,10 +2,12 @@
 //!
 //! A provider does not need its own service, and an application that is shutting down needs none.
 
+use crate::application::{main_service, reported_name};
+use crate::config::sharing::record::Kind;
+use crate::config::sharing::rules::is_ai_registry_name;
 use crate::home::conns::connection::Connection;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
-use crate::home::history::own_ip;
 use crate::home::push::Subscriptions;
 use crate::home::push::subscription::{FORMER_PROVIDER, Subscription};
 use crate::key::{ConnKey, ServiceKey};
@@ -20,6 +22,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 const NAME_BYTES_MAX: usize = 64;
+
+/// The services of a connection that are examined for its name.
+const NAMING_SERVICES_MAX: usize = 16;
 
 /// Once a core has found this many consumers of a service, it takes all other subscribers for some.
 const EXAMINED_MAX: u64 = 64;
@@ -124,8 +129,9 @@ impl Consumers {
                 continue;
             }
 
-            let kind =
-                kind.get_or_insert_with(|| ExitKind::Vanished(name_of(cx, connection).into()));
+            let kind = kind.get_or_insert_with(|| {
+                ExitKind::Vanished(name_of(cx, connection, &topic.key).into())
+            });
             self.add_exit(&topic.key, Exit { at_ms: now_ms, kind: kind.clone() });
         }
     }
@@ -196,7 +202,7 @@ impl Consumers {
             if !is_provider(connection, subscription, service)
                 && !is_shutting_down(connection, now_ms)
             {
-                state.connected.add(names_max, || name_of(cx, connection));
+                state.connected.add(names_max, || name_of(cx, connection, service));
             }
         }
         state.connected.count += subscriptions.len() as u64;
@@ -242,11 +248,29 @@ fn is_shutting_down(connection: &Connection, now_ms: u64) -> bool {
     resources.published.is_empty() && age_ms.is_some_and(|ms| ms < HISTORY_SHUTDOWN_MS)
 }
 
-/// The client's application, or else its address.
-fn name_of(cx: &Context, connection: &Connection) -> String {
-    match cx.conns.try_profile(connection).map_or("", |profile| &profile.app) {
-        "" | "-" | "unknown" => own_ip(connection).to_string(),
-        app => app[..app.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
+/// The name of a connection's application, as far as the connection alone shows it. It is only
+/// taken from a service in `namespace`.
+pub(super) fn application_of<'a>(
+    cx: &'a Context,
+    connection: &'a Connection,
+    namespace: &str,
+) -> Option<&'a str> {
+    let reported = cx.conns.try_profile(connection).and_then(|it| reported_name(&it.app));
+    reported.or_else(|| {
+        let published = connection.resources.as_ref()?.published.iter().take(NAMING_SERVICES_MAX);
+        let eligible = published.filter(|it| {
+            it.namespace() == namespace
+                && !is_ai_registry_name(Kind::Service, it.group(), it.service())
+        });
+        main_service(eligible.map(ServiceKey::service), |name| *name)
+    })
+}
+
+/// The application of a service's subscriber, or else its address.
+fn name_of(cx: &Context, connection: &Connection, service: &ServiceKey) -> String {
+    match application_of(cx, connection, service.namespace()) {
+        Some(name) => name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
+        None => connection.own_ip().to_string(),
     }
 }
 

@@ -4,6 +4,7 @@
 //! acknowledging, because they may still use the old list.
 
 use crate::home::conns::connection::Connection;
+use crate::home::consumers::application_of;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
@@ -46,7 +47,7 @@ impl DrainWaits {
 
             if !awaited.is_acknowledged(all, *index, connection) {
                 result.pending += 1;
-                add_name(&mut result.named, cx, connection);
+                add_name(&mut result.named, cx, connection, service);
             }
         }
 
@@ -80,7 +81,7 @@ impl DrainWaits {
                 if !awaited.is_acknowledged(all, index, connection) {
                     departed.count += 1;
                     departed.unresponsive += usize::from(is_unresponsive);
-                    add_name(&mut departed.named, cx, connection);
+                    add_name(&mut departed.named, cx, connection, service);
                 }
             }
             index = subscription.next;
@@ -141,9 +142,14 @@ fn is_settled(all: &Subscriptions<Services>, index: u32, revision: u64) -> bool 
     subscription.stage == Stage::Idle && !all.needs_push(index) && subscription.revision >= revision
 }
 
-fn add_name(names: &mut Vec<(String, String)>, cx: &Context, connection: &Connection) {
+fn add_name(
+    names: &mut Vec<(String, String)>,
+    cx: &Context,
+    connection: &Connection,
+    service: &ServiceKey,
+) {
     if names.len() < NAMED_MAX {
-        let app = cx.conns.try_profile(connection).map_or("", |profile| &profile.app);
+        let app = application_of(cx, connection, service.namespace()).unwrap_or_default();
         names.push((connection.client_ip_text(), app.to_owned()));
     }
 }

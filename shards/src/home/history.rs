@@ -7,7 +7,6 @@ use crate::key::{ConfigKey, ConnKey};
 use crate::limits::{HISTORY_CLIENTS_MAX, HISTORY_LISTENERS_MAX, HISTORY_PENDING_MAX};
 use crate::message::inspection::history::{Audience, CoreChanges, Departure};
 use crate::naming::history::{hash_host, hash_ip};
-use std::net::IpAddr;
 
 #[derive(Debug, Default)]
 pub(crate) struct ClientHistory {
@@ -36,7 +35,9 @@ impl ClientHistory {
             indexes.iter().filter_map(|index| cx.conns.at(all.records()[*index].conn));
         let polls = listeners.polls().pollers(key).map(|(labels, _)| hash_host(labels.client_ip));
         let limit = HISTORY_LISTENERS_MAX.min(HISTORY_CLIENTS_MAX - self.host_count);
-        let hosts = Vec::from_iter(connections.map(own_ip).map(hash_ip).chain(polls).take(limit));
+        let hosts = Vec::from_iter(
+            connections.map(Connection::own_ip).map(hash_ip).chain(polls).take(limit),
+        );
 
         self.host_count += hosts.len();
         let sources = cx.env.tables.effective_sources(key);
@@ -57,7 +58,7 @@ impl ClientHistory {
             && let Some(connection) = cx.conns.get(conn)
             && connection.resources.as_ref().is_some_and(|it| !it.published.is_empty())
         {
-            self.departures.push(Departure { conn, ip: own_ip(connection), has_timed_out });
+            self.departures.push(Departure { conn, ip: connection.own_ip(), has_timed_out });
         }
     }
 
@@ -70,10 +71,4 @@ impl ClientHistory {
         changes.departures = std::mem::take(&mut self.departures);
         self.host_count = 0;
     }
-}
-
-/// Prefers the address that the client reports, because the peer may be a load balancer.
-pub(super) fn own_ip(connection: &Connection) -> IpAddr {
-    let reported = connection.client_ip.as_ref().and_then(|text| text.parse().ok());
-    reported.unwrap_or_else(|| connection.peer_ip())
 }

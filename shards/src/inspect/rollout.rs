@@ -92,7 +92,7 @@ fn list_instances(owner: &OwnerState, namespace: Option<&str>, from: (u32, u32))
     RolloutReply::Instances { rows, next: None }
 }
 
-fn instances_of(service: &Service) -> impl Iterator<Item = (&Host, Publisher)> {
+pub(super) fn instances_of(service: &Service) -> impl Iterator<Item = (&Host, Publisher)> {
     let published = service.publishers.iter_from(0).flat_map(|(_, client, publication)| {
         let publisher = match client {
             ClientKey::Connection { home, slot, generation } => {

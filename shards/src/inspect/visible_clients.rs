@@ -5,6 +5,7 @@ use crate::auth::resource::{for_all, for_service};
 use crate::auth::{Action, Resource, ResourceKind, UserPermissions};
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
+use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::limits::INSPECTION_VISITS_MAX;
@@ -51,8 +52,9 @@ impl HomeState {
     ) -> Option<ClientRow> {
         let links = connection.resources.iter();
         let published = links.flat_map(|it| it.published.slice(0, it.published.len()));
-        let subscribed = watched_names(&self.subscriptions, connection);
-        let listened = watched_names(self.listeners.subscriptions(), connection);
+        let subscribed = watched_keys(&self.subscriptions, connection).map(Services::resource);
+        let listened =
+            watched_keys(self.listeners.subscriptions(), connection).map(Configs::resource);
 
         let mut first_namespace = None;
         row.publishes = access.count(published.map(for_service), &mut first_namespace);
@@ -72,14 +74,14 @@ impl HomeState {
     }
 }
 
-fn watched_names<'a, M: PushModule>(
+pub(super) fn watched_keys<'a, M: PushModule>(
     all: &'a Subscriptions<M>,
     connection: &Connection,
-) -> impl Iterator<Item = Resource<'a>> + use<'a, M> {
+) -> impl Iterator<Item = &'a M::Name> + use<'a, M> {
     let records = all.records();
     let first = records.get(M::subscription_list(connection).first);
     std::iter::successors(first, move |record| records.get(record.next))
-        .map(move |record| M::resource(&all.topics()[record.topic].key))
+        .map(move |record| &all.topics()[record.topic].key)
 }
 
 struct Access<'a> {

@@ -6,6 +6,7 @@ pub mod diagnosis;
 pub mod drain;
 pub mod health;
 pub mod history;
+pub mod processes;
 pub mod rollout;
 
 use crate::auth::Subject;
@@ -137,6 +138,7 @@ pub enum Inspection {
         name: ServiceKey,
         revision: u64,
     },
+    Processes(processes::ProcessQuery),
     Rollout(rollout::RolloutQuery),
     Diagnosis(diagnosis::DiagnosisQuery),
     History(history::HistoryQuery),
@@ -225,6 +227,7 @@ pub enum InspectionReply {
     ListState(drain::ListState),
     Acknowledgements(drain::Acknowledgements),
     Rollout(rollout::RolloutReply),
+    Processes(processes::ProcessPage),
     Diagnosis(diagnosis::DiagnosisReply),
     History(history::HistoryReply),
     Events(EventPage),

@@ -1,6 +1,7 @@
 //! Client profiles: the data of a connection setup, without the address. Many clients have equal
 //! ones, so each is stored once per core (see [`crate::containers::intern`]).
 
+use crate::application;
 use crate::limits::PROFILE_BYTES_MAX;
 use nacre_proto::link::ConnectionSetupRequest;
 
@@ -66,7 +67,7 @@ impl Module {
 impl ClientProfile {
     /// Whether the client's SDK may need more than 30 s to register again after a reconnect.
     pub fn reregisters_slowly(&self) -> bool {
-        self.client_version.starts_with("Nacos-Python-Client")
+        application::reregisters_slowly(&self.client_version)
     }
 
     /// Copies a setup request, dropping what exceeds [`PROFILE_BYTES_MAX`].

@@ -5,6 +5,7 @@ use nacre_auth::authenticator::ObservedUser;
 use nacre_auth::{Authenticator, Credentials};
 use nacre_proto::payload::PayloadView;
 use nacre_proto::request::Kind;
+use nacre_shards::application::reported_name;
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::Message;
@@ -39,7 +40,7 @@ pub fn identify(
     let mut credentials = Credentials::default();
     view.headers().for_each(|(name, value)| credentials.add(name, value));
     let mut client = shard.client(conn)?;
-    if matches!(client.app, "" | "-" | "unknown") {
+    if reported_name(client.app).is_none() {
         client.app = view.header("app").or_else(|| view.header("Client-AppName")).unwrap_or("");
     }
 

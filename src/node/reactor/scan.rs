@@ -17,6 +17,7 @@ use nacre_shards::message::inspection::diagnosis::{
 };
 use nacre_shards::message::inspection::drain::{self, DrainAddress};
 use nacre_shards::message::inspection::health::HealthSource;
+use nacre_shards::message::inspection::processes::{ProcessPage, ProcessQuery, Scope, Table};
 use nacre_shards::message::inspection::rollout::{Listener, Publisher, RolloutQuery, RolloutReply};
 use nacre_shards::message::inspection::{
     ClientRow, Inspection as Query, InspectionReply as Reply, InstanceFilter, PollReceipt,
@@ -289,6 +290,10 @@ queries! {
     Listeners { config: ConfigKey } -> Vec<Listener>,
     |from: u32| Query::Rollout(RolloutQuery::Listeners { config, from }),
     Reply::Rollout(RolloutReply::Listeners { rows, next }) => (rows, next);
+
+    Processes { scope: Arc<Scope>, table: Table } -> ProcessPage,
+    |from: (u32, u32)| Query::Processes(ProcessQuery { scope, table, from }),
+    Reply::Processes(page @ ProcessPage { next, .. }) => (page, next);
 
     Providers { namespace: Option<String> } -> Vec<(ServiceKey, Vec<(Address, Publisher)>)>,
     |from: (u32, u32)| Query::Rollout(RolloutQuery::Instances { namespace, from }),

@@ -146,6 +146,7 @@ entries! {
         LimitSubscribedServices ["limit" = "subscribed_services"],
         LimitDeltaLog ["limit" = "delta_log"],
         LimitXdsResources ["limit" = "xds_resources"],
+        LimitApplicationSurvey ["limit" = "application_survey"],
         LimitDnsNames ["limit" = "dns_names"],
         LimitDnsWaiting ["limit" = "dns_waiting"],
         LimitDnsConnections ["limit" = "dns_connections"],

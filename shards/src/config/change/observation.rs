@@ -4,6 +4,7 @@ use super::finding::{Finding, FindingCode};
 use super::plan::ServiceName;
 use super::selection::{ClientId, rollout_position};
 use super::{Change, ChangeItem};
+use crate::application::HostIndex;
 use crate::codec::fields::named;
 use crate::config::md5::Md5;
 use crate::key::{DEFAULT_GROUP, ServiceKey};
@@ -245,7 +246,7 @@ impl Observation {
         instances: Vec<Instance>,
         mut drains: HashMap<ServiceKey, Drains>,
     ) {
-        let owners = self.match_instances(change, &instances);
+        let owners = self.match_instances(&instances);
         let mut shares = HashMap::<ServiceKey, BTreeMap<u64, Share>>::new();
         // A client that has reconnected may have its instance twice for a while.
         let mut seen = HashSet::new();
@@ -321,7 +322,7 @@ impl Observation {
 
         // For each service, whether a retained instance may belong to a client that lacks one.
         let mut retaining = HashMap::<&ServiceKey, bool>::new();
-        for (instance, owner) in retained.iter().zip(self.match_instances(change, retained)) {
+        for (instance, owner) in retained.iter().zip(self.match_instances(retained)) {
             *retaining.entry(&instance.service).or_default() |=
                 owner.map_or(has_slow_sdk, |position| is_unregistered(&self.clients[&position]));
         }
@@ -344,31 +345,16 @@ impl Observation {
     }
 
     /// Returns the position of the listening client that each instance belongs to.
-    fn match_instances(&self, change: &Change, instances: &[Instance]) -> Vec<Option<u64>> {
-        // `None` marks an address that several clients have.
-        let mut by_address = HashMap::<&str, Option<u64>>::new();
-        let mut by_source = HashMap::<IpAddr, Option<u64>>::new();
-        for (position, client) in &self.clients {
-            let unique = Some(*position);
-            by_address.entry(&client.id.address).and_modify(|it| *it = None).or_insert(unique);
-            if let Some(source) = client.id.source.or_else(|| client.id.address.parse().ok()) {
-                by_source.entry(source).and_modify(|it| *it = None).or_insert(unique);
-            }
-        }
+    fn match_instances(&self, instances: &[Instance]) -> Vec<Option<u64>> {
+        let clients =
+            self.clients.iter().map(|(position, it)| (*position, &*it.id.address, it.id.source));
+        let index = HostIndex::new(clients);
 
-        let owner = |instance: &Instance| {
-            // This also covers a client whose connections pass through different load balancers.
-            let same_address = by_address.get(&*instance.ip).copied().flatten();
-            match &instance.registrar {
-                Registrar::Connection(id) => {
-                    let position = rollout_position(change.id, &id.address, id.source);
-                    self.clients.contains_key(&position).then_some(position).or(same_address)
-                }
-                Registrar::Request(source) => same_address.or_else(|| {
-                    let source = source.or_else(|| instance.ip.parse().ok())?;
-                    *by_source.get(&source)?
-                }),
+        let owner = |instance: &Instance| match &instance.registrar {
+            Registrar::Connection(id) => {
+                index.find_connection(&id.address, id.source, &instance.ip)
             }
+            Registrar::Request(source) => index.find_instance(&instance.ip, *source),
         };
         instances.iter().map(owner).collect()
     }

@@ -282,12 +282,19 @@ impl PollTable {
         &self,
         index: u32,
     ) -> impl Iterator<Item = (&str, impl Iterator<Item = &ConfigKey>)> {
-        self.configs[index].entries.iter().map(|link| {
-            let held = &self.held[self.entries[*link].poll];
-            let first = self.entries.get(held.first_entry);
-            let links = std::iter::successors(first, |link| self.entries.get(link.next));
-            (&*held.client_ip, links.map(|link| &self.configs[link.config].key))
-        })
+        self.configs[index].entries.iter().filter_map(|link| self.poll_at(self.entries[*link].poll))
+    }
+
+    pub(crate) fn poll_index_end(&self) -> u32 {
+        self.held.index_bound()
+    }
+
+    /// The client address and the configs of a poll.
+    pub(crate) fn poll_at(&self, index: u32) -> Option<(&str, impl Iterator<Item = &ConfigKey>)> {
+        let held = self.held.get(index)?;
+        let first = self.entries.get(held.first_entry);
+        let links = std::iter::successors(first, |link| self.entries.get(link.next));
+        Some((&*held.client_ip, links.map(|link| &self.configs[link.config].key)))
     }
 
     /// Calls `visit` with each config that `client_ip` is polling, and the client's MD5.

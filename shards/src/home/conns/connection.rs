@@ -91,6 +91,8 @@ pub struct ConnectionResources {
     pub listeners: SubscriptionList,
     /// A client that starts reads its configs, whereas one that reconnects only listens again.
     pub has_read_config: bool,
+    /// Whether the client had no configs when it connected. Its first listen request shows that.
+    pub has_started: Option<bool>,
     /// Whether the client has ended its stream, and so is not about to crash but to close.
     pub has_ended_stream: bool,
     /// When the client last deregistered an instance, in wrapping milliseconds.
@@ -146,6 +148,12 @@ impl Connection {
             Some(ip) => IpAddr::V4(ip),
             None => IpAddr::V6(self.peer_ip),
         }
+    }
+
+    /// Prefers the address that the client reports, because the peer may be a load balancer.
+    pub fn own_ip(&self) -> IpAddr {
+        let reported = self.client_ip.as_ref().and_then(|text| text.parse().ok());
+        reported.unwrap_or_else(|| self.peer_ip())
     }
 
     pub fn peer_port(&self) -> u16 {

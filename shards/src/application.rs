@@ -1,0 +1,89 @@
+//! The rules that name an application, and that relate its connections and instances.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+/// Returns the name in a client's `AppName` label, unless that is an SDK's placeholder.
+pub fn reported_name(label: &str) -> Option<&str> {
+    (!matches!(label, "" | "-") && !label.eq_ignore_ascii_case("unknown")).then_some(label)
+}
+
+/// Whether the SDK reports a configured name on all its connections. Go and Python do so only on
+/// those for configs.
+pub fn names_all_connections(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Java-Client")
+}
+
+/// Whether the SDK may need more than 30 s to register again after a reconnect.
+pub fn reregisters_slowly(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Python-Client")
+}
+
+pub fn is_dubbo_interface(service: &str) -> bool {
+    service.starts_with("providers:") || service.starts_with("consumers:")
+}
+
+/// Chooses the registered service after which an application is named. The choice does not depend
+/// on their order, which changes with a reconnect.
+pub fn main_service<'a, T>(
+    services: impl Iterator<Item = T>,
+    name_of: impl Fn(&T) -> &'a str,
+) -> Option<T> {
+    let own = services.filter(|it| !is_dubbo_interface(name_of(it)));
+    own.min_by_key(|it| (name_of(it).len(), name_of(it)))
+}
+
+/// Reads the application from the stored JSON metadata of an instance of a Dubbo interface.
+pub fn name_in_dubbo_metadata(metadata: &str) -> Option<&str> {
+    let (_, rest) = metadata.split_once(r#""application":""#)?;
+    let (name, _) = rest.split_once('"')?;
+    reported_name(name).filter(|name| !name.contains('\\'))
+}
+
+/// A Dubbo consumer may register nothing, but it listens to its own migration rule.
+pub fn name_in_dubbo_config<'a>(group: &str, data_id: &'a str) -> Option<&'a str> {
+    data_id.strip_suffix(".migration").filter(|_| group == "DUBBO_SERVICEDISCOVERY_MIGRATION")
+}
+
+/// Finds the process that a connection or an instance belongs to, by its addresses.
+pub struct HostIndex<'a, T> {
+    by_both: HashMap<(&'a str, Option<IpAddr>), T>,
+    /// `None` marks an address that several processes have.
+    by_address: HashMap<&'a str, Option<T>>,
+    by_source: HashMap<IpAddr, Option<T>>,
+}
+
+impl<'a, T: Copy + PartialEq> HostIndex<'a, T> {
+    /// Takes each process with the address that it reports, and its source address if that differs.
+    pub fn new(processes: impl Iterator<Item = (T, &'a str, Option<IpAddr>)>) -> Self {
+        let mut index =
+            Self { by_both: HashMap::new(), by_address: HashMap::new(), by_source: HashMap::new() };
+
+        for (process, address, source) in processes {
+            let keep_if_same = |known: &mut Option<T>| *known = known.filter(|it| *it == process);
+            index.by_both.insert((address, source), process);
+            index.by_address.entry(address).and_modify(keep_if_same).or_insert(Some(process));
+            if let Some(source) = source.or_else(|| address.parse().ok()) {
+                index.by_source.entry(source).and_modify(keep_if_same).or_insert(Some(process));
+            }
+        }
+        index
+    }
+
+    /// Returns the process with both addresses of a connection, or else the only one that reports
+    /// `host`. The connections of one process may pass through different load balancers.
+    pub fn find_connection(
+        &self,
+        address: &'a str,
+        source: Option<IpAddr>,
+        host: &str,
+    ) -> Option<T> {
+        self.by_both.get(&(address, source)).copied().or_else(|| *self.by_address.get(host)?)
+    }
+
+    /// Returns the process of an instance without a connection. `source` is that of its requests.
+    pub fn find_instance(&self, host: &str, source: Option<IpAddr>) -> Option<T> {
+        let same_source = || *self.by_source.get(&source.or_else(|| host.parse().ok())?)?;
+        self.by_address.get(host).copied().flatten().or_else(same_source)
+    }
+}

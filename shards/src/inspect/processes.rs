@@ -1,0 +1,191 @@
+//! Lists a core's clients and instances, from which the processes of applications are derived.
+
+use super::rollout::instances_of;
+use super::visible_clients::watched_keys;
+use crate::application::{
+    is_dubbo_interface, name_in_dubbo_metadata, names_all_connections, reported_name,
+};
+use crate::home::HomeState;
+use crate::key::{ConfigKey, ConnKey, ServiceKey};
+use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
+use crate::message::inspection::InspectionReply;
+use crate::message::inspection::clients::Address;
+use crate::message::inspection::processes::{
+    ConnectionUsage, ProcessPage, ProcessQuery, RegisteredInstance, Scope, Table,
+};
+use crate::message::inspection::rollout::Publisher;
+use crate::naming::host::Host;
+use crate::naming::services::Service;
+use crate::owner::OwnerState;
+use crate::time::Now;
+use std::collections::BTreeSet;
+
+/// The work of copying a row, in visits.
+const ROW_VISITS: usize = INSPECTION_VISITS_MAX / INSPECTION_ROWS_MAX;
+
+impl Scope {
+    fn has_host(&self, address: &str) -> bool {
+        !self.hosts.is_empty() && address.parse().is_ok_and(|ip| self.hosts.contains(&ip))
+    }
+
+    fn has_service(&self, key: &ServiceKey) -> bool {
+        self.namespaces.contains(key.namespace())
+    }
+
+    fn has_config(&self, key: &ConfigKey) -> bool {
+        self.namespaces.contains(key.name().namespace)
+    }
+}
+
+struct PageBuilder<'a> {
+    scope: &'a Scope,
+    page: ProcessPage,
+    visits: usize,
+}
+
+pub(crate) fn respond(
+    home: &HomeState,
+    owner: &OwnerState,
+    now: Now,
+    query: &ProcessQuery,
+) -> InspectionReply {
+    let mut builder = PageBuilder { scope: &query.scope, page: ProcessPage::default(), visits: 0 };
+    let (mut slot, mut index) = query.from;
+    let end = match query.table {
+        Table::Connections => home.cx.conns.table().slot_count(),
+        Table::LongPolls => home.listeners.polls().poll_index_end(),
+        Table::Pollers => owner.pollers().index_bound(),
+        Table::Instances { .. } => owner.services().slot_count(),
+    };
+
+    while slot < end && builder.visits < INSPECTION_VISITS_MAX {
+        match &query.table {
+            Table::Connections => builder.add_connection(home, slot, now),
+            Table::LongPolls => builder.add_long_poll(home, slot),
+            Table::Pollers => builder.add_poller(owner, slot),
+            Table::Instances { conns, with_others } => {
+                if let Some(service) = owner.services().at_slot(slot)
+                    && let Some(next) = builder.add_instances(service, index, conns, *with_others)
+                {
+                    index = next;
+                    break;
+                }
+            }
+        }
+
+        builder.visits += 1;
+        slot += 1;
+        index = 0;
+    }
+    InspectionReply::Processes(ProcessPage {
+        next: (slot < end).then_some((slot, index)),
+        ..builder.page
+    })
+}
+
+impl PageBuilder<'_> {
+    fn add_connection(&mut self, home: &HomeState, slot: u32, now: Now) {
+        let conns = &home.cx.conns;
+        let Some(connection) = conns.at(slot) else { return };
+        let Some(profile) = conns.try_profile(connection) else { return };
+        let name = reported_name(&profile.app);
+        let subscribed = || watched_keys(&home.subscriptions, connection);
+        let listened = || watched_keys(home.listeners.subscriptions(), connection);
+
+        let scope = self.scope;
+        let mut is_selected = (name.is_none() || !names_all_connections(&profile.client_version))
+            && scope.hosts.contains(&connection.own_ip());
+        if !is_selected && !scope.namespaces.is_empty() {
+            let published = connection.resources.iter().flat_map(|it| it.published.iter());
+            let services = published.chain(subscribed()).map(|it| scope.has_service(it));
+            let matches = services.chain(listened().map(|it| scope.has_config(it)));
+            is_selected = matches.inspect(|_| self.visits += 1).any(|is_match| is_match);
+        }
+        if !is_selected {
+            return;
+        }
+
+        // The time in an ID runs ahead while many clients connect, and the age wraps around.
+        let age_ms = (now.tick_ms as u32).wrapping_sub(connection.accepted_ms);
+        let row = ConnectionUsage {
+            conn: conns.table().key_of(slot, connection),
+            id: connection.id(),
+            host: connection.client_id(),
+            is_naming: connection.is_naming,
+            sdk: profile.client_version.to_string(),
+            reported_name: name.map(str::to_owned),
+            user: conns.client_at(slot).map(|it| it.user.to_owned()).unwrap_or_default(),
+            connected_ms: connection.id_ms.min(now.unix_ms.saturating_sub(age_ms.into())),
+            has_started: connection
+                .resources
+                .as_ref()
+                .is_some_and(|it| it.has_started == Some(true)),
+            subscribes: subscribed().cloned().collect(),
+            listens: listened().cloned().collect(),
+        };
+        self.visits += ROW_VISITS + row.subscribes.len() + row.listens.len();
+        self.page.connections.push(row);
+    }
+
+    fn add_long_poll(&mut self, home: &HomeState, slot: u32) {
+        let Some((address, configs)) = home.listeners.polls().poll_at(slot) else { return };
+        let configs = Vec::from_iter(configs.cloned());
+        self.visits += ROW_VISITS + configs.len();
+
+        if self.scope.has_host(address) || configs.iter().any(|it| self.scope.has_config(it)) {
+            self.page.long_polls.push((address.to_owned(), configs));
+        }
+    }
+
+    fn add_poller(&mut self, owner: &OwnerState, slot: u32) {
+        if let Some(poller) = owner.pollers().info(slot)
+            && let Some(service) = owner.services().get_ref(poller.service)
+            && (self.scope.has_service(&service.key) || self.scope.hosts.contains(&poller.to.ip()))
+        {
+            self.visits += ROW_VISITS;
+            self.page.pollers.push((poller.to, poller.agent.to_owned(), service.key.clone()));
+        }
+    }
+
+    /// Returns the index of the next instance if the page is full.
+    fn add_instances(
+        &mut self,
+        service: &Service,
+        from: u32,
+        conns: &BTreeSet<ConnKey>,
+        with_others: bool,
+    ) -> Option<u32> {
+        let has_service = self.scope.has_service(&service.key);
+        if !has_service && self.scope.hosts.is_empty() {
+            return None;
+        }
+
+        for (index, (host, publisher)) in instances_of(service).enumerate().skip(from as usize) {
+            if self.visits >= INSPECTION_VISITS_MAX {
+                return Some(index as u32);
+            }
+            self.visits += 1;
+
+            let is_selected = match publisher {
+                Publisher::Connection(conn) => conns.contains(&conn) || with_others && has_service,
+                _ => with_others && (has_service || self.scope.has_host(host.ip())),
+            };
+            if is_selected && host.ephemeral() {
+                self.visits += ROW_VISITS;
+                self.page.instances.push(describe_instance(service, host, publisher));
+            }
+        }
+        None
+    }
+}
+
+fn describe_instance(service: &Service, host: &Host, publisher: Publisher) -> RegisteredInstance {
+    let metadata = is_dubbo_interface(service.key.service()).then(|| host.metadata());
+    RegisteredInstance {
+        service: service.key.clone(),
+        address: Address { ip: host.ip().into(), port: host.port() },
+        publisher,
+        is_available: service.apply_override(host).is_available(),
+        dubbo_application: metadata.as_deref().and_then(name_in_dubbo_metadata).map(str::to_owned),
+    }
+}

@@ -1,0 +1,72 @@
+//! Inspection queries for the clients and instances from which processes are derived.
+
+use super::clients::Address;
+use super::rollout::Publisher;
+use crate::config::change::selection::ClientId;
+use crate::key::{ConfigKey, ConnKey, ServiceKey};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+/// Selects the clients that use one of the namespaces, and the unnamed ones at one of the hosts.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Scope {
+    pub namespaces: BTreeSet<String>,
+    pub hosts: BTreeSet<IpAddr>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ProcessQuery {
+    pub scope: Arc<Scope>,
+    pub table: Table,
+    /// A slot of the table, and for instances an index in that service.
+    pub from: (u32, u32),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Table {
+    Connections,
+    LongPolls,
+    Pollers,
+    /// The ephemeral instances of `conns`. `with_others` adds all others in the scope.
+    Instances {
+        conns: Arc<BTreeSet<ConnKey>>,
+        with_others: bool,
+    },
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ProcessPage {
+    pub connections: Vec<ConnectionUsage>,
+    /// The address and the configs of each long poll.
+    pub long_polls: Vec<(String, Vec<ConfigKey>)>,
+    /// The UDP address, the SDK and the service of each subscription of a 1.x client.
+    pub pollers: Vec<(SocketAddr, String, ServiceKey)>,
+    pub instances: Vec<RegisteredInstance>,
+    pub next: Option<(u32, u32)>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ConnectionUsage {
+    pub conn: ConnKey,
+    pub id: String,
+    pub host: ClientId,
+    pub is_naming: bool,
+    pub sdk: String,
+    pub reported_name: Option<String>,
+    pub user: String,
+    /// In Unix milliseconds.
+    pub connected_ms: u64,
+    pub has_started: bool,
+    pub subscribes: Vec<ServiceKey>,
+    pub listens: Vec<ConfigKey>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct RegisteredInstance {
+    pub service: ServiceKey,
+    pub address: Address,
+    pub publisher: Publisher,
+    pub is_available: bool,
+    pub dubbo_application: Option<String>,
+}
