@@ -15,6 +15,8 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
 use nacre_api::http_api::{Api, permissions};
+use nacre_control::caller::Caller;
+use nacre_control::processes::names::ApplicationNames;
 use nacre_control::rollout::{conditions, messages, problems, survey};
 use nacre_messages::changes::{
     self as message, ChangeClients, CheckRequest, DraftRequest, ItemContents,
@@ -151,7 +153,7 @@ struct PlanSize {
     conditions: Vec<IgnoredAny>,
 }
 
-async fn open_session<'a>(
+pub(crate) async fn open_session<'a>(
     api: &'a Api,
     input: &'a Input<'_>,
     action: Action,
@@ -178,7 +180,7 @@ fn new_session<'a>(api: &'a Api, input: &Input<'_>, namespace: &'a str) -> Chang
     }
 }
 
-fn change_id_param(input: &Input<'_>) -> Result<u64, CallError> {
+pub(crate) fn change_id_param(input: &Input<'_>) -> Result<u64, CallError> {
     let id = input.required("id")?.trim().parse();
     id.map_err(|_| CallError::invalid("invalid id: expected the number of a change"))
 }
@@ -308,8 +310,23 @@ async fn survey_clients(
         problems = Some(problems::list_new(control(api), caller, &change, &observed).await?);
     }
 
+    let namespace = change.namespace.clone();
+    let data_ids = change.items.iter().map(|it| it.data_id.clone()).collect();
     let mut clients = jobs::run("review", move || json::clients(&change, &observed, gate)).await?;
     clients.warnings.extend(warnings.iter().map(messages::finding));
+
+    if problems.is_some() {
+        let caller = RequestCaller { api, input };
+        let names = ApplicationNames::in_namespace(
+            control(api),
+            &|it| caller.may_see_clients_of(it),
+            &namespace,
+        )
+        .await;
+        for row in &mut clients.rows {
+            row.names = names.of_listeners(&row.ip, &data_ids);
+        }
+    }
     Ok(ChangeClients { conditions, problems, ..clients })
 }
 

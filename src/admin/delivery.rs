@@ -55,8 +55,14 @@ pub(super) async fn get_service_delivery(
         // Called only to reject invalid names and unknown services.
         api.call_shard(Call::Service { name, with_instances: false }).await?;
     }
-    delivery_status(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
-        .await
+    delivery_status(
+        api,
+        input,
+        WatchKind::Service,
+        [key.namespace(), key.group(), key.service()],
+        false,
+    )
+    .await
 }
 
 pub(super) async fn local_service_delivery(

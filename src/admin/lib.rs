@@ -12,6 +12,7 @@
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
+mod application_routes;
 pub mod archive;
 mod auth;
 mod change_routes;

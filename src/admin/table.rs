@@ -4,8 +4,8 @@
 mod tests;
 
 use crate::{
-    auth, change_routes, cluster, config, console_api, drain_routes, namespace, naming,
-    naming_clients, sharing, site_routes, timeline_routes,
+    application_routes, auth, change_routes, cluster, config, console_api, drain_routes, namespace,
+    naming, naming_clients, sharing, site_routes, timeline_routes,
 };
 use nacre_api::http_api::route::Route;
 use nacre_api::http_api::table::OWN_ROUTES;
@@ -27,6 +27,7 @@ static ROWS: LazyLock<Vec<Route>> = LazyLock::new(|| {
         namespace::networks::OPERATIONS,
         sharing::OPERATIONS,
         site_routes::OPERATIONS,
+        application_routes::OPERATIONS,
         timeline_routes::OPERATIONS,
         cluster::members::OPERATIONS,
         cluster::maintenance::OPERATIONS,

@@ -68,7 +68,7 @@ pub static OPERATIONS: &[Operation] = &[
     ),
 ];
 
-fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
+pub(crate) fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
     let identities = api.tables.identities().load();
     let roles = match &input.claims {
         Some(claims) => identities.roles_of(&claims.user).map(str::to_owned).collect(),
@@ -114,7 +114,7 @@ fn read_period(api: &Api, input: &Input<'_>) -> Result<Range<u64>, CallError> {
     (since < until).then_some(since..until).ok_or_else(invalid)
 }
 
-fn permitted_service(
+pub(crate) fn permitted_service(
     api: &Api,
     input: &Input<'_>,
     action: Action,

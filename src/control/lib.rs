@@ -15,6 +15,7 @@
 
 pub mod admin_channel;
 pub mod alerts;
+pub mod applications;
 pub mod audience;
 pub mod caller;
 pub mod context;
@@ -31,6 +32,7 @@ pub mod network_preview;
 pub mod node_checks;
 pub mod permission_preview;
 pub mod problems;
+pub mod processes;
 pub mod query;
 pub mod query_table;
 pub mod rollout;

@@ -12,6 +12,7 @@ mod text;
 
 use crate::caller::Caller;
 use crate::context::Context;
+use crate::processes::names;
 use crate::query::gather;
 use crate::timeline::outages::state::OutageState;
 pub use addresses::AddressesQuery;
@@ -49,6 +50,8 @@ pub async fn collect(
     }
 
     replies.extend(addresses::find(cx).await?);
+
+    name_applications(cx, caller, &mut replies).await;
 
     let outages = cx.state::<OutageState>().table();
     let mut merged = BTreeMap::new();
@@ -104,6 +107,19 @@ pub async fn collect(
         (row.message, row.remedy) = text::describe(row);
     }
     Ok(ClientProblems { total, rows, silent })
+}
+
+async fn name_applications(
+    cx: &Context,
+    caller: &dyn Caller,
+    replies: &mut [(String, Vec<ClientProblem>)],
+) {
+    let clients = replies.iter_mut().flat_map(|(_, rows)| rows).map(|it| {
+        let address =
+            if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
+        (it.client_ids.last().map_or("", String::as_str), address.as_str(), &mut it.app_name)
+    });
+    names::complete(cx, caller, clients.collect()).await;
 }
 
 fn are_concurrent(login: &ClientProblem, requests: &ClientProblem) -> bool {

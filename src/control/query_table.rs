@@ -12,6 +12,7 @@ use crate::mirrors::{MirrorPageQuery, SitesQuery};
 use crate::network_preview::SourcesQuery;
 use crate::problems::presence::{LoginsQuery, PresenceQuery};
 use crate::problems::{AddressesQuery, ProblemsQuery};
+use crate::processes::survey::ProcessesQuery;
 use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
 use crate::timeline::outages::legacy::OutageQuery;
@@ -32,6 +33,7 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<OutageQuery>(),
     QueryHandler::new::<PresenceQuery>(),
     QueryHandler::new::<ProblemsQuery>(),
+    QueryHandler::new::<ProcessesQuery>(),
     QueryHandler::new::<SitesQuery>(),
     QueryHandler::new::<SourcesQuery>(),
     QueryHandler::new::<SurveyQuery>(),

@@ -321,6 +321,9 @@ pub struct ChangeClient {
     pub ip: String,
     pub source_ip: Option<String>,
     pub applications: u32,
+    /// The known names of those applications; only with `problems=true`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub names: Vec<String>,
     pub selected: bool,
     pub listeners: u32,
     pub updated: u32,

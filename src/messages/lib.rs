@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 pub mod admin;
+pub mod applications;
 pub mod audience;
 pub mod changes;
 pub mod clients;

@@ -49,6 +49,10 @@ macro_rules! messages {
 messages! {
     add_responses:
     admin::Confirmation,
+    applications::Application,
+    applications::ApplicationList,
+    applications::RestartReport,
+    applications::ServiceDependencies,
     audience::ConfigAudience,
     audience::ListenerCounts,
     changes::Change,

@@ -9,6 +9,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "shards/src",
         &[
+            "application",
             "containers",
             "key",
             "time",
@@ -85,6 +86,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "admin_channel",
             "lookups",
             "watchers",
+            "processes",
             "link_problems",
             "permission_preview",
             "network_preview",
@@ -98,6 +100,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "mirrors",
             "failover",
             "problems",
+            "applications",
             "query_table",
         ],
     ),
@@ -121,6 +124,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "naming",
             "config",
             "change_routes",
+            "application_routes",
             "cluster",
             "console_api",
             "node_queries",

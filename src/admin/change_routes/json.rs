@@ -144,6 +144,7 @@ pub fn clients(
         ip: client.id.address.clone(),
         source_ip: client.id.source.map(|address| address.to_string()),
         applications: client.applications,
+        names: Vec::new(),
         selected: change.selects(&client.id),
         listeners: client.listeners,
         updated: client.updated,

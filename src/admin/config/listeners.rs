@@ -41,7 +41,7 @@ pub async fn get_delivery_status(
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
-    Ok(delivery_status(api, WatchKind::Config, parts, with_polls).await?)
+    Ok(delivery_status(api, input, WatchKind::Config, parts, with_polls).await?)
 }
 
 /// Lists the configs that a client IP listens to, in one namespace or, with `all`, in every one.

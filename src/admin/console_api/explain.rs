@@ -11,6 +11,7 @@ use nacre_api::http_api::input::Input;
 use nacre_control::mirrors::local_status;
 use nacre_control::problems::catalog::Namespaces;
 use nacre_control::problems::{self, concerns_client, presence};
+use nacre_control::processes::names;
 use nacre_control::query::Gathered;
 use nacre_messages::explain::{ExplanationContext, WatchingClient};
 use nacre_messages::problems::{ClientProblem, NearMatch};
@@ -68,7 +69,7 @@ impl Subject<'_> {
     }
 
     /// Merges the clients of all nodes, without those of namespaces that the caller may not read.
-    fn clients<T>(
+    async fn clients<T>(
         self,
         gathered: Gathered<Vec<T>>,
         common: impl Fn(&mut T) -> &mut WatchingClient,
@@ -98,6 +99,11 @@ impl Subject<'_> {
 
         context.has_more_clients = all.len() > CLIENTS_MAX;
         all.truncate(CLIENTS_MAX);
+
+        let caller = RequestCaller { api: self.api, input: self.input };
+        let fields =
+            all.iter_mut().map(common).map(|it| (&*it.client_id, &*it.address, &mut it.app_name));
+        names::complete(control(self.api), &caller, fields.collect()).await;
         all
     }
 

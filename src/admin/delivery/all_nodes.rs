@@ -1,10 +1,12 @@
 //! Reports which clients, on all nodes, have the latest state of a config or service.
 
 use super::{NodeReport, merge_reports, polls};
-use crate::controllers::gather;
+use crate::controllers::{RequestCaller, control, gather};
 use crate::delivery;
 use nacre_api::http_api::Api;
+use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
+use nacre_control::processes::names;
 use nacre_control::query::NodeQuery;
 use nacre_messages::delivery::{DeliveryReport, DeliveryStatus, NodeVersion, PollStatus};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
@@ -22,6 +24,7 @@ pub enum WatchKind {
 /// `with_polls` is true, includes long-polling clients that have an outdated config.
 pub async fn delivery_status(
     api: &Api,
+    input: &Input<'_>,
     kind: WatchKind,
     name: [&str; 3],
     with_polls: bool,
@@ -36,6 +39,9 @@ pub async fn delivery_status(
         versions.push(NodeVersion { node, md5 });
         merge_reports(&mut total, report);
     }
+
+    let clients = total.rows.iter_mut().map(|it| (&*it.client_id, &*it.ip, &mut it.app_name));
+    names::complete(control(api), &RequestCaller { api, input }, clients.collect()).await;
 
     let mut polls = None;
     if with_polls {

@@ -4,6 +4,7 @@ use super::query::DeliveryQuery;
 use super::stored::label;
 use crate::caller::Caller;
 use crate::context::Context;
+use crate::processes::names::ApplicationNames;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::drains::{DrainDelivery, UnconfirmedConsumer};
 use nacre_messages::verdict::Verdict;
@@ -220,7 +221,7 @@ pub async fn wait(
         let elapsed_ms = cx.now().tick_ms - start_ms;
         let delivery = summarize(&replies, &missing, elapsed_ms);
         if delivery.verdict == Verdict::Yes || elapsed_ms >= u64::from(seconds) * 1_000 {
-            let mut unconfirmed = name_consumers(cx, caller, &query, replies);
+            let mut unconfirmed = name_consumers(cx, caller, &query, replies).await;
             unconfirmed.extend(vacated.into_iter().map(|node| consumer("node", node, None)));
             return Ok(DrainDelivery { unconfirmed, ..delivery });
         }
@@ -272,7 +273,7 @@ fn summarize(replies: &Replies, missing: &[String], elapsed_ms: u64) -> DrainDel
     }
 }
 
-fn name_consumers(
+async fn name_consumers(
     cx: &Context,
     caller: &dyn Caller,
     query: &DeliveryQuery,
@@ -289,10 +290,21 @@ fn name_consumers(
     for role in query.services.iter().flat_map(|name| site_roles(cx, name)) {
         add(consumer("site", role, None), caller.is_on_call());
     }
+
+    // A consumer whose connection shows no name has only its address so far.
+    let listed = replies.iter().flat_map(|(_, node)| &node.lists).flat_map(|it| &it.unconfirmed);
+    let addresses = listed.map(|it| &*it.name).collect();
+    let names = ApplicationNames::look_up(cx, &|it| caller.may_read(it), addresses).await;
+
     for list in replies.into_iter().flat_map(|(_, node)| node.lists) {
         let ResourceName { namespace, group, name } = &list.name;
         let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-        for it in list.unconfirmed {
+        for mut it in list.unconfirmed {
+            if let [application] = names.of_subscribers(&it.name, &list.name)[..]
+                && !it.disconnected
+            {
+                it.name = format!("{} {application}", it.name);
+            }
             add(it, caller.may_read(&resource));
         }
     }

@@ -4,4 +4,5 @@ pub(super) mod leader;
 pub mod legacy;
 pub(super) mod observe;
 pub mod state;
+mod subscribers;
 pub(super) mod witness;

@@ -7,8 +7,8 @@ use super::state::Timeline;
 use crate::context::Context;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::timeline::{
-    AvailabilityHistory, ClockOffset, RelatedChanges, TimelineHistogram, TimelinePage,
-    TimelineRequest,
+    AvailabilityHistory, ClockOffset, RelatedChanges, TimelineEvent, TimelineHistogram,
+    TimelinePage, TimelineRequest,
 };
 use nacre_node::reactor::scan;
 use nacre_proto::code::Code;
@@ -25,11 +25,16 @@ use nacre_timeline::page::{self, NodeRecords, PageRequest};
 use nacre_timeline::record::{Category, Kind, Record, host_of};
 use nacre_timeline::snapshot::{WINDOW_RECORDS, Window};
 use nacre_transport::http1::lower_thread_priority;
+use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 const RELATED_ROWS_MAX: usize = 100;
+const RECENT_ROWS_MAX: usize = 20;
+
+/// Each record is compared with every name in a filter.
+const FILTER_NAMES_MAX: usize = 128;
 
 /// A larger difference between two clocks can put an effect before its cause.
 const CLOCK_OFFSET_MS_MAX: u64 = 1_000;
@@ -168,6 +173,15 @@ pub async fn fetch_page(
     request: &TimelineRequest,
 ) -> Result<TimelinePage, CallError> {
     let filter = Filter::from_request(request).map_err(CallError::invalid)?;
+    fetch_filtered(cx, reader, request, filter).await
+}
+
+async fn fetch_filtered(
+    cx: &Context,
+    reader: &Reader,
+    request: &TimelineRequest,
+    filter: Filter,
+) -> Result<TimelinePage, CallError> {
     let page = PageRequest::new(request).map_err(CallError::invalid)?;
     let mut replies =
         Replies::fetch(cx, reader, filter.clone(), Output::Records(page.window)).await?;
@@ -178,6 +192,69 @@ pub async fn fetch_page(
 
     let Replies { recorded_since, silent, clock_offsets, .. } = replies;
     Ok(TimelinePage { rows, next, recorded_since, silent, clock_offsets })
+}
+
+/// Returns the latest events of the first [`FILTER_NAMES_MAX`] services and configs.
+pub(crate) async fn fetch_recent(
+    cx: &Context,
+    reader: &Reader,
+    mut names: Vec<ResourceName>,
+    since: u64,
+) -> Result<Vec<TimelineEvent>, CallError> {
+    let Some(first) = names.first() else { return Ok(Vec::new()) };
+    let request = TimelineRequest {
+        since,
+        namespaces: vec![first.namespace.clone()],
+        limit: Some(RECENT_ROWS_MAX),
+        ..TimelineRequest::default()
+    };
+
+    names.truncate(FILTER_NAMES_MAX);
+    let filter = Filter { names, ..Filter::from_request(&request).map_err(CallError::invalid)? };
+    Ok(fetch_filtered(cx, reader, &request, filter).await?.rows)
+}
+
+/// Returns the registrations and removals of the services' instances, and the time from which
+/// none is missing. Returns `None` without services, or unless all nodes reply.
+pub(crate) async fn fetch_registrations(
+    cx: &Context,
+    services: BTreeSet<ResourceName>,
+    since: u64,
+) -> Option<(u64, Vec<Record>)> {
+    services.first()?;
+    let namespaces = BTreeSet::from_iter(services.iter().map(|it| it.namespace.clone()));
+    let filter = Filter {
+        since,
+        until: u64::MAX,
+        kinds: KindSet::of(&[Kind::Registered, Kind::Removed, Kind::Gap]),
+        namespaces: Vec::from_iter(namespaces),
+        names: if services.len() <= FILTER_NAMES_MAX {
+            Vec::from_iter(services)
+        } else {
+            Vec::new()
+        },
+        ..Filter::default()
+    };
+
+    let window = Window::all(false);
+    let replies =
+        Replies::fetch(cx, &Reader::administrator(), filter.clone(), Output::Records(window)).await;
+    let mut replies =
+        replies.ok().filter(|it| it.silent.is_empty() && it.clock_offsets.is_empty())?;
+
+    let mut complete_since = replies.recorded_since;
+    let mut all = replies.lost_timelines(cx, &filter, window);
+    for (_, records) in replies.take_records() {
+        if let Some(oldest) = records.get(WINDOW_RECORDS - 1) {
+            complete_since = complete_since.max(oldest.time);
+        }
+        all.extend(records);
+    }
+    for gap in all.extract_if(.., |it| it.kind == Kind::Gap) {
+        complete_since =
+            complete_since.max(gap.time.saturating_add(gap.details.duration_ms.unwrap_or(0)));
+    }
+    Some((complete_since, all))
 }
 
 fn divide(period: &Range<u64>, count: u64) -> Result<Buckets, CallError> {

@@ -57,7 +57,7 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ConfigExplanat
 
     let query = ConfigClientsQuery { name: owned, address: client.clone() };
     let gathered = gather(api, &query).await?;
-    let mut clients = subject.clients(gathered, |it| &mut it.client, &mut context);
+    let mut clients = subject.clients(gathered, |it| &mut it.client, &mut context).await;
     let versions = clients.iter_mut().filter_map(|it| it.receives.as_mut()).chain(&mut receives);
     for version in versions {
         let source = version.source.as_ref();

@@ -58,7 +58,7 @@ pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplana
 
     let query = ServiceClientsQuery { name: owned, address: client.clone() };
     let gathered = gather(api, &query).await?;
-    let clients = subject.clients(gathered, |it| &mut it.client, &mut context);
+    let clients = subject.clients(gathered, |it| &mut it.client, &mut context).await;
     let own_client = clients.iter().find(|it| it.client.namespace_id == key.namespace());
     let clusters = own_client.filter(|_| client.is_some()).map(|it| it.clusters.clone());
     let clusters = clusters.unwrap_or_default();

@@ -62,6 +62,10 @@ export type UserChange =
   | {
       remove: {
         name: string;
+        /**
+         * Also revokes the API tokens that the user has created, even if the user is gone.
+         */
+        revoke_tokens?: boolean;
       };
     };
 /**
@@ -103,6 +107,8 @@ export type TraceTarget =
         namespace: string;
       };
     };
+export type NameSource = "reported" | "dubbo" | "service" | "address";
+export type StartStatus = "not-started" | "unknown" | "started";
 /**
  * The response of `/v3/console/nacre/preview/import`.
  */
@@ -158,6 +164,8 @@ export type ReasonCode =
   | "origin-denied"
   | "origin-too-large"
   | "origin-invalid"
+  | "accepted-key-used"
+  | "accepted-key-unused"
   | "setting-differs"
   | "webhook-differs"
   | "webhook-failing"
@@ -260,6 +268,404 @@ export interface ApiToken {
   expireTime: number;
   name: string;
   role: string;
+}
+export interface Application {
+  callers: CallingApplication[];
+  calls: UsedService[];
+  configs: ApplicationConfig[];
+  coverage: ProcessCoverage;
+  /**
+   * The latest events of its services and configs; null if the timeline cannot be read.
+   */
+  events: TimelineEvent[] | null;
+  name: string;
+  nameSource: NameSource;
+  namespaceId: string;
+  problems: ClientProblem[];
+  processes: ApplicationProcess[];
+  /**
+   * The services that it registers.
+   */
+  services: UsedService[];
+  unattributed: UnattributedClients[];
+}
+export interface CallingApplication {
+  /**
+   * The group of the service that it registers under its own name, if any.
+   */
+  groupName: string | null;
+  name: string;
+  namespaceId: string;
+  processes: number;
+}
+export interface UsedService {
+  /**
+   * Whether the service has an open outage.
+   */
+  down: boolean;
+  groupName: string;
+  namespaceId: string;
+  processes: number;
+  serviceName: string;
+}
+export interface ApplicationConfig {
+  dataId: string;
+  groupName: string;
+  /**
+   * Null if the config does not exist.
+   */
+  modifyTime: number | null;
+  starts: StartCounts;
+}
+/**
+ * The numbers of processes, by whether they have started since a change.
+ */
+export interface StartCounts {
+  notStarted: number;
+  started: number;
+  unknown: number;
+}
+/**
+ * Why processes may be missing from a response.
+ */
+export interface ProcessCoverage {
+  /**
+   * Whether clients are moving between nodes.
+   */
+  reconnecting: boolean;
+  /**
+   * The nodes that did not respond, or whose release has no applications.
+   */
+  silent: string[];
+  /**
+   * Whether a node has more clients, or a list more rows, than its limit.
+   */
+  truncated: boolean;
+}
+/**
+ * One row of the timeline. Texts and lists that do not apply to its kind are empty.
+ */
+export interface TimelineEvent {
+  /**
+   * The numbers of instances that a deployment has added and removed.
+   */
+  added: number;
+  addressCount: number;
+  /**
+   * Instances as `host:port`; at most 100 of `address_count`.
+   */
+  addresses: string[];
+  /**
+   * Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+   */
+  byApplication: boolean;
+  /**
+   * Why it happened, as a code that depends on the kind.
+   */
+  cause: string;
+  changeId: number | null;
+  configCount: number;
+  /**
+   * At most 100 of `config_count`.
+   */
+  configs: TimelineName[];
+  /**
+   * A config's listeners, a service's subscribers, or the events that a gap lacks.
+   */
+  count: number | null;
+  /**
+   * A gray release's name, a weight, a node's version, or the parameters of an action.
+   */
+  detail: string;
+  /**
+   * The length of the outage that has ended.
+   */
+  durationMs: number | null;
+  /**
+   * The time of the last change in this row, or the end of a gap.
+   */
+  endTime: number;
+  id: string;
+  kind:
+    | "instance-registered"
+    | "instance-removed"
+    | "instance-unhealthy"
+    | "instance-healthy"
+    | "instance-disabled"
+    | "instance-enabled"
+    | "instance-weight"
+    | "deployment"
+    | "service-down"
+    | "service-recovered"
+    | "service-retired"
+    | "config-published"
+    | "config-removed"
+    | "rollout-step"
+    | "operator-action"
+    | "node-started"
+    | "node-stopped"
+    | "node-unreachable"
+    | "node-reachable"
+    | "leader-elected"
+    | "quorum-lost"
+    | "quorum-restored"
+    | "gap";
+  namespaceId: string;
+  /**
+   * The node that the event is about, or else the one that saw it. Empty without a cluster.
+   */
+  node: string;
+  /**
+   * What an operator has changed, unless it is a service or config.
+   */
+  object: string;
+  /**
+   * The audit log's name of an operator's action, or the step of a rollout.
+   */
+  operation: string;
+  /**
+   * The only namespace that a granted or revoked permission covers.
+   */
+  permissionNamespaceId: string | null;
+  removed: number;
+  serviceCount: number;
+  /**
+   * At most 100 of `service_count`.
+   */
+  services: TimelineName[];
+  /**
+   * The address of the user or client.
+   */
+  source: string;
+  stage: number | null;
+  /**
+   * The first 200 steps of a deployment, oldest first.
+   */
+  steps: DeploymentStep[];
+  /**
+   * Up to 20 subscribers, by application or else by address.
+   */
+  subscribers: string[];
+  time: number;
+  /**
+   * The service's instances, including those of this row. For an outage, the available ones
+   * before it began or when it ended.
+   */
+  total: number | null;
+  user: string;
+}
+/**
+ * A service, or a config with its data ID as the name.
+ */
+export interface TimelineName {
+  groupName: string;
+  name: string;
+}
+export interface DeploymentStep {
+  address: string;
+  cause: string;
+  kind: "instance-registered" | "instance-removed" | "instance-disabled";
+  time: number;
+}
+export interface ClientProblem {
+  /**
+   * The address from which the client connects. Empty for an outage without a listed client.
+   */
+  address: string;
+  /**
+   * A login from the same address has failed, which explains missing credentials.
+   */
+  afterFailedLogin: boolean;
+  appName: string;
+  /**
+   * Its gRPC connections; none for HTTP.
+   */
+  clientIds: string[];
+  count: number;
+  /**
+   * The text of the rejection or of the TLS error, the gRPC port, or instances; else empty.
+   */
+  detail: string;
+  firstTime: number;
+  /**
+   * Set if that SDK cannot log in again on a host with few CPUs, unless it has this option.
+   */
+  jvmOption?: string | null;
+  kind:
+    | "wrong-password"
+    | "unknown-user"
+    | "login-throttled"
+    | "expired-token"
+    | "revoked-token"
+    | "invalid-token"
+    | "no-credentials"
+    | "access-key-only"
+    | "permission-denied"
+    | "policy-denied"
+    | "unknown-namespace"
+    | "missing-config"
+    | "no-providers"
+    | "forbidden-target"
+    | "drained"
+    | "unacknowledged"
+    | "not-fetched"
+    | "too-large"
+    | "invalid-request"
+    | "unavailable"
+    | "not-connected"
+    | "dns-refused"
+    | "limit"
+    | "tls-handshake"
+    | "overdue-token"
+    | "refused-network"
+    | "local-address"
+    | "duplicate-address"
+    | "replaced-instance";
+  lastTime: number;
+  /**
+   * The names that the client probably means.
+   */
+  matches: NearMatch[];
+  /**
+   * The problem and its remedy, in English.
+   */
+  message: string;
+  nodes: string[];
+  /**
+   * True for a state, such as a subscription, and false for failed requests.
+   */
+  ongoing: boolean;
+  /**
+   * Set if the service is down.
+   */
+  outage?: ServiceOutage | null;
+  /**
+   * The permission that a denied request lacks.
+   */
+  permission: Permission | null;
+  remedy: string;
+  /**
+   * The address that the client reports, if it differs; else empty.
+   */
+  reportedAddress: string;
+  /**
+   * What a client with a problem of its credentials has recently asked for.
+   */
+  requested?: ProblemResource[];
+  resource: ProblemResource | null;
+  /**
+   * The name and version of such a client's SDK.
+   */
+  sdk?: string | null;
+  /**
+   * Empty if the user is unknown.
+   */
+  user: string;
+}
+/**
+ * An existing name that differs from the requested one in one respect.
+ */
+export interface NearMatch {
+  /**
+   * With `namespace-name`, the client uses the name of this namespace in place of its ID.
+   */
+  difference:
+    "namespace-name" | "extension" | "case" | "group" | "namespace" | "version" | "spelling";
+  groupName: string;
+  name: string;
+  namespaceId: string;
+}
+/**
+ * The open or dismissed outage of one service.
+ */
+export interface ServiceOutage {
+  /**
+   * Null while the service is down.
+   */
+  dismissedAt: number | null;
+  dismissedBy: string;
+  since: number;
+  /**
+   * The subscribers when the outage began, and up to 20 of their names.
+   */
+  subscriberCount: number;
+  subscribers: string[];
+}
+export interface Permission {
+  /**
+   * `r` or `w`.
+   */
+  action: string;
+  resource: string;
+}
+/**
+ * The group and name are empty if the problem concerns the whole namespace.
+ */
+export interface ProblemResource {
+  groupName: string;
+  name: string;
+  namespaceId: string;
+  type: "config" | "naming" | "ai" | "lock";
+}
+export interface ApplicationProcess {
+  address: string;
+  /**
+   * Its gRPC connections.
+   */
+  clientIds: string[];
+  /**
+   * The time of its oldest connection.
+   */
+  connectedTime: number | null;
+  /**
+   * Above 1 for processes that cannot be told apart.
+   */
+  count: number;
+  /**
+   * The addresses that it registers, as `host:port`.
+   */
+  instances: string[];
+  /**
+   * Empty if it is unknown.
+   */
+  sdk: string;
+  /**
+   * The address from which it connects, if that differs.
+   */
+  sourceAddress: string | null;
+  /**
+   * Whether it has started since the latest change of its configs; null if it has none.
+   */
+  start: StartStatus | null;
+}
+/**
+ * Connections that may belong to any of several applications on one host.
+ */
+export interface UnattributedClients {
+  address: string;
+  /**
+   * Empty if there are too many.
+   */
+  candidates: string[];
+  connections: number;
+}
+export interface ApplicationList {
+  coverage: ProcessCoverage;
+  rows: ApplicationSummary[];
+  unattributed: UnattributedClients[];
+}
+export interface ApplicationSummary {
+  availableInstances: number;
+  /**
+   * The number of services that it subscribes to, without its own.
+   */
+  calls: number;
+  configs: number;
+  instances: number;
+  name: string;
+  nameSource: NameSource;
+  processes: number;
+  sdks: string[];
 }
 /**
  * Identifies a run of `nacre config apply`.
@@ -395,7 +801,15 @@ export interface ChangeClients {
    * Null unless the leader has reported it.
    */
   gate: GateStatus | null;
+  /**
+   * On request, the problems that the selected clients did not have before the rollout.
+   */
+  problems?: ClientProblems | null;
   rows: ChangeClient[];
+  /**
+   * Says that a check must pass, or that only crashes are watched.
+   */
+  scope?: Finding | null;
   selected: number;
   serviceCount: number;
   services?: RolloutSubject[] | null;
@@ -420,6 +834,14 @@ export interface RolloutSubject {
 }
 export interface GateStatus {
   blocker: Finding | null;
+  /**
+   * The selected applications have the content, and their check has not passed.
+   */
+  checkDue?: boolean;
+  /**
+   * What has been observed in the stage.
+   */
+  facts?: Finding[];
   remainingSeconds: number;
 }
 /**
@@ -430,15 +852,34 @@ export interface Finding {
   code: string;
   text: string;
 }
+export interface ClientProblems {
+  rows: ClientProblem[];
+  /**
+   * The nodes that did not respond.
+   */
+  silent: string[];
+  /**
+   * Also counts the problems that `rows` omits.
+   */
+  total: number;
+}
 export interface ChangeClient {
   applications: number;
   ip: string;
   listeners: number;
+  /**
+   * The known names of those applications; only with `problems=true`.
+   */
+  names?: string[];
   selected: boolean;
   sourceIp: string | null;
   updated: number;
 }
 export interface ChangeEvent {
+  /**
+   * What was observed in the stage that this event has ended.
+   */
+  evidence?: StageEvidence | null;
   finding: Finding | null;
   reason: string;
   stage: number;
@@ -449,6 +890,10 @@ export interface ChangeEvent {
    * Empty for the server.
    */
   user: string;
+}
+export interface StageEvidence {
+  facts: Finding[];
+  stage: number;
 }
 export interface ChangeItem {
   action: "publish" | "delete";
@@ -468,6 +913,10 @@ export interface ChangeItem {
   stale: boolean;
 }
 export interface RolloutPlan {
+  /**
+   * Each stage ends only after a runner has reported that its check passed.
+   */
+  check?: boolean;
   conditions?: string[];
   replaceSeconds?: number | null;
   services?: WatchedService[];
@@ -484,6 +933,49 @@ export interface RolloutStage {
   bakeSeconds: number;
   clients?: number | null;
   percent?: number | null;
+}
+export interface CheckInstance {
+  ip: string;
+  port: number;
+  service: string;
+}
+/**
+ * A report of the program that runs a rollout's check.
+ */
+export interface CheckRequest {
+  action: "require" | "attach" | "heartbeat" | "start" | "pass" | "fail";
+  digest: string;
+  /**
+   * Why it has failed.
+   */
+  failure?: string;
+  /**
+   * What the events call the check.
+   */
+  name?: string;
+  /**
+   * The end of its output.
+   */
+  output?: string;
+  /**
+   * A random number above 0, which is the same in all reports of one runner.
+   */
+  runner: number;
+  stage?: number;
+}
+export interface CheckResponse {
+  change: Change;
+  /**
+   * After `start`, the selected clients that have the new content.
+   */
+  targets: CheckTarget[];
+}
+export interface CheckTarget {
+  instances: CheckInstance[];
+  /**
+   * The address of its first instance, or else the one that it reports.
+   */
+  ip: string;
 }
 /**
  * The result of enabling or disabling all instances of a client.
@@ -534,140 +1026,6 @@ export interface ClientPageRow {
   user: string;
   version: string;
 }
-export interface ClientProblem {
-  /**
-   * The address from which the client connects. Empty for an outage without a listed client.
-   */
-  address: string;
-  /**
-   * A login from the same address has failed, which explains missing credentials.
-   */
-  afterFailedLogin: boolean;
-  appName: string;
-  /**
-   * Its gRPC connections; none for HTTP.
-   */
-  clientIds: string[];
-  count: number;
-  /**
-   * The text of the rejection or of the TLS error, or the gRPC port; else empty.
-   */
-  detail: string;
-  firstTime: number;
-  kind:
-    | "wrong-password"
-    | "unknown-user"
-    | "login-throttled"
-    | "expired-token"
-    | "revoked-token"
-    | "invalid-token"
-    | "no-credentials"
-    | "access-key-only"
-    | "permission-denied"
-    | "policy-denied"
-    | "unknown-namespace"
-    | "missing-config"
-    | "no-providers"
-    | "forbidden-target"
-    | "drained"
-    | "unacknowledged"
-    | "not-fetched"
-    | "too-large"
-    | "invalid-request"
-    | "unavailable"
-    | "not-connected"
-    | "dns-refused"
-    | "limit"
-    | "tls-handshake";
-  lastTime: number;
-  /**
-   * The names that the client probably means.
-   */
-  matches: NearMatch[];
-  /**
-   * The problem and its remedy, in English.
-   */
-  message: string;
-  nodes: string[];
-  /**
-   * True for a state, such as a subscription, and false for failed requests.
-   */
-  ongoing: boolean;
-  /**
-   * Set if the service is down.
-   */
-  outage?: ServiceOutage | null;
-  /**
-   * The permission that a denied request lacks.
-   */
-  permission: Permission | null;
-  remedy: string;
-  /**
-   * The address that the client reports, if it differs; else empty.
-   */
-  reportedAddress: string;
-  resource: ProblemResource | null;
-  /**
-   * Empty if the user is unknown.
-   */
-  user: string;
-}
-/**
- * An existing name that differs from the requested one in one respect.
- */
-export interface NearMatch {
-  /**
-   * With `namespace-name`, the client uses the name of this namespace in place of its ID.
-   */
-  difference:
-    "namespace-name" | "extension" | "case" | "group" | "namespace" | "version" | "spelling";
-  groupName: string;
-  name: string;
-  namespaceId: string;
-}
-/**
- * The open or dismissed outage of one service.
- */
-export interface ServiceOutage {
-  /**
-   * Null while the service is down.
-   */
-  dismissedAt: number | null;
-  dismissedBy: string;
-  since: number;
-  /**
-   * The subscribers when the outage began, and up to 20 of their names.
-   */
-  subscriberCount: number;
-  subscribers: string[];
-}
-export interface Permission {
-  /**
-   * `r` or `w`.
-   */
-  action: string;
-  resource: string;
-}
-/**
- * The group and name are empty if the problem concerns the whole namespace.
- */
-export interface ProblemResource {
-  groupName: string;
-  name: string;
-  namespaceId: string;
-  type: "config" | "naming" | "ai" | "lock";
-}
-export interface ClientProblems {
-  rows: ClientProblem[];
-  /**
-   * The nodes that did not respond.
-   */
-  silent: string[];
-  /**
-   * Also counts the problems that `rows` omits.
-   */
-  total: number;
-}
 export interface ClockOffset {
   node: string;
   /**
@@ -676,8 +1034,35 @@ export interface ClockOffset {
   offsetMs: number;
 }
 export interface ClusterHealth {
+  /**
+   * Soonest first. Only users on call get it.
+   */
+  expiry?: Expiry[];
   findings: HealthFinding[];
   verdict: Verdict;
+}
+/**
+ * When a certificate, a CA or an API token expires.
+ */
+export interface Expiry {
+  expires_s: number;
+  kind: "certificate" | "client CA" | "CA" | "API token";
+  /**
+   * Negative after the expiry.
+   */
+  left_s: number;
+  /**
+   * The port, the token, or the setting or site that has the CA.
+   */
+  name: string;
+  /**
+   * Whether it is time to replace it.
+   */
+  near: boolean;
+  /**
+   * The members that have it. Absent if all do that have responded.
+   */
+  nodes?: string[];
 }
 export interface HealthFinding {
   /**
@@ -1215,12 +1600,6 @@ export interface DependentLink {
   namespaceId: string;
   pattern: string;
 }
-export interface DeploymentStep {
-  address: string;
-  cause: string;
-  kind: "instance-registered" | "instance-removed" | "instance-disabled";
-  time: number;
-}
 export interface Diff {
   added: number;
   /**
@@ -1462,19 +1841,6 @@ export interface InstanceEvent {
    * Null if it is not finite.
    */
   weight: number | null;
-}
-/**
- * When a certificate or an API token expires.
- */
-export interface Expiry {
-  expires_s: number;
-  kind: "certificate" | "client CA" | "API token";
-  /**
-   * Negative after the expiry.
-   */
-  left_s: number;
-  name: string;
-  near: boolean;
 }
 export interface ExplainedInstance {
   clusterName: string;
@@ -1772,7 +2138,12 @@ export interface ItemVersion {
 export interface KeyChange {
   after: KeyValue | null;
   before: KeyValue | null;
+  items?: KeyItems | null;
   key: string;
+  /**
+   * The key of the list, if `key` names an element or one of its fields.
+   */
+  list?: string | null;
   profile: string;
   /**
    * Whether the masked parts of the two values differ.
@@ -1780,7 +2151,7 @@ export interface KeyChange {
   secretChanged?: boolean;
 }
 export interface KeyValue {
-  kind: "string" | "number" | "boolean" | "null" | "list";
+  kind: "string" | "number" | "boolean" | "null" | "list" | "map";
   line: number;
   /**
    * The value with its secrets masked; null if it has none.
@@ -1790,6 +2161,14 @@ export interface KeyValue {
    * The value without quotes or escapes; a list as JSON. Equals `masked` without `showSecrets`.
    */
   text: string;
+}
+/**
+ * How two lists differ, apart from the elements that have changes of their own.
+ */
+export interface KeyItems {
+  added: KeyValue[];
+  isReordered: boolean;
+  removed: KeyValue[];
 }
 /**
  * One page of the comparison of two namespaces.
@@ -1888,14 +2267,19 @@ export interface KeyProblem {
     | "layout"
     | "mirrored"
     | "rolling-out"
-    | "read-only";
+    | "read-only"
+    | "no-element"
+    | "several-elements"
+    | "collision"
+    | "gray-release"
+    | "linked";
   /**
    * The key whose edit is refused.
    */
   key: string | null;
   line: number | null;
   /**
-   * The key that is in the way, or that would change too.
+   * The key that is in the way, or that would change too. For `linked`, a namespace.
    */
   otherKey: string | null;
   /**
@@ -2004,6 +2388,10 @@ export interface KeyEditResult {
    */
   item: ItemRequest | null;
   refused: KeyProblem[];
+  /**
+   * The placeholders in copied values that the config does not define.
+   */
+  unresolved?: string[];
 }
 /**
  * What is known about a config apart from its keys.
@@ -2042,10 +2430,50 @@ export interface KeyFile1 {
    */
   rollout: number | null;
 }
+export interface KeyElement {
+  /**
+   * Such as `routes[id=orders]`.
+   */
+  key: string;
+  value: KeyValue;
+}
 export interface KeyEntry {
+  /**
+   * The elements, if the value is a list of maps that have an identifier.
+   */
+  elements?: KeyElement[];
   key: string;
   profile: string;
   value: KeyValue;
+}
+/**
+ * One page of the history of a key, newest first.
+ */
+export interface KeyHistory {
+  next: string | null;
+  revisions: KeyRevision[];
+  /**
+   * The number of writes that this page covers.
+   */
+  searched: number;
+}
+/**
+ * A write that has changed a key.
+ */
+export interface KeyRevision {
+  address: string;
+  changes: KeyChange[];
+  comment: string;
+  /**
+   * The ID of the entry in the config's history.
+   */
+  id: string;
+  /**
+   * Set if one of the two versions has no keys, so that the effect is unknown.
+   */
+  problem: KeyProblem | null;
+  time: number;
+  user: string;
 }
 /**
  * The keys of one config, in the order of its text.
@@ -2076,7 +2504,8 @@ export interface KeyReplacement {
   next: string | null;
   searched: number;
   /**
-   * The configs that may contain the text, but cannot be read as keys.
+   * The configs that may contain the text but cannot be read as keys, and those whose clients
+   * receive it from a gray release or through a link.
    */
   skipped: KeyFile[];
 }
@@ -2468,6 +2897,44 @@ export interface NamespaceAccess {
    */
   some: Permission[];
 }
+export interface NamespaceNetworks {
+  namespaceId: string;
+  /**
+   * Addresses and CIDR ranges. Empty if the namespace accepts all.
+   */
+  networks: string[];
+}
+/**
+ * The current instances whose next registration would be refused.
+ */
+export interface NetworkPreview {
+  rows: RefusedInstance[];
+  /**
+   * The nodes that did not respond.
+   */
+  silent: string[];
+  /**
+   * Also counts the instances that `rows` omits.
+   */
+  total: number;
+  /**
+   * A node has ended its search early, so there may be more than `total`.
+   */
+  truncated: boolean;
+}
+export interface RefusedInstance {
+  appName: string;
+  groupName: string;
+  /**
+   * The registered host and port.
+   */
+  instance: string;
+  serviceName: string;
+  /**
+   * Where the registration came from. If that is not recorded, the instance's address is judged.
+   */
+  source: string | null;
+}
 /**
  * The response of `/v3/console/nacre/alerts`.
  */
@@ -2511,6 +2978,9 @@ export interface NodeStatus {
    * Why io_uring was not selected.
    */
   engine_why: string | null;
+  /**
+   * Soonest first.
+   */
   expiry: Expiry[];
   findings: HealthFinding[] | null;
   /**
@@ -2588,13 +3058,6 @@ export interface OpenOutage {
    */
   subscriberCount: number;
   subscribers: string[];
-}
-/**
- * A service, or a config with its data ID as the name.
- */
-export interface TimelineName {
-  groupName: string;
-  name: string;
 }
 /**
  * The log, the checkpoint and the members of the Raft group.
@@ -2680,6 +3143,16 @@ export interface PolicyRequest {
   minimumStages?: RolloutStage[] | null;
   name: string;
 }
+export interface ProcessStart {
+  address: string;
+  /**
+   * Null for a connection that may belong to several applications.
+   */
+  application: string | null;
+  count: number;
+  namespaceId: string;
+  status: StartStatus;
+}
 export interface PublishedVersion {
   md5: string;
   modifyTime: number;
@@ -2703,116 +3176,36 @@ export interface RelatedChanges {
   uncertain: TimelineEvent[];
 }
 /**
- * One row of the timeline. Texts and lists that do not apply to its kind are empty.
+ * Which listeners of a config, or of the configs of a change, have started since it changed.
  */
-export interface TimelineEvent {
+export interface RestartReport {
+  counts: StartCounts1;
+  coverage: ProcessCoverage;
   /**
-   * The numbers of instances that a deployment has added and removed.
+   * The change that undoes this one. The verdict is then no.
    */
-  added: number;
-  addressCount: number;
+  revertedBy: number | null;
   /**
-   * Instances as `host:port`; at most 100 of `address_count`.
+   * The first processes that the user may see, beginning with those that have not started.
    */
-  addresses: string[];
+  rows: ProcessStart[];
+  since: number;
   /**
-   * Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+   * The configs that have no listener, as `GROUP/DATA_ID`.
    */
-  byApplication: boolean;
+  unusedConfigs: string[];
   /**
-   * Why it happened, as a code that depends on the kind.
+   * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
    */
-  cause: string;
-  changeId: number | null;
-  configCount: number;
-  /**
-   * At most 100 of `config_count`.
-   */
-  configs: TimelineName[];
-  /**
-   * A config's listeners, a service's subscribers, or the events that a gap lacks.
-   */
-  count: number | null;
-  /**
-   * A gray release's name, a weight, a node's version, or the parameters of an action.
-   */
-  detail: string;
-  /**
-   * The length of the outage that has ended.
-   */
-  durationMs: number | null;
-  /**
-   * The time of the last change in this row, or the end of a gap.
-   */
-  endTime: number;
-  id: string;
-  kind:
-    | "instance-registered"
-    | "instance-removed"
-    | "instance-unhealthy"
-    | "instance-healthy"
-    | "instance-disabled"
-    | "instance-enabled"
-    | "instance-weight"
-    | "deployment"
-    | "service-down"
-    | "service-recovered"
-    | "service-retired"
-    | "config-published"
-    | "config-removed"
-    | "rollout-step"
-    | "operator-action"
-    | "node-started"
-    | "node-stopped"
-    | "node-unreachable"
-    | "node-reachable"
-    | "leader-elected"
-    | "quorum-lost"
-    | "quorum-restored"
-    | "gap";
-  namespaceId: string;
-  /**
-   * The node that the event is about, or else the one that saw it. Empty without a cluster.
-   */
-  node: string;
-  /**
-   * What an operator has changed, unless it is a service or config.
-   */
-  object: string;
-  /**
-   * The audit log's name of an operator's action, or the step of a rollout.
-   */
-  operation: string;
-  /**
-   * The only namespace that a granted or revoked permission covers.
-   */
-  permissionNamespaceId: string | null;
-  removed: number;
-  serviceCount: number;
-  /**
-   * At most 100 of `service_count`.
-   */
-  services: TimelineName[];
-  /**
-   * The address of the user or client.
-   */
-  source: string;
-  stage: number | null;
-  /**
-   * The first 200 steps of a deployment, oldest first.
-   */
-  steps: DeploymentStep[];
-  /**
-   * Up to 20 subscribers, by application or else by address.
-   */
-  subscribers: string[];
-  time: number;
-  /**
-   * The service's instances, including those of this row. For an outage, the available ones
-   * before it began or when it ended.
-   */
-  total: number | null;
-  user: string;
+  verdict: "yes" | "unknown" | "no";
+}
+/**
+ * The numbers of processes, by whether they have started since a change.
+ */
+export interface StartCounts1 {
+  notStarted: number;
+  started: number;
+  unknown: number;
 }
 export interface Review {
   /**
@@ -2893,6 +3286,14 @@ export interface RollbackPlan {
 export interface RollbackRequest {
   comment?: string | null;
   items: RollbackTarget[];
+  /**
+   * By default, the minimum plan of the policy, if there is one.
+   */
+  plan?: RolloutPlan | null;
+  /**
+   * Saves the change as a draft, and publishes nothing.
+   */
+  propose?: boolean;
 }
 /**
  * An item of a plan that the caller has confirmed.
@@ -2984,6 +3385,14 @@ export interface ServiceClient {
    * Its user has lost the read permission, so it receives no changes.
    */
   withheld: boolean;
+}
+/**
+ * The applications that subscribe to a service, and the services that its providers subscribe to.
+ */
+export interface ServiceDependencies {
+  callers: CallingApplication[];
+  calls: UsedService[];
+  coverage: ProcessCoverage;
 }
 /**
  * The fields that the explanations of configs and services have in common.

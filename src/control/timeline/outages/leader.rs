@@ -6,6 +6,7 @@
 use super::legacy::{Alerts, LegacyAlerts};
 use super::observe::{Subject, observe_services};
 use super::state::OutageState;
+use super::subscribers::replace_addresses;
 use crate::context::Context;
 use crate::query::local_address;
 use crate::timeline::state::{Round, Timeline};
@@ -117,6 +118,9 @@ impl Leader {
         let (mut outcome, leader) =
             run_blocking(move || (self.decide(&agenda, &observations, unreachable, now), self))
                 .await;
+        if let Some(table) = &mut outcome.table {
+            replace_addresses(cx, table, &mut outcome.decision.events).await;
+        }
         if leadership.deciding_term() != Some(leader.term) || state.table().version != version {
             return None;
         }

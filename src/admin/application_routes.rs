@@ -1,0 +1,150 @@
+//! The routes of applications, and of their starts since a config has changed.
+
+use crate::change_routes::{change_id_param, open_session};
+use crate::controllers::{RequestCaller, control};
+use crate::timeline_routes::{permitted_service, reader_of};
+use nacre_api::denial::missing_permission;
+use nacre_api::http_api::Api;
+use nacre_api::http_api::input::Input;
+use nacre_api::http_api::operation::prelude::*;
+use nacre_api::http_api::typed_reply::Json;
+use nacre_control::applications::{dependencies, details, list, restarts};
+use nacre_control::caller::Caller;
+use nacre_messages::applications::{
+    Application, ApplicationList, RestartReport, ServiceDependencies,
+};
+use nacre_messages::verdict::Verdict;
+use nacre_proto::code::Code;
+use nacre_runtime::executor::run_blocking;
+use nacre_shards::auth::resource::{for_all, for_config_name};
+use nacre_shards::auth::{Action, ResourceKind};
+use nacre_shards::config::change::{Change, ChangeState, EventKind};
+use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
+use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::naming::fuzzy::MatchableName as _;
+
+pub static OPERATIONS: &[Operation] = &[
+    handler!(list_applications).authenticated().exceeds_target().takes(&["namespaceId"]).route(
+        Get,
+        "/v3/console/nacre/applications",
+        READ_CONSOLE,
+    ),
+    handler!(get_application).authenticated().exceeds_target().takes(&["namespaceId name!"]).route(
+        Get,
+        "/v3/console/nacre/application",
+        READ_CONSOLE,
+    ),
+    naming!(get_dependencies).exceeds_target().takes(&[SERVICE]).route(
+        Get,
+        "/v3/console/nacre/dependencies",
+        READ_CONSOLE,
+    ),
+    config!(get_config_restarts).exceeds_target().takes(&["namespaceId groupName dataId!"]).route(
+        Get,
+        "/v3/console/cs/config/restarts",
+        READ_CONSOLE,
+    ),
+    config!(get_change_restarts)
+        .authenticated()
+        .exceeds_target()
+        .takes(&["namespaceId id!:i"])
+        .route(Get, "/v3/console/cs/change/restarts", READ_CONSOLE),
+];
+
+fn permitted_namespace(caller: &RequestCaller<'_>) -> Result<String, CallError> {
+    let namespace = caller.input.get("namespaceId").unwrap_or(PUBLIC);
+    if !caller.is_on_call() && !caller.may_read_in(namespace) {
+        return Err(missing_permission(Action::Read, &for_all(ResourceKind::Naming, namespace)));
+    }
+    Ok(namespace.to_owned())
+}
+
+async fn list_applications(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<ApplicationList>, CallError> {
+    let caller = RequestCaller { api, input };
+    let namespace = permitted_namespace(&caller)?;
+
+    let _permit = api.searches.acquire()?;
+    let list = list::list(control(api), &caller, namespace).await?;
+    Ok(run_blocking(move || Json::new(&list)).await)
+}
+
+async fn get_application(api: &Api, input: &Input<'_>) -> Result<Json<Application>, CallError> {
+    let caller = RequestCaller { api, input };
+    let namespace = permitted_namespace(&caller)?;
+    let name = input.required("name")?.to_owned();
+
+    let _permit = api.searches.acquire()?;
+    let application =
+        details::describe(control(api), &caller, &reader_of(api, input), namespace, name).await?;
+    Ok(run_blocking(move || Json::new(&application)).await)
+}
+
+async fn get_dependencies(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<ServiceDependencies>, CallError> {
+    let service = permitted_service(api, input, Action::Read)?.parts().into();
+
+    let _permit = api.searches.acquire()?;
+    let found =
+        dependencies::of_service(control(api), &RequestCaller { api, input }, service).await?;
+    Ok(run_blocking(move || Json::new(&found)).await)
+}
+
+async fn get_config_restarts(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<RestartReport>, CallError> {
+    let namespace = input.get("namespaceId").unwrap_or(PUBLIC);
+    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
+    let data_id = input.required("dataId")?;
+    let key = ConfigKey::new(ConfigName { namespace, group, data_id })?;
+    if !api.is_allowed(input, Action::Read, &for_config_name(key.name())) {
+        return Err(missing_permission(Action::Read, &for_config_name(key.name())));
+    }
+
+    let missing =
+        || CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the config does not exist");
+    let since =
+        restarts::modify_time(&api.tables, [namespace, group, data_id]).ok_or_else(missing)?;
+    let report = report_restarts(api, input, vec![key], since).await?;
+    Ok(run_blocking(move || Json::new(&report)).await)
+}
+
+async fn get_change_restarts(
+    api: &Api,
+    input: &Input<'_>,
+) -> Result<Json<RestartReport>, CallError> {
+    let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
+    let change = &stored.change;
+    let since = completion_time(change)
+        .ok_or_else(|| CallError::invalid(format!("change {} is not completed", change.id)))?;
+
+    let configs = change.configs().map(ConfigKey::new).collect::<Result<_, _>>()?;
+    let mut report = report_restarts(api, input, configs, since).await?;
+    report.reverted_by = api.tables.changes().reverted_by(change);
+    if report.reverted_by.is_some() {
+        report.verdict = Verdict::No;
+    }
+    Ok(run_blocking(move || Json::new(&report)).await)
+}
+
+/// Comments can displace the event of the completion. The next event is then the earliest bound.
+fn completion_time(change: &Change) -> Option<u64> {
+    let completion = change.events.iter().rfind(|it| it.kind == EventKind::Completed);
+    let event = completion.or(change.events.get(1))?;
+    (change.state == ChangeState::Completed).then_some(event.at_ms)
+}
+
+async fn report_restarts(
+    api: &Api,
+    input: &Input<'_>,
+    configs: Vec<ConfigKey>,
+    since: u64,
+) -> Result<RestartReport, CallError> {
+    let _permit = api.searches.acquire()?;
+    restarts::report(control(api), &RequestCaller { api, input }, configs, since).await
+}

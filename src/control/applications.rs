@@ -1,0 +1,7 @@
+//! Describes applications, from the [processes](crate::processes) of a namespace.
+
+pub mod dependencies;
+pub mod details;
+pub mod list;
+pub mod restarts;
+mod starts;

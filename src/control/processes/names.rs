@@ -1,0 +1,123 @@
+//! Names the applications of the clients that another feature lists.
+
+use super::fleet::{Client, ClientKind};
+use super::grouping::{Origin, Process};
+use super::survey::{self, HOSTS_MAX, ProcessesQuery};
+use super::view::{View, Visibility};
+use crate::caller::Caller;
+use crate::context::Context;
+use ahash::AHashMap;
+use nacre_runtime::executor::{for_each, with_timeout};
+use nacre_shards::application::reported_name;
+use nacre_types::ResourceName;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// After this time, clients are shown with their addresses alone.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The applications on some hosts.
+#[derive(Debug, Default)]
+pub struct ApplicationNames {
+    view: View,
+    /// The indexes of the processes with each address and each connection ID.
+    processes: AHashMap<String, Vec<usize>>,
+}
+
+impl ApplicationNames {
+    /// Surveys the addresses that clients report. If that fails, no name is found.
+    pub async fn look_up(cx: &Context, may_see: Visibility<'_>, addresses: Vec<&str>) -> Self {
+        let hosts = BTreeSet::from_iter(addresses.into_iter().filter_map(|it| it.parse().ok()));
+        if hosts.is_empty() {
+            return Self::default();
+        }
+
+        let query = ProcessesQuery {
+            hosts: hosts.into_iter().take(HOSTS_MAX).collect(),
+            ..Default::default()
+        };
+        Self::survey(cx, may_see, query).await
+    }
+
+    /// Like [`Self::look_up`], for all clients of a namespace.
+    pub async fn in_namespace(cx: &Context, may_see: Visibility<'_>, namespace: &str) -> Self {
+        let query =
+            ProcessesQuery { namespaces: [namespace.to_owned()].into(), ..Default::default() };
+        Self::survey(cx, may_see, query).await
+    }
+
+    async fn survey(cx: &Context, may_see: Visibility<'_>, query: ProcessesQuery) -> Self {
+        let view = match with_timeout(LOOKUP_TIMEOUT, Box::pin(survey::run(cx, &query))).await {
+            Some(Ok(survey)) if !survey.coverage.truncated => View::new(survey, may_see).await,
+            _ => return Self::default(),
+        };
+
+        let mut processes = AHashMap::<_, Vec<_>>::new();
+        for_each(view.survey.processes.iter().enumerate(), |(at, process)| {
+            for key in view.clients(process).map(|it| &it.id).chain([&process.address]) {
+                processes.entry(key.clone()).or_default().push(at);
+            }
+        })
+        .await;
+        Self { view, processes }
+    }
+
+    /// Returns the name of each process that has a selected client; `None` for one without a name.
+    fn select(&self, key: &str, is_selected: &dyn Fn(&Client) -> bool) -> BTreeSet<Option<&str>> {
+        let all = self
+            .processes
+            .get(key)
+            .into_iter()
+            .flatten()
+            .map(|at| &self.view.survey.processes[*at]);
+        all.filter(|it| self.view.clients(it).any(is_selected)).map(|it| self.name(it)).collect()
+    }
+
+    fn name<'a>(&self, process: &'a Process) -> Option<&'a str> {
+        let (name, origin) = self.view.name(process)?;
+        (origin != Origin::Address).then_some(name)
+    }
+
+    /// Returns the application of a connection or, with an empty ID, of the HTTP clients at a host.
+    pub fn of_client(&self, id: &str, address: &str) -> Option<&str> {
+        let mut names = match id {
+            "" => self.select(address, &|it| it.kind == ClientKind::Http),
+            _ => self.select(id, &|_| true),
+        };
+        names.pop_first()?.filter(|_| names.is_empty())
+    }
+
+    /// Returns the named applications at an address that listen to one of these data IDs.
+    pub fn of_listeners(&self, address: &str, data_ids: &BTreeSet<String>) -> Vec<String> {
+        let listens = |it: &Client| {
+            it.listens.iter().any(|id| {
+                self.view.may_see_config(*id) && data_ids.contains(&*self.view.config(*id).name)
+            })
+        };
+        self.select(address, &listens).into_iter().flatten().map(str::to_owned).collect()
+    }
+
+    /// Returns the applications at an address that subscribe to a service; none if one is unnamed.
+    pub fn of_subscribers(&self, address: &str, service: &ResourceName) -> Vec<&str> {
+        let subscribes =
+            |it: &Client| it.subscribes.iter().any(|id| self.view.service(*id) == service);
+        self.select(address, &subscribes).into_iter().collect::<Option<_>>().unwrap_or_default()
+    }
+}
+
+/// A row's connection ID, the address that its client reports, and the name of its application.
+pub type ClientFields<'a> = (&'a str, &'a str, &'a mut String);
+
+/// Fills in the names that the clients have not reported, where they can be determined.
+pub async fn complete(cx: &Context, caller: &dyn Caller, mut rows: Vec<ClientFields<'_>>) {
+    rows.retain(|(_, _, name)| reported_name(name).is_none());
+    let addresses = rows.iter().map(|(_, address, _)| *address).collect();
+    let names = ApplicationNames::look_up(cx, &|it| caller.may_see_clients_of(it), addresses).await;
+
+    for_each(rows, |(id, address, name)| {
+        if let Some(found) = names.of_client(id, address) {
+            found.clone_into(name);
+        }
+    })
+    .await;
+}

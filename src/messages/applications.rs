@@ -1,0 +1,227 @@
+//! Applications and their processes: `/v3/console/nacre/applications` and its related routes.
+
+use crate::problems::ClientProblem;
+use crate::timeline::TimelineEvent;
+use crate::verdict::Verdict;
+use serde::{Deserialize, Serialize};
+
+/// Why processes may be missing from a response.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessCoverage {
+    /// The nodes that did not respond, or whose release has no applications.
+    pub silent: Vec<String>,
+    /// Whether a node has more clients, or a list more rows, than its limit.
+    pub truncated: bool,
+    /// Whether clients are moving between nodes.
+    pub reconnecting: bool,
+}
+
+impl ProcessCoverage {
+    /// Says in English what may be missing.
+    pub fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::from_iter(
+            self.silent.iter().map(|node| format!("node {node} did not report its clients")),
+        );
+        gaps.extend(
+            self.truncated.then(|| "the clients exceed a limit, so some are omitted".to_owned()),
+        );
+        gaps.extend(self.reconnecting.then(|| "clients may be reconnecting".to_owned()));
+        gaps
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum NameSource {
+    Reported,
+    Dubbo,
+    Service,
+    Address,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ApplicationList {
+    pub rows: Vec<ApplicationSummary>,
+    pub unattributed: Vec<UnattributedClients>,
+    pub coverage: ProcessCoverage,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ApplicationSummary {
+    pub name: String,
+    pub name_source: NameSource,
+    pub processes: usize,
+    pub sdks: Vec<String>,
+    pub instances: usize,
+    pub available_instances: usize,
+    pub configs: usize,
+    /// The number of services that it subscribes to, without its own.
+    pub calls: usize,
+}
+
+/// Connections that may belong to any of several applications on one host.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct UnattributedClients {
+    pub address: String,
+    pub connections: usize,
+    /// Empty if there are too many.
+    pub candidates: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Application {
+    pub namespace_id: String,
+    pub name: String,
+    pub name_source: NameSource,
+    pub processes: Vec<ApplicationProcess>,
+    /// The services that it registers.
+    pub services: Vec<UsedService>,
+    pub configs: Vec<ApplicationConfig>,
+    pub calls: Vec<UsedService>,
+    pub callers: Vec<CallingApplication>,
+    pub unattributed: Vec<UnattributedClients>,
+    pub problems: Vec<ClientProblem>,
+    /// The latest events of its services and configs; null if the timeline cannot be read.
+    pub events: Option<Vec<TimelineEvent>>,
+    pub coverage: ProcessCoverage,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ApplicationProcess {
+    pub address: String,
+    /// The address from which it connects, if that differs.
+    pub source_address: Option<String>,
+    /// Above 1 for processes that cannot be told apart.
+    pub count: usize,
+    /// Empty if it is unknown.
+    pub sdk: String,
+    /// Its gRPC connections.
+    pub client_ids: Vec<String>,
+    /// The time of its oldest connection.
+    pub connected_time: Option<u64>,
+    /// The addresses that it registers, as `host:port`.
+    pub instances: Vec<String>,
+    /// Whether it has started since the latest change of its configs; null if it has none.
+    pub start: Option<StartStatus>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct UsedService {
+    pub namespace_id: String,
+    pub group_name: String,
+    pub service_name: String,
+    pub processes: usize,
+    /// Whether the service has an open outage.
+    pub down: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ApplicationConfig {
+    pub group_name: String,
+    pub data_id: String,
+    /// Null if the config does not exist.
+    pub modify_time: Option<u64>,
+    pub starts: StartCounts,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct CallingApplication {
+    pub namespace_id: String,
+    pub name: String,
+    /// The group of the service that it registers under its own name, if any.
+    pub group_name: Option<String>,
+    pub processes: usize,
+}
+
+/// The applications that subscribe to a service, and the services that its providers subscribe to.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceDependencies {
+    pub callers: Vec<CallingApplication>,
+    pub calls: Vec<UsedService>,
+    pub coverage: ProcessCoverage,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum StartStatus {
+    NotStarted,
+    Unknown,
+    Started,
+}
+
+/// The numbers of processes, by whether they have started since a change.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct StartCounts {
+    pub started: usize,
+    pub not_started: usize,
+    pub unknown: usize,
+}
+
+impl StartCounts {
+    pub fn add(&mut self, status: StartStatus, count: usize) {
+        match status {
+            StartStatus::Started => self.started += count,
+            StartStatus::NotStarted => self.not_started += count,
+            StartStatus::Unknown => self.unknown += count,
+        }
+    }
+
+    pub fn total(&self) -> usize {
+        self.started + self.not_started + self.unknown
+    }
+}
+
+/// Which listeners of a config, or of the configs of a change, have started since it changed.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct RestartReport {
+    /// Whether all have. It is unknown if there are none.
+    pub verdict: Verdict,
+    pub since: u64,
+    /// The change that undoes this one. The verdict is then no.
+    pub reverted_by: Option<u64>,
+    /// These also count the processes that are not listed.
+    pub counts: StartCounts,
+    /// The first processes that the user may see, beginning with those that have not started.
+    pub rows: Vec<ProcessStart>,
+    /// The configs that have no listener, as `GROUP/DATA_ID`.
+    pub unused_configs: Vec<String>,
+    pub coverage: ProcessCoverage,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessStart {
+    pub status: StartStatus,
+    pub namespace_id: String,
+    /// Null for a connection that may belong to several applications.
+    pub application: Option<String>,
+    pub address: String,
+    pub count: usize,
+}
