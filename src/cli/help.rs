@@ -26,6 +26,7 @@ const GROUPS: &[(&str, &[(&str, &str)])] = &[
         "Find out what is wrong",
         &[
             ("status", "Show the health of the nodes"),
+            ("app", "List the running applications, or show one"),
             ("outage", "List the services that are down, or dismiss an outage"),
             ("problems", "List the clients that do not get what they ask for"),
             ("explain", "Show what a client receives for a config or service, and why"),

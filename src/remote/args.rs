@@ -1,6 +1,7 @@
 //! The command lines of the remote commands.
 
 pub mod access;
+pub mod app;
 pub mod auth;
 mod config;
 pub mod drain;
@@ -120,6 +121,14 @@ pub enum RemoteCommand {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
+    /// List the running applications, or show one
+    #[command(after_help = app::EXAMPLE, alias = "apps")]
+    App {
+        #[command(flatten)]
+        options: CommonArgs,
+        #[command(subcommand)]
+        command: app::AppCommand,
+    },
     /// List the services that are down, or dismiss an outage
     #[command(after_help = outage::EXAMPLE, alias = "outages")]
     Outage {
@@ -206,6 +215,7 @@ impl RemoteCommand {
             | Self::Policy { options, .. }
             | Self::Service { options, .. }
             | Self::Sharing { options, .. }
+            | Self::App { options, .. }
             | Self::Outage { options, .. }
             | Self::Explain { options, .. }
             | Self::Instance { options, .. } => &options.connection,
@@ -255,7 +265,7 @@ impl RemoteCommand {
             }
             Self::Undrain { .. } => true,
             Self::Service { .. } | Self::Problems { .. } => false,
-            Self::Explain { .. } | Self::Login { .. } => false,
+            Self::App { .. } | Self::Explain { .. } | Self::Login { .. } => false,
         }
     }
 

@@ -12,8 +12,8 @@ pub use following::follow;
 use crate::client::{Session, parse_response};
 use crate::error::Error;
 use crate::http::Method;
-use crate::key_text;
 use crate::output::{format_time, note, table, to_cell};
+use crate::{key_text, restarts};
 use args::{ChangeCommand, ChangeTarget, WaitArgs};
 use check::Runner;
 use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
@@ -27,8 +27,8 @@ pub const LIST_PATH: &str = "/v3/console/cs/change/list";
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
         ChangeCommand::List { all } => return list_changes(session, *all),
-        ChangeCommand::Show { id, show_secrets } => {
-            return show_change(session, *id, *show_secrets);
+        ChangeCommand::Show { id, show_secrets, require_restart } => {
+            return show_change(session, *id, *show_secrets, *require_restart);
         }
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait } => {
@@ -170,7 +170,12 @@ fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     session.output.print(&to_json(&changes), || table(header, changes.iter().map(row)))
 }
 
-fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Error> {
+fn show_change(
+    session: &Session,
+    id: u64,
+    show_secrets: bool,
+    require_restart: bool,
+) -> Result<(), Error> {
     let mut change = get_change(session, id)?;
     let contents = change.items.iter().map(|item| fetch_item(session, &change, item));
     let contents = contents.collect::<Result<Vec<_>, _>>()?;
@@ -178,7 +183,9 @@ fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Err
         change.clients = Some(report::fetch_clients(session, &change));
     }
 
+    let starts = restarts::of_change(session, &change);
     let mut json = to_json(&change);
+    json["restarts"] = to_json(&starts);
     let mut summary = String::new();
     let mut diffs = String::new();
     for (index, (item, contents)) in change.items.iter().zip(&contents).enumerate() {
@@ -221,8 +228,11 @@ fn show_change(session: &Session, id: u64, show_secrets: bool) -> Result<(), Err
 
         let events = change.events.iter().flatten().cloned().map(event_row);
         let header = ["TIME (UTC)", "EVENT", "USER", "REASON", "DETAILS"];
-        format!("{text}\n{summary}\n{}\n{diffs}", table(header, events))
-    })
+        let starts = starts.as_ref().map(restarts::describe).unwrap_or_default();
+        format!("{text}\n{summary}\n{}\n{diffs}{starts}", table(header, events))
+    })?;
+
+    if require_restart { restarts::require(&change, starts.as_ref()) } else { Ok(()) }
 }
 
 fn event_row(event: ChangeEvent) -> [String; 5] {

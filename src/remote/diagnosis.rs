@@ -8,6 +8,7 @@ use crate::http::Pair;
 use crate::links::describe_source;
 use crate::outage;
 use crate::output::{Output, format_time, pluralize, table};
+use crate::restarts;
 use crate::service::service_query_params;
 use nacre_messages::explain::{
     ConfigExplanation, ConfigVersion, ExplainedInstance, ExplanationContext, GrayRule,
@@ -26,7 +27,11 @@ pub fn problem_filter<'a>(namespace: Option<&'a str>, client: Option<&'a str>) -
     [("namespaceId", namespace.unwrap_or_default()), ("client", client.unwrap_or_default())]
 }
 
-fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
+pub(crate) fn fetch<T: DeserializeOwned>(
+    client: &Client,
+    path: &str,
+    pairs: &[Pair<'_>],
+) -> Result<T, Error> {
     let found = client.get_if_supported(&format!("/v3/console/nacre/{path}"), pairs)?;
     found.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
 }
@@ -72,7 +77,7 @@ pub fn list_problems(client: &Client, output: Output, filter: &[Pair<'_>]) -> Re
     Ok(Verdict::from_search(problems.total > 0, &problems.silent).exit_code())
 }
 
-fn format_problem(problem: &ClientProblem) -> String {
+pub(crate) fn format_problem(problem: &ClientProblem) -> String {
     let mut lines = vec![format!("{}: {}", problem.kind, problem.message)];
     if !problem.address.is_empty() {
         lines.extend(client_lines(problem));
@@ -239,7 +244,13 @@ fn explain_config(
         connected.filter(|_| client.is_some()).map_or(&found.receives, |it| &it.receives);
     let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
-    session.output.print(&to_json(&found), || {
+    let has_listeners = client.is_none() && found.receives.is_some() && !found.clients.is_empty();
+    let starts =
+        has_listeners.then(|| restarts::of_config(session, &key.query_params(session))).flatten();
+    let mut json = to_json(&found);
+    json["restarts"] = to_json(&starts);
+
+    session.output.print(&json, || {
         let version = describe_version(receives.as_ref(), &key.group);
         let verdict = format!("{} receives {version}.", describe_client(client));
         let mut lines = opening("Config", &found.context, verdict, obstacle);
@@ -259,7 +270,9 @@ fn explain_config(
             (&it.client, [version, state.to_owned()])
         });
         let columns = ["RECEIVES", "STATE"];
-        join_lines(lines) + &closing(&found.context, ("listens", client), columns, clients)
+        join_lines(lines)
+            + &closing(&found.context, ("listens", client), columns, clients)
+            + &starts.as_ref().map(restarts::describe).unwrap_or_default()
     })?;
     Ok(explanation_verdict(&found.context, receives.is_some() && obstacle.is_none()))
 }

@@ -33,6 +33,9 @@ pub enum Error {
     /// The rollout that `--wait` was waiting for has been rolled back.
     #[error("{0}")]
     RolledBack(String),
+    /// A condition that the user has required does not hold.
+    #[error("{0}")]
+    Unmet(String),
     /// The `--wait` option timed out before the change was delivered.
     #[error("{0}")]
     Undelivered(String),
@@ -43,7 +46,7 @@ pub enum Error {
 impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
-            Self::NotFound(_) | Self::RolledBack(_) => EXIT_NEGATIVE,
+            Self::NotFound(_) | Self::RolledBack(_) | Self::Unmet(_) => EXIT_NEGATIVE,
             Self::Input(_) | Self::Request(_) | Self::Unavailable(_) | Self::OutputClosed => 2,
             // Exit code 3 is reserved for invalid server settings.
             Self::Denied(_) => EXIT_DENIED,

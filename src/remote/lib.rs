@@ -7,6 +7,7 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
 mod access;
+mod app;
 pub mod args;
 mod change;
 pub mod client;
@@ -25,6 +26,7 @@ mod outage;
 pub mod output;
 pub mod parallel;
 pub mod resolver;
+mod restarts;
 pub mod risk;
 mod service;
 mod sharing;
@@ -104,6 +106,9 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             let filter = diagnosis::problem_filter(namespace.as_deref(), client.as_deref());
             let output = Output { json: *json };
             return diagnosis::list_problems(&connect(connection, context)?, output, &filter);
+        }
+        RemoteCommand::App { options, command } => {
+            with_session(options, false, context, |session| app::run(session, command))?;
         }
         RemoteCommand::Outage { options, command } => {
             let session = new_session(options, Duration::ZERO, context)?;

@@ -1,7 +1,7 @@
 //! `nacre events --since`: prints the stored timeline.
 
 pub(crate) mod period;
-mod text;
+pub(crate) mod text;
 
 use crate::client::Client;
 use crate::error::Error;

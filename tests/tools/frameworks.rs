@@ -70,6 +70,13 @@ fn problems(server: &Server) -> Vec<Value> {
     list["data"]["rows"].as_array().expect("rows").clone()
 }
 
+/// The name and the number of processes of each application.
+fn applications(server: &Server) -> Vec<String> {
+    let list = get_json(server, "/nacos/v3/console/nacre/applications");
+    let rows = list["data"]["rows"].as_array().expect("rows").iter();
+    rows.map(|it| format!("{} {}", it["name"].as_str().expect("a name"), it["processes"])).collect()
+}
+
 /// Watches for longer than a scan is cached.
 fn assert_no_problems(server: &Server) {
     assert_throughout(Duration::from_secs(5), || assert_eq!(problems(server), [] as [Value; 0]));
@@ -88,6 +95,9 @@ fn spring_has_a_problem_only_with_a_wrong_name() {
     // These are the names that Spring's bootstrap mode asks for.
     let healthy = start_spring(&server, &["shop", "shop.yaml", "shop-dev.yaml"], "blue");
     assert_no_problems(&server);
+    assert_eq!(applications(&server), ["shop 1"]);
+    let shop = get_json(&server, "/nacos/v3/console/nacre/application?name=shop");
+    assert_eq!(shop["data"]["processes"][0]["start"], "started");
     drop(healthy);
     assert_no_problems(&server);
 
@@ -112,4 +122,5 @@ fn healthy_dubbo_applications_have_no_problem() {
     let _provider = start("dubbo", &arguments, "ready: provider");
     let _consumer = start("dubbo", &[registry, "consumer".to_owned()], "ready: hello nacre");
     assert_no_problems(&server);
+    assert_eq!(applications(&server), ["greeter-consumer 1", "greeter-provider 1"]);
 }

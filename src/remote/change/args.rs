@@ -19,6 +19,9 @@ pub enum ChangeCommand {
         /// Print secrets instead of masks. The diff in --json is never masked
         #[arg(long)]
         show_secrets: bool,
+        /// Exit with 1 until every process that listens to its configs has started since the change
+        #[arg(long)]
+        require_restart: bool,
     },
     /// Approve the version of a change that has this digest
     #[command(mut_arg("digest", |digest| digest.required(true)))]

@@ -122,6 +122,12 @@ pub(super) fn observations(change: &Change) -> String {
     let mut lines: Vec<_> = results.flat_map(evidence_lines).collect();
 
     if let Some(clients) = &change.clients {
+        let selected = clients.rows.iter().filter(|it| it.selected && !it.names.is_empty());
+        let selected =
+            Vec::from_iter(selected.map(|it| format!("{} at {}", it.names.join(" and "), it.ip)));
+        lines
+            .extend((!selected.is_empty()).then(|| format!("selected: {}", abbreviate(&selected))));
+
         let gate = clients.gate.iter().filter(|gate| !gate.facts.is_empty());
         lines.extend(gate.map(|it| format!("so far: {}", join_facts(&it.facts))));
         lines.extend(problem_lines(clients));

@@ -1,0 +1,146 @@
+//! `nacre app`.
+
+use crate::args::app::AppCommand;
+use crate::client::Session;
+use crate::diagnosis::{fetch, format_problem};
+use crate::error::Error;
+use crate::output::{format_time, note, pluralize, table};
+use crate::restarts::describe_status;
+use crate::{namespace, timeline};
+use nacre_messages::applications::{
+    Application, ApplicationConfig, ApplicationList, ApplicationProcess, ApplicationSummary,
+    NameSource, ProcessCoverage, UnattributedClients, UsedService,
+};
+use nacre_messages::to_json;
+use nacre_runtime::escape::one_line;
+
+pub fn run(session: &Session, command: &AppCommand) -> Result<(), Error> {
+    let namespace = ("namespaceId", &*session.namespace);
+    match command {
+        AppCommand::List => {
+            let list: ApplicationList = fetch(&session.client, "applications", &[namespace])?;
+            namespace::warn_if_unknown(session);
+
+            let header = ["NAME", "PROCESSES", "AVAILABLE INSTANCES", "CONFIGS", "CALLS", "SDK"];
+            session
+                .output
+                .print(&to_json(&list), || table(header, list.rows.iter().map(summary_row)))?;
+            note_gaps(&list.unattributed, &list.coverage);
+        }
+        AppCommand::Show { name } => {
+            let found: Application = session
+                .client
+                .get("/v3/console/nacre/application", &[namespace, ("name", name)])?;
+            session.output.print(&to_json(&found), || describe(&found))?;
+            note_gaps(&found.unattributed, &found.coverage);
+        }
+    }
+    Ok(())
+}
+
+fn summary_row(row: &ApplicationSummary) -> [String; 6] {
+    [
+        row.name.clone(),
+        row.processes.to_string(),
+        format!("{} of {}", row.available_instances, row.instances),
+        row.configs.to_string(),
+        row.calls.to_string(),
+        row.sdks.join(", "),
+    ]
+}
+
+fn note_gaps(unattributed: &[UnattributedClients], coverage: &ProcessCoverage) {
+    for UnattributedClients { address, connections, candidates } in unattributed {
+        let owners =
+            if candidates.is_empty() { "any of them".to_owned() } else { candidates.join(" or ") };
+        note(&format!(
+            "the processes at {address} cannot be told apart: {} may belong to {owners}",
+            pluralize(*connections, "connection")
+        ));
+    }
+    for gap in coverage.gaps() {
+        note(&format!("warning: processes may be missing: {gap}"));
+    }
+}
+
+fn section<T, const N: usize>(
+    title: &str,
+    header: [&str; N],
+    rows: &[T],
+    to_cells: impl Fn(&T) -> [String; N],
+) -> String {
+    if rows.is_empty() {
+        return format!("\n{title}: none\n");
+    }
+    format!("\n{title}\n{}", table(header, rows.iter().map(to_cells)))
+}
+
+fn describe(app: &Application) -> String {
+    let source = match app.name_source {
+        NameSource::Reported => "it reports this name",
+        NameSource::Dubbo => "this is its name in Dubbo",
+        NameSource::Service => "named after its service",
+        NameSource::Address => "named after its address",
+    };
+    let heading = format!("Application {} in namespace {} ({source})", app.name, app.namespace_id);
+    let mut text = format!("{}\n", one_line(&heading));
+
+    let header = ["ADDRESS", "SDK", "INSTANCES", "CONNECTED (UTC)", "SINCE THE LAST CONFIG CHANGE"];
+    text += &section("Processes", header, &app.processes, process_row);
+    let header = ["GROUP", "DATA ID", "CHANGED (UTC)", "STARTED SINCE", "NOT STARTED", "UNKNOWN"];
+    text += &section("Configs", header, &app.configs, config_row);
+    let header = ["GROUP", "SERVICE", "PROCESSES", "OUTAGE"];
+    text += &section("Registers", header, &app.services, service_row);
+    text += &section("Calls", header, &app.calls, service_row);
+    text += &section("Callers", ["NAMESPACE", "APPLICATION", "PROCESSES"], &app.callers, |it| {
+        [it.namespace_id.clone(), it.name.clone(), it.processes.to_string()]
+    });
+
+    text += if app.problems.is_empty() { "\nProblems: none\n" } else { "\nProblems\n" };
+    text.extend(app.problems.iter().map(format_problem));
+
+    let Some(events) = &app.events else {
+        return text + "\nRecent events: unknown, because the timeline cannot be read\n";
+    };
+    text + &section("Recent events", ["TIME (UTC)", "EVENT"], events, |it| {
+        [format_time(it.time), timeline::text::describe(it, false)]
+    })
+}
+
+fn process_row(process: &ApplicationProcess) -> [String; 5] {
+    let mut address = process.address.clone();
+    address.extend(process.source_address.iter().map(|source| format!(" via {source}")));
+    if process.count > 1 {
+        address += &format!(" ({} processes that cannot be told apart)", process.count);
+    }
+
+    [
+        address,
+        process.sdk.clone(),
+        process.instances.join(", "),
+        process.connected_time.map(format_time).unwrap_or_default(),
+        process.start.map(describe_status).unwrap_or_default().to_owned(),
+    ]
+}
+
+fn config_row(config: &ApplicationConfig) -> [String; 6] {
+    let count = |count: usize| config.modify_time.map(|_| count.to_string()).unwrap_or_default();
+    [
+        config.group_name.clone(),
+        config.data_id.clone(),
+        config.modify_time.map_or("does not exist".to_owned(), format_time),
+        count(config.starts.started),
+        count(config.starts.not_started),
+        count(config.starts.unknown),
+    ]
+}
+
+fn service_row(service: &UsedService) -> [String; 4] {
+    let outage = if service.down { "DOWN" } else { "" };
+    [
+        service.group_name.clone(),
+        service.service_name.clone(),
+        service.processes.to_string(),
+        outage.to_owned(),
+    ]
+}

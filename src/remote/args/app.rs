@@ -1,0 +1,19 @@
+//! The command line of `nacre app`.
+
+use clap::Subcommand;
+
+pub const EXAMPLE: &str = "\
+Example:
+  nacre app list -n prod
+  nacre app show gateway -n prod";
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum AppCommand {
+    /// List the running applications of a namespace
+    List,
+    /// Show an application's processes, configs, dependencies, problems and recent events
+    Show {
+        /// Name of the application, as `nacre app list` shows it
+        name: String,
+    },
+}

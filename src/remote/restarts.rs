@@ -1,0 +1,101 @@
+//! Shows which processes have started since a config or a change was published.
+
+use crate::client::Session;
+use crate::error::Error;
+use crate::http::Pair;
+use crate::output::{format_time, note, table};
+use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, StartStatus};
+use nacre_messages::changes::Change;
+use nacre_messages::verdict::Verdict;
+use nacre_runtime::escape::one_line;
+
+const LISTED_MAX: usize = 50;
+
+/// The report is an addition to another command's output, so a failure is only noted.
+fn fetch(session: &Session, path: &str, pairs: &[Pair<'_>]) -> Option<RestartReport> {
+    session.client.get_if_supported(path, pairs).unwrap_or_else(|error| {
+        note(&format!("it is unknown which processes have started since the change: {error}"));
+        None
+    })
+}
+
+pub fn of_config(session: &Session, name: &[Pair<'_>]) -> Option<RestartReport> {
+    fetch(session, "/v3/console/cs/config/restarts", name)
+}
+
+/// Returns `None` unless the change is completed, and the server can tell.
+pub fn of_change(session: &Session, change: &Change) -> Option<RestartReport> {
+    if change.state != "completed" {
+        return None;
+    }
+
+    let id = change.id.to_string();
+    fetch(
+        session,
+        "/v3/console/cs/change/restarts",
+        &[("namespaceId", &session.namespace), ("id", &id)],
+    )
+}
+
+/// Fails with exit code 1 unless all processes are known to have started since the change.
+pub fn require(change: &Change, report: Option<&RestartReport>) -> Result<(), Error> {
+    let id = change.id;
+    let reason = match report {
+        _ if change.state != "completed" => format!("change {id} is not completed"),
+        None => "the server has not reported which processes have started".to_owned(),
+        Some(RestartReport { reverted_by: Some(other), .. }) => {
+            format!("change {other} reverts change {id}")
+        }
+        Some(report) => match report.verdict {
+            Verdict::Yes => return Ok(()),
+            Verdict::No => format!("not all processes have started since change {id}"),
+            Verdict::Unknown => {
+                format!("it is unknown whether all processes have started since change {id}")
+            }
+        },
+    };
+    Err(Error::Unmet(reason))
+}
+
+pub fn describe_status(status: StartStatus) -> &'static str {
+    match status {
+        StartStatus::Started => "started",
+        StartStatus::NotStarted => "not started",
+        StartStatus::Unknown => "unknown",
+    }
+}
+
+pub fn describe(report: &RestartReport) -> String {
+    let StartCounts { started, not_started, unknown } = report.counts;
+    let since = format_time(report.since);
+    let mut text = format!(
+        "\nListening processes since the change at {since} UTC: \
+         {started} started, {not_started} not started, {unknown} unknown\n"
+    );
+
+    let rows = &report.rows[..report.rows.len().min(LISTED_MAX)];
+    if !rows.is_empty() {
+        let header = ["APPLICATION", "ADDRESS", "NAMESPACE", "PROCESSES", "SINCE THE CHANGE"];
+        text += &table(header, rows.iter().map(to_cells));
+    }
+    if let more @ 1.. = report.counts.total().saturating_sub(rows.iter().map(|it| it.count).sum()) {
+        text += &format!("and {more} more\n");
+    }
+
+    let unused =
+        report.unused_configs.iter().map(|it| format!("who reads {it}, which has no listener"));
+    for gap in unused.chain(report.coverage.gaps()) {
+        text += &format!("unknown: {}\n", one_line(&gap));
+    }
+    text
+}
+
+fn to_cells(row: &ProcessStart) -> [String; 5] {
+    [
+        row.application.as_deref().unwrap_or("(cannot be told apart)").to_owned(),
+        row.address.clone(),
+        row.namespace_id.clone(),
+        row.count.to_string(),
+        describe_status(row.status).to_owned(),
+    ]
+}
