@@ -6,6 +6,7 @@ import { Store } from "./store";
 export type Section =
   | "overview"
   | "timeline"
+  | "applications"
   | "services"
   | "dependencies"
   | "drains"

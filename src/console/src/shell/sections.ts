@@ -1,3 +1,4 @@
+import AppWindow from "~icons/app-window";
 import Trash from "~icons/trash";
 import Bot from "~icons/bot";
 import Boxes from "~icons/boxes";
@@ -39,6 +40,7 @@ interface SectionInfo {
 export const SECTIONS: Record<Section, SectionInfo> = {
   overview: { icon: LayoutDashboard, url: "#/" },
   timeline: { icon: ChartGantt, url: "#/timeline" },
+  applications: { icon: AppWindow },
   services: { icon: Boxes, module: "services" },
   dependencies: { icon: Waypoints, module: "services" },
   drains: { icon: Unplug, url: "#/drains", module: "services" },
@@ -64,7 +66,7 @@ export const SECTIONS: Record<Section, SectionInfo> = {
 };
 
 export const GROUPS: { title: string; sections: Section[] }[] = [
-  { title: "", sections: ["overview", "timeline", "clients", "problems"] },
+  { title: "", sections: ["overview", "applications", "timeline", "clients", "problems"] },
   {
     title: t.configuration,
     sections: ["configs", "keys", "changes", "policies", "compare", "deleted"],

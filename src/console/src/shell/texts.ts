@@ -7,6 +7,7 @@ export const t = defineTexts(
     sections: {
       overview: "Overview",
       timeline: "Timeline",
+      applications: "Applications",
       services: "Services",
       dependencies: "Dependencies",
       drains: "Drains",
@@ -111,6 +112,7 @@ export const t = defineTexts(
     sections: {
       overview: "概览",
       timeline: "时间线",
+      applications: "应用",
       services: "服务列表",
       dependencies: "服务依赖",
       drains: "摘流",

@@ -415,13 +415,7 @@ module.exports = {
           });
         await until(async () => (await (await list()).json()).data?.totalCount === 25);
       }
-      let requests = 0;
-      page.on("request", (request) => request.url().includes("clients/one") && requests++);
       await open(`${urlOf("orders")}?tab=dependencies`);
-      await see("Based on 20 of 25 subscribers and 1 of 1 instance. The others may add");
-      assert.ok(requests <= 21, `${requests} requests`);
-      await click("Inspect more clients");
-      await see("Based on 25 of 25 subscribers");
       await see("15 more, listed below");
       const linksOf = (name) => page.getByRole("group", { name, exact: true }).getByRole("link");
       const titlesOf = (name) => linksOf(name).locator(".graph-title").allTextContents();
@@ -429,7 +423,7 @@ module.exports = {
       assert.equal((await titlesOf("Callers")).length, 9);
       assert.match(
         await linksOf("Callers").first().getAttribute("href"),
-        /^#\/clients\//,
+        /applications\/caller-00$/,
         "it registers no service",
       );
       assert.equal(
@@ -448,6 +442,14 @@ module.exports = {
       await open("#/ns/public/dependencies?name=STOCK");
       await linksOf("Callers").first().click();
       await page.getByRole("heading", { name: "orders" }).waitFor();
+
+      await click("Applications", "link");
+      await click("orders", "link");
+      await page.getByRole("table", { name: "Called services" }).getByText("stock").waitFor();
+      await click("Show all (24)");
+      await see("caller-23");
+      await tab.checkAccessibility();
+      await tab.checkPhone();
     },
   },
 
@@ -596,7 +598,7 @@ module.exports = {
       await page.getByLabel("Health check", { exact: true }).selectOption("MYSQL");
       await inDialog("cluster", { all: false });
       await open(`#/ns/${PRODUCTION}/dependencies?group=DEFAULT_GROUP&service=order-center`);
-      await see("Based on");
+      await see("Depends on");
       await shot("dependencies");
       await visit("clients", "#/clients");
       await visit("client", `#/clients/${orders[0].client.id}`);

@@ -4,6 +4,7 @@ import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Async, Button, Card, Facts, Page, Time } from "@/ui";
+import { Restarts } from "../applications/Restarts";
 import { Actions } from "./Actions";
 import { ItemCard } from "./ItemCard";
 import { openRebase } from "./RebaseDialog";
@@ -149,6 +150,12 @@ export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
                     <ItemCard key={nameOf(item)} change={change} item={item} reload={reload} />
                   ))}
                 </Rollout>
+                {change.state === "completed" && (
+                  <Restarts
+                    of="change"
+                    params={{ namespaceId: change.namespaceId, id: change.id }}
+                  />
+                )}
               </div>
               <div class="stack">
                 <Summary change={change} />

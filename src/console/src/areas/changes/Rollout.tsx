@@ -148,8 +148,9 @@ const columns: Column<ChangeClients["rows"][number]>[] = [
   {
     header: configTexts.address,
     kind: "name",
-    cell: ({ ip, sourceIp }) => (
+    cell: ({ ip, sourceIp, names }) => (
       <>
+        {names && `${names.join(", ")} `}
         <a class="mono" href={`#/clients?${new URLSearchParams({ text: ip })}`}>
           {ip}
         </a>

@@ -26,6 +26,7 @@ import {
   Page,
   Time,
 } from "@/ui";
+import { Restarts } from "../applications/Restarts";
 import { useNeedsApproval } from "../changes/policies";
 import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
@@ -330,6 +331,12 @@ export function DetailPage(props: PageProps) {
               delivery={delivery}
               exists={Boolean(config || sources?.content) || grays.length > 0}
             />
+            {(config || sources?.content) && delivery.clients + delivery.longPolls > 0 && (
+              <Restarts
+                of="config"
+                params={{ namespaceId: key.namespace, groupName: key.group, dataId: key.name }}
+              />
+            )}
             <ConfigEvents config={key} />
           </>
         )}

@@ -1,6 +1,5 @@
 import { formatNumber as n } from "@/lib/format";
 import { defineTexts, plural } from "@/lib/i18n";
-import type { Coverage } from "./graph/model";
 
 /** Texts by a value from the server, which may be one that this version does not know. */
 type ByValue = Partial<Record<string, string>>;
@@ -213,13 +212,9 @@ export const t = defineTexts(
     noCallers: "No callers found",
     noDependencies: "No dependencies found",
     notRegistered: "no service",
-    clients: "Clients",
-    clientCount: (count: number) => plural(count, "client"),
+    processes: "Processes",
+    processCount: (count: number) => `${n(count)} ${count === 1 ? "process" : "processes"}`,
     moreBelow: (count: number) => `${n(count)} more, listed below`,
-    coverage: (subscribers: Coverage, instances: Coverage) =>
-      `Based on ${n(subscribers.inspected)} of ${plural(subscribers.total, "subscriber")} and ${n(instances.inspected)} of ${plural(instances.total, "instance")}.`,
-    incomplete: "The others may add callers or dependencies. Only gRPC clients can be inspected.",
-    inspectMore: "Inspect more clients",
     asOf: (time: string) => `As of ${time}`,
     refresh: "Refresh",
     zeroWeight: "Weight 0",
@@ -417,13 +412,9 @@ export const t = defineTexts(
     noCallers: "未发现调用方",
     noDependencies: "未发现依赖",
     notRegistered: "未注册服务",
-    clients: "客户端数",
-    clientCount: (count) => `${n(count)} 个客户端`,
+    processes: "进程数",
+    processCount: (count) => `${n(count)} 个进程`,
     moreBelow: (count) => `另有 ${n(count)} 个，见下表`,
-    coverage: (subscribers, instances) =>
-      `基于 ${n(subscribers.total)} 个订阅者中的 ${n(subscribers.inspected)} 个，以及 ${n(instances.total)} 个实例中的 ${n(instances.inspected)} 个。`,
-    incomplete: "其余客户端可能还有其他调用方或依赖。只能分析 gRPC 客户端。",
-    inspectMore: "分析更多客户端",
     asOf: (time) => `更新于 ${time}`,
     refresh: "刷新",
     zeroWeight: "权重为 0",

@@ -6,10 +6,10 @@ import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Async, Button, Card, type Column, Name, Table } from "@/ui";
-import { UnreachableNodes } from "../status";
+import { Gaps } from "../../applications/parts";
 import { t } from "../texts";
 import { Diagram, MAX_NODES, neighbourUrl, type UrlOf } from "./Diagram";
-import { loadGraph, type Neighbour, SAMPLES } from "./model";
+import { loadGraph, type Neighbour } from "./model";
 import "./graph.css";
 
 const MAX_ROWS = 500;
@@ -35,7 +35,7 @@ function NeighbourTable({
       ),
     },
     { header: common.group, cell: (row) => row.service?.group ?? t.notRegistered },
-    { header: t.clients, kind: "number", cell: (row) => row.clientIds.length },
+    { header: t.processes, kind: "number", cell: (row) => row.processes },
   ];
   return (
     <Card
@@ -51,7 +51,7 @@ function NeighbourTable({
         label={title}
         columns={columns}
         rows={rows.slice(0, MAX_ROWS)}
-        rowKey={({ id }) => id}
+        rowKey={(row) => neighbourUrl(row, urlOf)}
       />
     </Card>
   );
@@ -63,11 +63,10 @@ interface Props {
   title?: ComponentChildren;
 }
 
-/** Loads on request only: a graph costs many requests, and its nodes must not move by themselves. */
+/** Loads on request only, because the nodes must not move by themselves. */
 export function Dependencies({ service, urlOf, title = t.graphTitle }: Props) {
-  const [sample, setSample] = useState(SAMPLES.small);
   const [refreshes, setRefreshes] = useState(0);
-  const query = useQuery((signal) => loadGraph(service, sample, signal), [sample, refreshes]);
+  const query = useQuery((signal) => loadGraph(service, signal), [refreshes]);
   const { data } = query;
   const actions = (
     <>
@@ -89,20 +88,7 @@ export function Dependencies({ service, urlOf, title = t.graphTitle }: Props) {
           {(graph) => (
             <>
               <Diagram service={service} graph={graph} urlOf={urlOf} />
-              <div class="row">
-                <p class="muted small grow">
-                  {t.coverage(graph.subscribers, graph.instances)}{" "}
-                  {[graph.subscribers, graph.instances].some(
-                    ({ inspected, total }) => inspected < total,
-                  ) && t.incomplete}
-                </p>
-                {graph.canInspectMore && (
-                  <Button small busy={query.loading} onClick={() => setSample(SAMPLES.large)}>
-                    {t.inspectMore}
-                  </Button>
-                )}
-              </div>
-              <UnreachableNodes nodes={graph.unreachableNodes} />
+              <Gaps coverage={graph.coverage} />
             </>
           )}
         </Async>

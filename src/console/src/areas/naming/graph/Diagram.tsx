@@ -2,8 +2,9 @@
 
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { clientUrl, type ResourceKey } from "@/lib/router";
+import type { ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
+import { applicationUrl } from "../../applications/api";
 import { formatSpan, useNow } from "../../timeline/clock";
 import { useOutages } from "../../timeline/outages/store";
 import { t as outageTexts } from "../../timeline/outages/texts";
@@ -149,9 +150,9 @@ function useWidth() {
 
 export type UrlOf = (service: ResourceKey) => string;
 
-/** A caller that registers no service links to one of its clients. */
-export const neighbourUrl = ({ service, clientIds }: Neighbour, urlOf: UrlOf) =>
-  service ? urlOf(service) : clientUrl(clientIds[0] ?? "");
+/** A caller that registers no service links to its application. */
+export const neighbourUrl = ({ service, namespace, label }: Neighbour, urlOf: UrlOf) =>
+  service ? urlOf(service) : applicationUrl(namespace, label);
 
 export function Diagram({
   service,
@@ -179,7 +180,7 @@ export function Diagram({
     const shown = neighbours.length > MAX_NODES ? neighbours.slice(0, MAX_NODES - 1) : neighbours;
     const nodes = shown.map((each): Node => ({
       title: each.label,
-      detail: `${t.clientCount(each.clientIds.length)} · ${each.service ? place(each.service) : t.notRegistered}`,
+      detail: `${t.processCount(each.processes)} · ${each.service ? place(each.service) : t.notRegistered}`,
       href: neighbourUrl(each, urlOf),
       kind: each.service ? "service" : "client",
       ...ifDown(each.service),
@@ -245,7 +246,7 @@ export function Diagram({
           <NodeView
             node={{
               title: service.name,
-              detail: t.instanceCount(graph.instances.total),
+              detail: t.instanceCount(graph.instances),
               kind: "center",
               ...ifDown(service),
             }}

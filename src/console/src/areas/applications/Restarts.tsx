@@ -1,0 +1,56 @@
+import { useState } from "preact/hooks";
+import { api, type Values } from "@/lib/api";
+import type { ProcessStart, RestartReport } from "@/lib/messages";
+import { useQuery } from "@/lib/query";
+import { Async, Button, Card, type Column } from "@/ui";
+import { REFRESH } from "./api";
+import { ApplicationLink, Gaps, Rows, StartBadge, StartBadges } from "./parts";
+import { t } from "./texts";
+
+const columns: Column<ProcessStart>[] = [
+  {
+    header: t.application,
+    kind: "name",
+    cell: ({ namespaceId, application }) =>
+      application ? <ApplicationLink namespace={namespaceId} name={application} /> : t.ambiguous,
+  },
+  { header: t.address, cell: ({ address }) => <span class="mono">{address}</span> },
+  { header: t.processes, kind: "number", cell: ({ count }) => count },
+  { header: t.sinceChange, cell: ({ status }) => <StartBadge status={status} /> },
+];
+
+/** Which listeners of a config, or of a completed change, have started since it was published. */
+export function Restarts({ of, params }: { of: "config" | "change"; params: Values }) {
+  const [isOpen, setOpen] = useState(false);
+  const query = useQuery(
+    (signal) => api.get<RestartReport>(`console/cs/${of}/restarts`, params, { signal }),
+    [of, JSON.stringify(params)],
+    REFRESH,
+  );
+  const canOpen = !isOpen && Boolean(query.data?.rows.length);
+  return (
+    <Card
+      title={t.restarts}
+      actions={
+        canOpen && (
+          <Button small onClick={() => setOpen(true)}>
+            {t.listProcesses}
+          </Button>
+        )
+      }
+    >
+      <Async query={query}>
+        {({ counts, rows, unusedConfigs, coverage }) => (
+          <>
+            <StartBadges counts={counts} />
+            <p class="muted small">
+              {t.restartsHint} {unusedConfigs.length > 0 && t.unused(unusedConfigs)}
+            </p>
+            <Gaps coverage={coverage} />
+            {isOpen && <Rows label={t.restarts} columns={columns} rows={rows} />}
+          </>
+        )}
+      </Async>
+    </Card>
+  );
+}
