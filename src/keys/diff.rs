@@ -5,7 +5,7 @@ use crate::elements::{self, Pairs};
 use crate::flatten::Key;
 use crate::name;
 use crate::part::Part;
-use crate::profiles::StandIns;
+use crate::profiles::{StandIns, is_overridden};
 use crate::report::Masking;
 use crate::scalar::Kind;
 use crate::tree::Format;
@@ -58,8 +58,14 @@ fn compare_configs(
 ) -> Vec<KeyChange> {
     let mut diff = Diff::new(before, after, masking);
     for key in after.keys() {
-        let old = before.counterpart(key, after).or_else(|| stand_ins?.find(key));
-        if old.is_some() || !is_filled_section(key, before) {
+        let old = stand_ins
+            .map_or_else(|| before.counterpart(key, after), |it| it.counterpart(key, after));
+        if let Some(old) =
+            old.filter(|old| is_overridden(key, old, after) && !old.value.equals(&key.value, false))
+        {
+            // The elements of this default are not meant for that profile.
+            diff.add(&key.name, [Some(&Part::whole(old)), Some(&Part::whole(key))], None);
+        } else if old.is_some() || !is_filled_section(key, before) {
             diff.compare(&key.name, old.map(Part::whole).as_ref(), Some(&Part::whole(key)));
         }
     }

@@ -46,17 +46,19 @@ impl Config<'_> {
 
     /// Copies a key with its type. If its profile has no document here, one is appended.
     pub fn copy(&self, source: &Config<'_>, profile: &str, name: &str) -> Result<String, Error> {
-        if let Some(part) = source.resolve(profile, name)? {
-            return self.copy_part(source, &part);
-        }
-
-        let key = source.require(profile, name)?;
+        let part = source.resolve(profile, name)?;
+        let key =
+            part.as_ref().map_or_else(|| source.require(profile, name), |it| Ok(it.last().key))?;
         if !profile.is_empty() && self.documents(profile).is_empty() {
             let text = self.append_profile(source, profile)?;
             return self.reread(&text)?.copy(source, profile, name);
         }
         if key.selects_profile() {
             return Ok(self.tree.text.to_owned());
+        }
+
+        if let Some(part) = part {
+            return self.copy_part(source, &part);
         }
 
         let old = self.counterpart(key, source);

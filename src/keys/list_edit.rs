@@ -77,8 +77,14 @@ impl Config<'_> {
         let value = self.convert(source, copied.value, None);
         let alone = Value::List(vec![value.clone()]);
 
-        let list = self.counterpart(key, source).or_else(|| StandIns::new(self).find(key));
-        let mut here = match list {
+        let mut here = match StandIns::new(self).counterpart(key, source) {
+            // Other profiles use that list too, so this one gets a list of its own.
+            Some(shared) if !key.profile.is_empty() && shared.profile != key.profile => {
+                let text = self.insert_copy(source, key, &shared.value)?;
+                let with_list = self.reread(&text)?;
+                with_list.counterpart(key, source).ok_or(Error::Layout)?;
+                return with_list.copy_part(source, from);
+            }
             Some(list) => Part::whole(list),
             None if from.parts.len() == 2 => return self.insert_copy(source, key, &alone),
             None => return Err(Error::NoElement),

@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 /// The keys of a target that make the copy of a key unnecessary.
 pub struct StandIns<'k> {
+    target: &'k Config<'k>,
     by_profile: HashMap<(&'k str, &'k str), &'k Key>,
     in_own_profile: HashMap<&'k str, &'k Key>,
 }
@@ -25,14 +26,23 @@ impl<'k> StandIns<'k> {
                 }
             }
         }
-        Self { by_profile, in_own_profile }
+        Self { target, by_profile, in_own_profile }
+    }
+
+    /// Finds the key with which a key of `source` is compared.
+    pub fn counterpart(&self, key: &Key, source: &Config<'_>) -> Option<&'k Key> {
+        let stand_in = self.find_name(&key.profile, &key.name).filter(|_| !key.selects_profile());
+        // The list of a profile hides the whole default list.
+        let hiding = stand_in.filter(|it| {
+            key.value.has_children()
+                && key.profile.is_empty()
+                && !it.profile.is_empty()
+                && !is_overridden(key, it, source)
+        });
+        hiding.or_else(|| self.target.counterpart(key, source)).or(stand_in)
     }
 
     /// A profile inherits the defaults, and a default is overridden by the target's own profile.
-    pub fn find(&self, key: &Key) -> Option<&'k Key> {
-        self.find_name(&key.profile, &key.name).filter(|_| !key.selects_profile())
-    }
-
     pub fn find_name(&self, profile: &str, name: &str) -> Option<&'k Key> {
         let canonical = name::canonical(name);
         let own = self.in_own_profile.get(&*canonical).filter(|_| profile.is_empty()).copied();
@@ -41,6 +51,13 @@ impl<'k> StandIns<'k> {
         let inherited = profiles.find_map(|it| self.by_profile.get(&(it, &*canonical)).copied());
         own.or(inherited).filter(|it| name::is_same(&it.name, name))
     }
+}
+
+/// Whether `key` is a default that the source itself overrides in the profile of `stand_in`.
+pub fn is_overridden(key: &Key, stand_in: &Key, source: &Config<'_>) -> bool {
+    key.profile.is_empty()
+        && !stand_in.profile.is_empty()
+        && source.find(&stand_in.profile, &key.name).is_some()
 }
 
 /// The profiles with which the applications of a config probably run.

@@ -6,9 +6,12 @@ import java.io.OutputStream;
 import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
@@ -35,14 +38,16 @@ public class Loader {
                 var documents = load(request[0], request[1], request[2].equals("binder"));
                 output.println(json.writeValueAsString(documents));
             } catch (Exception rejected) {
+                System.err.println(rejected);
                 output.println("null");
             }
         }
     }
 
-    /** Binds each list as a whole, which fails at a gap in its indexes, and then its values. */
+    /** Binds each list value by value, and as a whole, which fails at a gap in its indexes. */
     static void bindLists(PropertySource<?> source, Map<String, String> document) {
         var binder = new Binder(ConfigurationPropertySources.from(source));
+        var itemTypes = new HashMap<ConfigurationPropertyName, Set<Class<?>>>();
         for (var entry : document.entrySet()) {
             var name = ConfigurationPropertyName.adapt(entry.getKey(), '.');
             for (int at = 1; at < name.getNumberOfElements(); at++) {
@@ -50,12 +55,19 @@ public class Loader {
                     continue;
                 }
 
-                if (name.getElement(at, ConfigurationPropertyName.Form.UNIFORM).equals("0")) {
-                    binder.bind(name.chop(at), Bindable.listOf(Object.class)).get();
+                // Larger numbers are the keys of a map, as in `codes[404]`.
+                if (name.getElement(at, ConfigurationPropertyName.Form.UNIFORM).length() < 3) {
+                    var types = itemTypes.computeIfAbsent(name.chop(at), list -> new HashSet<>());
+                    types.add(at + 1 == name.getNumberOfElements() ? String.class : Map.class);
                 }
                 entry.setValue(binder.bind(name, Bindable.of(String.class)).get());
             }
         }
+
+        // A list of both texts and maps needs an application's own converter.
+        itemTypes.values().removeIf(types -> types.size() > 1);
+        itemTypes.forEach(
+                (list, types) -> binder.bind(list, Bindable.listOf(types.iterator().next())).get());
     }
 
     static List<Map<String, String>> load(String format, String text, boolean binds)

@@ -137,3 +137,14 @@ fn the_fields_of_an_element_are_masked_like_the_whole_list() {
     let changes = report::changes(&old, &new, Masking { is_encrypted: true, shows_secrets: false });
     assert!(!format!("{changes:?}").contains("DB_PWD"), "{changes:?}");
 }
+
+#[test]
+fn an_element_reaches_exactly_the_profile_for_which_it_is_meant() {
+    let config =
+        |default: &str, prod: &str| format!("{default}\n---\nspring.profiles: prod\n{prod}");
+    let [one, two] = ["r:\n  - id: a\n", "r:\n  - id: a\n  - id: b\n"];
+
+    assert_eq!(promote(Yaml, two, &config(one, one)).1, config(one, two));
+    assert_eq!(promote(Yaml, &config(one, two), &config(one, "")).1, config(one, two));
+    assert_eq!(promote(Yaml, &config(two, one), &config("x: 1", one)).0, "");
+}
