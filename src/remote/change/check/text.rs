@@ -79,7 +79,10 @@ pub fn output_tail(output: &[u8]) -> String {
         text = text.replace(secret, &masked_line(secret, true));
     }
 
-    let lines: Vec<_> = text.trim().lines().map(|line| masked_line(line, false)).collect();
+    let mut lines: Vec<_> = text.trim().lines().map(|line| masked_line(line, false)).collect();
+    // A retry loop would displace everything else.
+    lines.dedup();
+
     let text = lines.join("\n");
     text[text.ceil_char_boundary(text.len().saturating_sub(CHECK_OUTPUT_BYTES_MAX))..].to_owned()
 }
