@@ -297,7 +297,7 @@ pub fn print_outcome(
         note(&format!("failed applications: {count}"));
     }
 
-    let line = || format!("change {}: {}\n", change.id, status_text(&change));
+    let line = || format!("change {}: {}\n", change.id, status_text(change));
     session.output.print(&to_json(change), line)?;
     result
 }
