@@ -40,7 +40,8 @@ module.exports = {
     async run(tab) {
       const { server, open, see, click, dialog } = tab;
       const instance = { serviceName: "orders", ip: "127.0.0.1", port: 1, ephemeral: false };
-      const register = async () => (await server.request("POST", "v1/ns/instance", instance)).status;
+      const register = async () =>
+        (await server.request("POST", "v1/ns/instance", instance)).status;
       assert.equal(await register(), 200);
 
       await open("#/namespaces");

@@ -59,7 +59,9 @@ function Description({ problem }: { problem: ClientProblem }) {
   // A permission for a namespace that does not exist would not help.
   const isRemedyWrong = kind === "permission-denied" && matches.length > 0;
   const isSdkDefect = jvmOption && (kind === "overdue-token" || kind === "expired-token");
-  const names = requested.map(({ groupName, name }) => t.subject(`${groupName}/${name}`, me.namespaceTitle(namespace)));
+  const names = requested.map(({ groupName, name }) =>
+    t.subject(`${groupName}/${name}`, me.namespaceTitle(namespace)),
+  );
   return (
     <div class="problem">
       <p>
@@ -78,7 +80,15 @@ function Description({ problem }: { problem: ClientProblem }) {
   );
 }
 
-function Client({ address, reportedAddress, appName, user, clientIds, outage, sdk }: ClientProblem) {
+function Client({
+  address,
+  reportedAddress,
+  appName,
+  user,
+  clientIds,
+  outage,
+  sdk,
+}: ClientProblem) {
   if (!address) return <div class="name">{outage?.subscribers.join(", ")}</div>;
 
   const shown = <span class="mono">{reportedAddress || address}</span>;

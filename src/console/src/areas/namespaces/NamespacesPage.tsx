@@ -181,7 +181,13 @@ export function NamespacesPage({ query }: PageProps) {
     !each.mirrorOf && (
       <>
         {me.isEnabled("services") && (
-          <Button small variant="ghost" icon={Network} label={t.networksOf(nameOf(each))} onClick={() => editNetworks(each.namespace, nameOf(each))} />
+          <Button
+            small
+            variant="ghost"
+            icon={Network}
+            label={t.networksOf(nameOf(each))}
+            onClick={() => editNetworks(each.namespace, nameOf(each))}
+          />
         )}
         {editActions(each)}
       </>
@@ -228,7 +234,11 @@ export function NamespacesPage({ query }: PageProps) {
                           {t.mirror}
                         </Badge>
                       )}
-{each.networks && <Badge tone="info" title={each.networks.join(", ")}>{t.restricted}</Badge>}
+                      {each.networks && (
+                        <Badge tone="info" title={each.networks.join(", ")}>
+                          {t.restricted}
+                        </Badge>
+                      )}
                       {me.isProtected(each.namespace) && (
                         <Badge tone="warning">{common.protected}</Badge>
                       )}

@@ -22,7 +22,11 @@ function Refused({ total, rows, truncated, silent }: NetworkPreview) {
           rows={rows}
           rowKey={(row) => JSON.stringify(row)}
           columns={[
-            { header: t.service, kind: "name", cell: (row) => `${row.groupName}/${row.serviceName}` },
+            {
+              header: t.service,
+              kind: "name",
+              cell: (row) => `${row.groupName}/${row.serviceName}`,
+            },
             { header: t.instance, cell: (row) => row.instance },
             { header: t.source, cell: (row) => row.source ?? t.notRecorded },
           ]}
@@ -42,7 +46,11 @@ interface Props {
 function NetworksDialog({ rule, name, close }: Props) {
   const [text, setText] = useState(rule.networks.join(", "));
   const [previewed, setPreviewed] = useState<{ networks: string; result: NetworkPreview }>();
-  const networks = text.split(/[\s,，]+/).filter(Boolean).join(",") || "*";
+  const networks =
+    text
+      .split(/[\s,，]+/)
+      .filter(Boolean)
+      .join(",") || "*";
   const values = { namespaceId: rule.namespaceId, networks };
   const result = previewed?.networks === networks ? previewed.result : undefined;
 
@@ -57,7 +65,13 @@ function NetworksDialog({ rule, name, close }: Props) {
   }
 
   return (
-    <FormDialog title={t.networksOf(name)} submitLabel={common.save} submitDisabled={!result && networks !== "*"} onSubmit={save} onClose={close}>
+    <FormDialog
+      title={t.networksOf(name)}
+      submitLabel={common.save}
+      submitDisabled={!result && networks !== "*"}
+      onSubmit={save}
+      onClose={close}
+    >
       <TextField label={t.networks} value={text} onChange={setText} hint={t.networksHint} mono />
       <div>
         <Button onClick={preview}>{t.preview}</Button>

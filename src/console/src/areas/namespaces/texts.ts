@@ -34,10 +34,12 @@ export const t = defineTexts(
     restricted: "Restricted networks",
     networks: "Allowed networks",
     networksOf: (name: string) => `Allowed networks of ${name}`,
-    networksHint: "Only clients in these networks can register instances. Separate addresses and CIDR ranges with commas, or leave it empty to allow all. Reading and subscribing stay open.",
+    networksHint:
+      "Only clients in these networks can register instances. Separate addresses and CIDR ranges with commas, or leave it empty to allow all. Reading and subscribing stay open.",
     preview: "Preview",
     noneRefused: "No current instance would be refused.",
-    refused: (count: number) => `${plural(count, "instance")} could not register again after a reconnect or restart.`,
+    refused: (count: number) =>
+      `${plural(count, "instance")} could not register again after a reconnect or restart.`,
     incomplete: "Some instances could not be checked.",
     service: "Service",
     instance: "Instance",
@@ -74,7 +76,8 @@ export const t = defineTexts(
     restricted: "限制网段",
     networks: "允许的网段",
     networksOf: (name) => `${name} 允许的网段`,
-    networksHint: "只有这些网段中的客户端可以注册实例。多个地址或 CIDR 网段用逗号分隔，留空表示不限制。读取和订阅不受影响。",
+    networksHint:
+      "只有这些网段中的客户端可以注册实例。多个地址或 CIDR 网段用逗号分隔，留空表示不限制。读取和订阅不受影响。",
     preview: "预览",
     noneRefused: "现有实例都不会被拒绝。",
     refused: (count) => `${count} 个实例在重连或重启后将无法再次注册。`,
