@@ -206,7 +206,8 @@ fn import(
     let hashes =
         &command.password_hashes.as_deref().map(read_hashes).transpose()?.unwrap_or_default();
     let path = Path::new(&command.source);
-    let source = match path.is_file() || path.extension().is_some_and(|it| it == "sql") {
+    let has_extension = path.extension().is_some_and(|it| it == "sql" || it == "zip");
+    let source = match path.is_file() || has_extension && !command.source.contains("://") {
         true => Source::File(read_configs(path, &options.namespaces)?),
         false => {
             let old = command.servers.source.remote(&command.source, environment)?;

@@ -84,12 +84,18 @@ impl<'a> Config<'a> {
 
     /// Finds the key that corresponds to a key of `other`. Spellings that both have stay apart.
     pub(crate) fn counterpart(&self, key: &Key, other: &Config<'_>) -> Option<&Key> {
-        self.same_key(key).or_else(|| {
-            let spellings = self.spellings(&key.profile, &key.canonical);
-            spellings
-                .into_iter()
-                .find(|it| other.same_key(it).is_none() && name::is_same(&it.name, &key.name))
-        })
+        let is_unpaired = |it: &&Key| other.same_key(it).is_none();
+        let respelled = || {
+            let mut spellings = self.spellings(&key.profile, &key.canonical).into_iter();
+            spellings.find(|it| is_unpaired(it) && name::is_same(&it.name, &key.name))
+        };
+        let in_brackets = || {
+            let names = name::bracket_variants(&key.name);
+            names
+                .filter_map(|it| self.lookup((&key.profile, &name::canonical(&it), &it)))
+                .find(is_unpaired)
+        };
+        self.same_key(key).or_else(respelled).or_else(in_brackets)
     }
 
     pub(crate) fn spellings(&self, profile: &str, canonical: &str) -> Vec<&Key> {

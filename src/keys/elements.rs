@@ -2,7 +2,7 @@
 
 use crate::name;
 use crate::value::Value;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 /// The canonical fields that identify an element, best first. Addresses and accounts do not,
 /// because they differ between environments.
@@ -20,8 +20,8 @@ const IDENTIFIERS: [&str; 11] = [
     "topic",
 ];
 
-/// The fields that tell apart Sentinel's rules for one resource.
-const QUALIFIERS: [&str; 4] = ["limitapp", "grade", "paramidx", "strategy"];
+/// More elements with one identifier are not compared with each other, which takes quadratic time.
+const NAMESAKES_MAX: usize = 16;
 
 /// Returns a member with a single value: its name as written, and its text.
 pub fn member<'v>(element: &'v Value, wanted: &str) -> Option<(&'v str, &'v str)> {
@@ -69,44 +69,100 @@ fn fingerprint(value: &Value) -> Vec<String> {
     lines
 }
 
+/// What two elements must share to be one. Sentinel has several kinds of limits per resource.
+fn label(element: &Value, identifier: &str) -> Vec<String> {
+    let text = |field, default| member(element, field).map_or(default, |it| it.1).to_owned();
+    let mut label = vec![text(identifier, "")];
+    if identifier != "resource" || member(element, "count").is_none() {
+        return label;
+    }
+
+    let is_circuit_breaker = member(element, "timewindow").is_some();
+    label.extend([
+        text("limitapp", "default"),
+        text("grade", if is_circuit_breaker { "0" } else { "1" }),
+        text("strategy", "0"),
+        text("paramidx", ""),
+    ]);
+    for (_, parameter) in element.members().iter().filter(|(name, _)| name == "paramItem") {
+        let fields = ["parsestrategy", "fieldname"].iter().filter_map(|it| member(parameter, it));
+        label.extend(fields.map(|(_, text)| text.to_owned()));
+    }
+    label
+}
+
 /// The counterparts of the items of two lists.
 pub struct Pairs {
     /// For each new item, the position of the old one.
     pub old_positions: Vec<Option<usize>>,
+    /// The new items for which another pairing would be as good.
+    pub uncertain: BTreeSet<usize>,
     is_old_paired: Vec<bool>,
 }
 
 impl Pairs {
     /// Pairs equal items, and then those that agree in the field `identifier`.
     pub fn new(old: &[Value], new: &[Value], identifier: Option<&str>) -> Self {
-        let mut pairs =
-            Self { old_positions: vec![None; new.len()], is_old_paired: vec![false; old.len()] };
-        pairs.pair_by(old, new, &fingerprint);
+        let mut pairs = Self {
+            old_positions: vec![None; new.len()],
+            uncertain: BTreeSet::new(),
+            is_old_paired: vec![false; old.len()],
+        };
+        let [old_prints, new_prints] =
+            [old, new].map(|it| Vec::from_iter(it.iter().map(fingerprint)));
+
+        let mut equal: HashMap<_, VecDeque<_>> = HashMap::new();
+        for (at, print) in old_prints.iter().enumerate() {
+            equal.entry(print).or_default().push_back(at);
+        }
+        for (at, print) in new_prints.iter().enumerate() {
+            if let Some(old) = equal.get_mut(print).and_then(VecDeque::pop_front) {
+                pairs.join(old, at);
+            }
+        }
         let Some(identifier) = identifier else { return pairs };
 
-        for count in (0..=QUALIFIERS.len()).rev() {
-            pairs.pair_by(old, new, &|element| {
-                let fields = QUALIFIERS[..count].iter().chain([&identifier]);
-                let text = |field: &&str| match member(element, field) {
-                    None if *field == "limitapp" => "default".to_owned(),
-                    found => found.unwrap_or_default().1.to_owned(),
-                };
-                fields.map(text).collect()
-            });
+        let mut namesakes: HashMap<_, [Vec<usize>; 2]> = HashMap::new();
+        for at in pairs.removed() {
+            namesakes.entry(label(&old[at], identifier)).or_default()[0].push(at);
         }
+        for at in pairs.added() {
+            namesakes.entry(label(&new[at], identifier)).or_default()[1].push(at);
+        }
+
+        let shared = |old: usize, new: usize| {
+            new_prints[new].iter().filter(|it| old_prints[old].binary_search(it).is_ok()).count()
+        };
+        namesakes.values().for_each(|[old, new]| pairs.join_similar(old, new, &shared));
         pairs
     }
 
-    fn pair_by(&mut self, old: &[Value], new: &[Value], label: &dyn Fn(&Value) -> Vec<String>) {
-        let mut free: HashMap<_, VecDeque<_>> = HashMap::new();
-        for at in self.removed() {
-            free.entry(label(&old[at])).or_default().push_back(at);
+    fn join(&mut self, old: usize, new: usize) {
+        self.old_positions[new] = Some(old);
+        self.is_old_paired[old] = true;
+    }
+
+    /// Pairs those first that share the most values.
+    fn join_similar(
+        &mut self,
+        old: &[usize],
+        new: &[usize],
+        shared: &dyn Fn(usize, usize) -> usize,
+    ) {
+        if old.len() * new.len() > NAMESAKES_MAX * NAMESAKES_MAX {
+            old.iter().zip(new).for_each(|(old, new)| self.join(*old, *new));
+            return self.uncertain.extend(new);
         }
 
-        for (item, slot) in new.iter().zip(&mut self.old_positions).filter(|it| it.1.is_none()) {
-            *slot = free.get_mut(&label(item)).and_then(VecDeque::pop_front);
-            if let Some(at) = *slot {
-                self.is_old_paired[at] = true;
+        let all = old.iter().flat_map(|old| new.iter().map(|new| (shared(*old, *new), *old, *new)));
+        let mut candidates = Vec::from_iter(all.filter(|(score, ..)| *score > 0));
+        candidates.sort_by_key(|(score, ..)| std::cmp::Reverse(*score));
+
+        while let Some(&(score, old, new)) = candidates.first() {
+            self.join(old, new);
+            let rivals = candidates.extract_if(.., |it| it.1 == old || it.2 == new).skip(1);
+            for (.., other) in rivals.filter(|it| it.0 == score) {
+                self.uncertain.extend([new, other]);
             }
         }
     }

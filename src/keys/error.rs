@@ -35,10 +35,14 @@ pub enum Error {
     IsSection(String),
     #[error("name an item of the list, as in {0}[0] or {0}[id=NAME]")]
     InsideList(String),
-    #[error("the list has no such element; add it as a whole, including its identifier")]
+    #[error("no element has this name; use its index, or add a whole element of that name")]
     NoElement,
     #[error("several elements match; name one by its index, such as {0}")]
     SeveralElements(String),
+    #[error(
+        "similar elements have the same identifier, so the counterpart is unclear; edit the text"
+    )]
+    Counterpart,
     #[error(
         "the name is ambiguous: Spring cannot tell it from {0}; write the keys of a map in brackets"
     )]
@@ -99,7 +103,7 @@ impl Error {
             Self::InvalidValue => "invalid-value",
             Self::Mask => "mask",
             Self::EncryptedSource => "encrypted-source",
-            Self::Layout => "layout",
+            Self::Layout | Self::Counterpart => "layout",
             Self::Mirrored => "mirrored",
             Self::RollingOut(_) => "rolling-out",
             Self::ReadOnly => "read-only",

@@ -53,7 +53,7 @@ impl Key {
         let id = definitions[0].member;
         let member = tree.member(id);
         let previous = tree.members(id.map)[..id.index].last().map(|it| &tree[it.value].body);
-        let is_named_secret = member.name == "value"
+        let is_named_secret = secrets::is_value_name(&member.name)
             && matches!(previous, Some(Body::Scalar { text, .. }) if secrets::is_secret_name(text));
 
         Self {

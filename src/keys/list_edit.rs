@@ -10,8 +10,26 @@ use crate::scalar::Kind;
 use crate::tree::Format;
 use crate::value::Value;
 use crate::write::{NewKey, PartEdit, Writer};
+use nacre_messages::keys::KeyEdit;
+use std::collections::BTreeMap;
 
 impl Config<'_> {
+    /// Orders and renames removals, so that each index keeps the meaning that it has in this text.
+    pub fn order_removals(&self, removals: &[KeyEdit]) -> Vec<KeyEdit> {
+        let mut in_lists = BTreeMap::new();
+        let mut others = Vec::new();
+        for removal in removals {
+            let Some(Part { steps, path, .. }) = self.find_part(&removal.profile, &removal.key)
+            else {
+                others.push(removal.clone());
+                continue;
+            };
+            let by_index = KeyEdit { key: path.clone(), ..removal.clone() };
+            in_lists.insert((steps, path, &removal.profile), by_index);
+        }
+        in_lists.into_values().rev().chain(others).collect()
+    }
+
     pub(crate) fn set_part(&self, at: &Resolved<'_, '_>, value: &Value) -> Result<String, Error> {
         let part = at.last();
         if at.rest.is_empty() {
@@ -107,6 +125,7 @@ impl Config<'_> {
             let pairs = Pairs::new(old, new, elements::identifier([old, new]).as_deref());
             let at = inner.steps[outer.steps.len()];
             here = match pairs.old_positions[at] {
+                _ if pairs.uncertain.contains(&at) => return Err(Error::Counterpart),
                 Some(old) => here.item(old),
                 None if steps_left > 0 => return Err(Error::NoElement),
                 None => {

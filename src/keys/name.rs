@@ -49,6 +49,19 @@ pub fn bracket_positions(name: &str) -> impl Iterator<Item = usize> {
     name.match_indices('[').take(DEPTH_MAX).map(|(at, _)| at)
 }
 
+/// The names that give a map the same key, with or without brackets: `a[b-1]` for `a.b-1`.
+pub fn bracket_variants(name: &str) -> impl Iterator<Item = String> {
+    const VARIANTS_MAX: usize = 4;
+
+    let with_dash = segments(name).enumerate().filter(|(_, it)| it.contains(['-', '_']));
+    with_dash.take(VARIANTS_MAX).map(move |(at, segment)| {
+        let toggled = in_brackets(segment).map_or_else(|| format!("[{segment}]"), str::to_owned);
+        let mut all = Vec::from_iter(segments(name));
+        all[at] = &toggled;
+        join(&all)
+    })
+}
+
 /// A byte of a canonical name, and whether the author has begun a word with it.
 type Letter = (u8, bool);
 

@@ -90,7 +90,7 @@ impl<'k> Part<'k> {
         for (at, (name, value)) in members.iter().enumerate() {
             let mut field = Self { value, ..self.clone() };
             field.steps.push(at);
-            field.is_named_secret |= names_secret && name == "value";
+            field.is_named_secret |= names_secret && secrets::is_value_name(name);
             name::push(&mut field.path, name);
             name::push(&mut field.field_path, name);
 

@@ -102,7 +102,9 @@ impl Replacement {
             let is_inside_password =
                 password.is_some_and(|it| it.start <= *at && it.len() > self.find.len());
 
-            !is_inside_word && !is_inside_password && !is_scheme && !self.find.is_empty()
+            let is_key = text[..*at].ends_with("${");
+
+            !is_key && !is_inside_word && !is_inside_password && !is_scheme && !self.find.is_empty()
         })
     }
 

@@ -5,6 +5,7 @@ use crate::error::Error;
 use crate::flatten::Key;
 use crate::part::Part;
 use crate::scalar::Kind;
+use crate::tree::{Body, NodeId, Tree};
 use crate::value::Value;
 use crate::{elements, secrets, text};
 use nacre_messages::keys::{KeyDiff, KeyElement, KeyEntry, KeyProblem, KeyValue};
@@ -83,16 +84,34 @@ pub fn masked_text(config: &Config<'_>, is_encrypted: bool) -> String {
             let node = tree.member(definition.member).value;
             let value = tree.value(node);
             // Only the whole list shows whether an item's `name` marks its `value` as secret.
-            let is_item_value = definition.name != key.name && definition.name.ends_with(".value");
+            let is_item_value = definition.name != key.name
+                && definition.name.rsplit('.').next().is_some_and(secrets::is_value_name);
             let is_secret = is_encrypted || key.is_named_secret || is_item_value;
-            let masked =
-                secrets::mask(&definition.name, &value, is_secret, &mut Vec::new()).display();
-            if masked != value.display() {
-                masks.insert(node, (tree[node].span.clone(), masked));
-            }
+            let masked = secrets::mask(&definition.name, &value, is_secret, &mut Vec::new());
+            collect_masks(tree, node, &masked, &mut masks);
         }
     }
     text::apply(tree.text, masks.into_values().collect())
+}
+
+/// Replaces only the single values that differ, so that a list keeps its lines.
+fn collect_masks(
+    tree: &Tree<'_>,
+    node: NodeId,
+    masked: &Value,
+    masks: &mut BTreeMap<NodeId, text::Splice>,
+) {
+    for (item, masked) in tree.items(node).iter().zip(masked.as_list().unwrap_or_default()) {
+        collect_masks(tree, *item, masked, masks);
+    }
+    for (id, (_, masked)) in tree.effective_members(node).into_iter().zip(masked.members()) {
+        collect_masks(tree, tree.member(id).value, masked, masks);
+    }
+
+    let is_single = matches!(tree[node].body, Body::Scalar { .. } | Body::Alias(_));
+    if is_single && masked.display() != tree.value(node).display() {
+        masks.insert(node, (tree[node].span.clone(), masked.display()));
+    }
 }
 
 /// Masks the secrets that can be recognized in one line of any format.

@@ -98,6 +98,11 @@ pub fn names_secret(members: &[(String, Value)]) -> bool {
     members.iter().filter_map(|(_, it)| it.as_scalar()).any(|it| is_secret_name(&it.text))
 }
 
+/// Whether a member holds the value for a name beside it. A gateway numbers a filter's arguments.
+pub fn is_value_name(name: &str) -> bool {
+    matches!(name, "value" | "_genkey_1")
+}
+
 /// Also checks the sections of a key. One called `auth` has mostly plain settings.
 fn is_secret_path(path: &str) -> bool {
     let is_secret_section =
@@ -167,7 +172,7 @@ pub fn mask(path: &str, value: &Value, is_secret: bool, hidden: &mut Vec<String>
         Value::Map(members) => {
             let names_secret = names_secret(members);
             let member = |(name, value): &(String, Value)| {
-                let is_secret = is_secret || names_secret && name == "value";
+                let is_secret = is_secret || names_secret && is_value_name(name);
                 (name.clone(), mask(&name::join(&[path, name]), value, is_secret, hidden))
             };
             Value::Map(members.iter().map(member).collect())

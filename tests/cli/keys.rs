@@ -266,6 +266,10 @@ fn a_missing_route_fails_the_comparison_until_it_is_promoted() {
     assert_contains(&cli.ok("config search routes[id=a].uri"), "lb://own");
     cli.ok("config unset b.yml routes[id=b]");
     assert_eq!(cli.get_config("b.yml"), target);
+
+    cli.put_config("c.yml", "r: [id: a, id: b, id: c, id: d]");
+    cli.ok("config unset c.yml r[id=a] r[1] r[2] r[0]");
+    assert_eq!(cli.get_config("c.yml"), "r: [id: d]");
 }
 
 #[test]

@@ -172,7 +172,7 @@ fn a_host_name_matches_neither_a_driver_nor_a_part_of_a_password() {
 fn a_scheme_matches_only_if_the_text_includes_it() {
     for (find, value) in [
         ("redis", "redis://%:6379,redis://%"),
-        ("redis", "${URL:redis\\://%\\:1} ${HOST:%}"),
+        ("redis", "${URL:redis\\://%\\:1} ${redis:%}"),
         ("mongodb", "mongodb+srv://%/a"),
         ("mysql", "r2dbc:pool:mysql://%:1 jdbc:p6spy:mysql://% %:3306"),
         ("oracle", "jdbc:log4jdbc:oracle:thin:@%:1521:a"),

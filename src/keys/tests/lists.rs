@@ -110,7 +110,9 @@ fn names_with_different_words_are_different_keys() {
     assert_eq!(target.set("", "shops.shop-112", "b"), collision);
     assert_eq!(target.remove("", "shops.shop-11-2"), Err(Error::NoKey));
     assert_eq!(target.set("", "shops.shop_1_12", "b").unwrap(), "shops: {shop-1-12: b}");
-    assert!(target.set("", "shops[shop-11-2]", "b").is_ok());
+
+    let remedied = target.set("", "shops[shop-11-2]", "b").unwrap();
+    assert_eq!(promote(Yaml, source.tree.text, &remedied).0, "");
 }
 
 #[test]
@@ -147,4 +149,24 @@ fn an_element_reaches_exactly_the_profile_for_which_it_is_meant() {
     assert_eq!(promote(Yaml, two, &config(one, one)).1, config(one, two));
     assert_eq!(promote(Yaml, &config(one, two), &config(one, "")).1, config(one, two));
     assert_eq!(promote(Yaml, &config(two, one), &config("x: 1", one)).0, "");
+}
+
+#[test]
+fn an_element_with_a_repeated_identifier_does_not_alter_its_namesake() {
+    for (new, source, own) in [
+        ("{resource: a, count: 5, grade: 0}", "{resource: a, count: 6}", "{resource: a, count: 5}"),
+        (
+            "{resource: a, count: 5, paramItem: {parseStrategy: 0}}",
+            "{resource: a, count: 6}",
+            "{resource: a, count: 5}",
+        ),
+        ("{name: H, h: A, v: 1}", "{name: H, h: B, v: 2}", "{name: H, h: B, v: 3}"),
+    ] {
+        let (_, result) = promote(Yaml, &format!("r: [{new}, {source}]"), &format!("r: [{own}]"));
+        assert_eq!(result, format!("r: [{new}, {own}]"));
+    }
+
+    let source = Config::parse(Yaml, "r: [{id: a, v: 1}, {id: a, v: 2}]").unwrap();
+    let target = Config::parse(Yaml, "r: [{id: a, v: 3}]").unwrap();
+    assert_eq!(target.copy(&source, "", "r[1]"), Err(Error::Counterpart));
 }

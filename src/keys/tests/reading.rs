@@ -78,6 +78,7 @@ fn secrets_are_masked() {
         ("a: AddRequestHeader=X-Api-Key, S3", "AddRequestHeader=X-Api-Key,%"),
         ("public: MIIBIjANBgkqhkiG9w0B", "MIIBIjANBgkqhkiG9w0B"),
         ("private-key-path: /a", "/a"),
+        ("a: [{_genkey_0: Token, _genkey_1: S3}]", r#"[{"_genkey_0": "Token", "_genkey_1": "%"}]"#),
         ("task: a", "a"),
         ("routing-key: a", "a"),
         ("token-ttl: 5", "5"),

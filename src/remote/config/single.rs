@@ -29,7 +29,9 @@ impl SingleWrite<'_> {
             && (self.is_unchanged() || !self.continues_rollout(session, id)?)
         {
             return Err(Error::Conflict(format!(
-                "change {id} is rolling out {key}; wait for it, or run: nacre change rollback {id}"
+                "change {id} is rolling out {key}; wait for it, or run: nacre change rollback {id} \
+                 -n {}",
+                session.namespace
             )));
         }
         if self.is_unchanged() {

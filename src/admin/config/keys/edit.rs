@@ -88,6 +88,11 @@ fn apply_edits(job: &Job, target: &Source, source: Option<&Source>, edits: &[Key
         return Ok(source.text.clone());
     }
 
+    let edits = match edits.iter().all(|it| it.action == KeyAction::Remove) {
+        true => &target.parse().map_err(refusal)?.order_removals(edits),
+        false => edits,
+    };
+
     let mut text = target.text.clone();
     let mut refused = Vec::new();
     // After the deadline, `run_job` discards the result.

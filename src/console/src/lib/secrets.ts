@@ -49,7 +49,7 @@ const UNNAMED = anyOf(
 const XML_VALUE =
   /["']\s+value=(?:"([^"]*)|'([^']*))|["']?>(?:\s*<value>)?(?:\s*<!\[CDATA\[([^]*?)(?:\]\]>|$)|\s*([^<\r\n]*))/dy;
 /** The value may be in the next entry, as in Kubernetes: `name: DB_PASSWORD`, then `value: …`. */
-const SEPARATOR = /(\\?["']?(?:,?\s+"?value"?)?[ \t]*[:=][ \t]*)/dy;
+const SEPARATOR = /(\\?["']?(?:,?\s+"?value"?|,?\s*"?_genkey_1"?)?[ \t]*[:=][ \t]*)/dy;
 const DELIMITED =
   /(?:"""([^]*?)"""|'{3}([^]*?)'{3}|"([^"\\\r\n]*(?:\\.[^"\\\r\n]*)*)"|'([^'\r\n]*(?:'{2}[^'\r\n]*)*)'|\[([^[\]]*)\]|\{([^{}]*)\})(?=[\s,;})/>\]]|$)/dy;
 const URL_PARAMETER = /([^\s&;"'<]*)/dy;
