@@ -190,7 +190,7 @@ fn is_route_without_namespace(path: &str) -> bool {
 
 /// Whether a route is open to every logged-in user, because the console needs it.
 fn needs_only_login(path: &str) -> bool {
-    const CONSOLE_PATHS: [&str; 17] = [
+    const CONSOLE_PATHS: [&str; 18] = [
         "core/namespace/list",
         "core/namespace/exist",
         "ns/service/selector/types",
