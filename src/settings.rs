@@ -98,7 +98,7 @@ pub struct Settings {
     /// The key management service that holds the encryption key of the data directory.
     pub kms: Option<Kms>,
     pub file: Option<PathBuf>,
-    pub overrides: partial::Overrides,
+    pub sources: partial::StartupSources,
     /// When the CAs expire that were loaded to verify other servers, by the key of their file.
     pub ca_deadlines: BTreeMap<&'static str, Deadline>,
     /// The number of shards and their CPUs; at least one of each.
@@ -464,7 +464,7 @@ impl<'a> Reader<'a> {
             data: self.text(&keys::DATA).0.into(),
             kms: self.read_kms(),
             file: sources.file.as_ref().map(|(path, _)| path.clone()),
-            overrides: partial::Overrides::from_sources(sources),
+            sources: partial::StartupSources::new(sources, self.layers),
             ca_deadlines: BTreeMap::new(),
             cores: self.read_placement(sources, memory.limit),
             engine: self.read_engine(),

@@ -27,10 +27,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A file that changes again within this time is still being written.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
 
-/// The dates of the trusted CAs are read at every such check.
-const CHECKS_PER_CA_READ: u64 = 5;
+/// At every such check, the dates of the trusted CAs are read, and an invalid file is validated
+/// again, because its error may be in another file.
+const SLOW_CHECK_PERIOD: u64 = 5;
 
 const KEY_ALERT: &str = "reload-signing-key";
+const OVERRIDDEN_ALERT: &str = "secret-overridden";
 const SETTINGS_ALERT: &str = "reload-settings";
 
 /// A file's inode, size and change time, which reveal a replacement, an edit and new permissions.
@@ -61,6 +63,7 @@ pub(super) fn start(shared: &NodeContext, cipher: SmallFileCipher) -> io::Result
         members: shared.info.members.clone(),
         epoch: shared.epoch,
         stamp: None,
+        settled_secrets: shared.settings.sources.secrets.clone(),
     };
     let mut key_copy = TokenKeyCopy::new(&shared.settings.data, cipher);
     let expiries = shared.expiries.clone();
@@ -68,9 +71,12 @@ pub(super) fn start(shared: &NodeContext, cipher: SmallFileCipher) -> io::Result
     let (running, ended) = sync_channel(1);
     thread::Builder::new().name("secrets".to_owned()).spawn(move || {
         for check in 0_u64.. {
-            if check.is_multiple_of(CHECKS_PER_CA_READ) {
+            if check.is_multiple_of(SLOW_CHECK_PERIOD) {
                 let deadlines = trusted_cas::read_deadlines(&reloader.settings, &reloader.tables);
                 expiries.trusted_cas.store(Arc::new(deadlines));
+                if reloader.members.alerts().contains_key(SETTINGS_ALERT) {
+                    reloader.validate_settings();
+                }
             }
             reloader.reload_if_changed();
             key_copy.save_if_changed(&reloader.tables);
@@ -92,6 +98,8 @@ struct SecretReloader {
     epoch: Epoch,
     /// That of the properties file at the last reload.
     stamp: Option<FileStamp>,
+    /// The secrets in that file that have applied, or were already overridden at startup.
+    settled_secrets: Vec<(String, String)>,
 }
 
 impl SecretReloader {
@@ -102,35 +110,61 @@ impl SecretReloader {
             return;
         }
 
-        let loaded = PartialSettings::load(Some(path), &self.settings.overrides);
+        let loaded = PartialSettings::load(Some(path), &self.settings.sources.overrides);
         thread::sleep(SETTLE_TIME);
         if read_file_stamp(path) != stamp {
             return;
         }
         self.stamp = stamp;
 
-        let errors = match loaded {
-            Ok(file) => {
-                let error = self.reload_token_keys(&file).err();
-                if error.is_some() {
-                    self.policy.keys.count_rejected_key();
-                }
-                self.set_alert(KEY_ALERT, path, error);
+        if let Ok(file) = loaded {
+            self.report_overridden_secrets(&file);
 
-                let all = [Self::reload_database, Self::reload_ldap, Self::reload_oidc];
-                all.iter().filter_map(|reload| reload(self, &file).err()).flatten().collect()
+            let error = self.reload_token_keys(&file).err();
+            if error.is_some() {
+                self.policy.keys.count_rejected_key();
             }
-            Err(errors) => errors,
-        };
-        let message = format!("failed to reload, so the next start will fail: {}", join(&errors));
-        self.set_alert(SETTINGS_ALERT, path, (!errors.is_empty()).then_some(message));
+            self.set_alert(KEY_ALERT, error);
+
+            self.reload_database(&file);
+            self.reload_ldap(&file);
+            self.reload_oidc(&file);
+        }
+        self.validate_settings();
     }
 
-    fn set_alert(&self, name: &'static str, path: &Path, message: Option<String>) {
-        if let Some(message) = &message {
+    /// Also reports the errors for which a password was not reloaded.
+    fn validate_settings(&self) {
+        let errors = self.settings.sources.validate_file().err();
+        let message = errors.map(|it| format!("the next start will fail: {}", join(&it)));
+        self.set_alert(SETTINGS_ALERT, message);
+    }
+
+    /// An operator who has replaced a leaked secret must not believe that it is revoked.
+    fn report_overridden_secrets(&mut self, file: &PartialSettings) {
+        let mut settled = Vec::new();
+        let mut messages = Vec::new();
+        for line in file.secret_lines() {
+            let is_new = !self.settled_secrets.contains(&line.text);
+            match line.overridden_by.filter(|_| is_new) {
+                Some(origin) => messages
+                    .push(format!("the new {} has no effect: {origin} overrides it", line.text.0)),
+                None => settled.push(line.text),
+            }
+        }
+
+        self.settled_secrets = settled;
+        self.set_alert(OVERRIDDEN_ALERT, (!messages.is_empty()).then(|| messages.join("; ")));
+    }
+
+    fn set_alert(&self, name: &'static str, message: Option<String>) {
+        let message = self.settings.file.as_ref().zip(message);
+        let message = message.map(|(path, text)| format!("{}: {text}", path.display()));
+        if self.members.set_alert(name, message.clone())
+            && let Some(message) = message
+        {
             tracing::warn!(target: "nacre::auth", "{message}");
         }
-        self.members.set_alert(name, message.map(|it| format!("{}: {it}", path.display())));
     }
 
     /// Takes both keys or neither.
@@ -176,30 +210,29 @@ impl SecretReloader {
         Ok(())
     }
 
-    fn reload_database(&self, file: &PartialSettings) -> Result<(), Vec<SettingError>> {
-        if self.settings.database.is_some() {
-            log_reload("database", self.database.set_logins(&file.database_targets()?).ok());
+    fn reload_database(&self, file: &PartialSettings) {
+        if self.settings.database.is_some()
+            && let Ok(targets) = file.database_targets()
+        {
+            log_reload("database", self.database.set_logins(&targets).ok());
         }
-        Ok(())
     }
 
-    fn reload_ldap(&self, file: &PartialSettings) -> Result<(), Vec<SettingError>> {
-        let Some(directory) = &self.policy.directory else { return Ok(()) };
-        let (servers, account) = file.ldap_account()?;
+    fn reload_ldap(&self, file: &PartialSettings) {
+        let Some(directory) = &self.policy.directory else { return };
+        let Ok((servers, account)) = file.ldap_account() else { return };
 
         let is_same = servers.iter().any(|server| directory.config().servers.contains(server));
         log_reload("LDAP", is_same.then(|| directory.set_account(&account)));
-        Ok(())
     }
 
-    fn reload_oidc(&self, file: &PartialSettings) -> Result<(), Vec<SettingError>> {
-        let Some(provider) = &self.policy.oidc else { return Ok(()) };
-        let ([issuer, client_id], secret) = file.oidc_client()?;
+    fn reload_oidc(&self, file: &PartialSettings) {
+        let Some(provider) = &self.policy.oidc else { return };
+        let Ok(([issuer, client_id], secret)) = file.oidc_client() else { return };
 
         let is_same =
             issuer == provider.settings.issuer && client_id == provider.settings.client_id;
         log_reload("OIDC", is_same.then(|| provider.set_client_secret(&secret)));
-        Ok(())
     }
 }
 

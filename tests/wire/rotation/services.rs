@@ -113,3 +113,14 @@ fn an_unavailable_identity_provider_warns() {
     ));
     until_status(&file.start().server, 0, "WARNING identity-provider");
 }
+
+#[test]
+fn an_invalid_setting_fails_the_status_before_the_restart() {
+    let file = Properties::new("");
+    let server = Server::start_with(&["--config", &file.path()]);
+
+    file.write("nacos.core.auth.enabled=ture");
+    until_status(&server, 1, "the next start will fail");
+    file.write("nacos.core.auth.enabled=true");
+    until_status(&server, 0, "");
+}

@@ -1,5 +1,5 @@
 use super::{Properties, as_administrator, is_accepted, until_status};
-use crate::wire::auth::log_in;
+use crate::wire::auth::{AuthServer, log_in};
 use crate::wire::support::until;
 
 const SIGNING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
@@ -77,4 +77,16 @@ fn a_replaced_key_is_logged_and_diagnosed_also_after_a_restart() {
     let problems = as_administrator(&auth.server, &["problems"]).stdout;
     assert!(problems.contains("signing key") && problems.contains("orders"), "{problems}");
     assert!(!problems.contains("another cluster"), "{problems}");
+}
+
+#[test]
+fn a_new_key_that_a_flag_overrides_is_reported() {
+    let file = Properties::new("");
+    let flag = format!("-D{SIGNING}={}", KEYS[0]);
+    let auth = AuthServer::start_with(&["--config", &file.path(), &flag]);
+
+    file.write(&format!("{SIGNING}={}", KEYS[1]));
+    until_status(&auth.server, 1, "on the command line overrides it");
+    file.write(&format!("{SIGNING}={}", KEYS[0]));
+    until_status(&auth.server, 0, "");
 }

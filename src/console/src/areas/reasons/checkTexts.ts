@@ -49,6 +49,7 @@ export const CHECKS = defineTexts<Record<string, string>>(
     "reload-settings": reloadFailed("设置文件"),
     "reload-signing-key": reloadFailed("令牌签名密钥"),
     "rolling-change": "有设置正在逐个节点变更，目前尚不一致。",
+    "secret-overridden": "设置文件中修改的密钥或密码被其他来源覆盖，因此没有生效。",
     settings: "必须一致的设置在各节点上不同。",
     startup: "节点正在启动，仍在等待其他成员或数据。",
     "state-mismatch": "部分成员的数据与此节点不一致。",
