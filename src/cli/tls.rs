@@ -7,6 +7,7 @@ use nacre_transport::tls::{self, Authority, GeneratedCert, Purpose, format_date}
 use std::fmt::{Display, Write as _};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -32,6 +33,14 @@ pub struct TlsOptions {
 pub fn run(options: &TlsOptions) -> Result<String, String> {
     let names = options.names.iter().flat_map(|value| list::words_or_whole_input(value));
     let names: Vec<_> = names.map(str::to_owned).collect();
+    if let Some(name) =
+        names.iter().find(|it| it.contains(['/', ':', '@']) && it.parse::<IpAddr>().is_err())
+    {
+        return Err(format!(
+            "--name {name}: expected a host name or an IP address, without a port"
+        ));
+    }
+
     let now = Duration::from_millis(clock::wall_ms());
 
     match options.renew || options.renew_ca {
@@ -41,9 +50,7 @@ pub fn run(options: &TlsOptions) -> Result<String, String> {
 }
 
 fn create(directory: &Path, names: &[String], now: Duration) -> Result<String, String> {
-    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let local = ["localhost", "127.0.0.1", "::1", host.trim()].map(str::to_owned);
-    let all = combine(names.to_vec(), &local);
+    let all = combine(names.to_vec(), &local_names());
     let created = tls::generate(&all, now).map_err(|reason| name_error(names, &reason))?;
 
     fs::create_dir_all(directory).map_err(in_file(directory))?;
@@ -93,14 +100,19 @@ fn renew(
     let path = |name: &str| directory.join(format!("{name}.pem"));
     let read = |name: &str| fs::read_to_string(path(name)).map_err(in_file(&path(name)));
 
-    let mut ca = Authority::load(&read("authority")?, &read("authority-key")?)
-        .map_err(in_file(&path("authority")))?;
+    let ca_certificate = read("authority")?;
+    let ca_key = read("authority-key")
+        .map_err(|error| format!("{error}; without its key, a CA must be replaced"))?;
+    let mut ca = Authority::load(&ca_certificate, &ca_key).map_err(in_file(&path("authority")))?;
     let mut renewed = Vec::new();
     if extends_ca {
         renewed.push(ca.extend(now).map_err(in_file(&path("authority")))?);
     }
 
-    let names = tls::certified_names(&read("server")?).map_err(in_file(&path("server")))?;
+    let names = match path("server").exists() || added.is_empty() {
+        true => tls::certified_names(&read("server")?).map_err(in_file(&path("server")))?,
+        false => combine(Vec::new(), &local_names()),
+    };
     let names = combine(names, added);
     let client = path("client").exists().then_some(("client-key", Purpose::Client));
     for (key_name, purpose) in [("server-key", Purpose::Server(&names))].into_iter().chain(client) {
@@ -120,6 +132,7 @@ fn renew(
         renewed.push(issued);
     }
 
+    let changed = if path("server-key").exists() { "server.pem" } else { "it and its key" };
     let mut report = String::new();
     for certificate in &renewed {
         let GeneratedCert { name, expires_s, .. } = certificate;
@@ -131,11 +144,16 @@ fn renew(
     }
 
     let _ = writeln!(report, "The server certificate is valid for {}.", names.join(", "));
-    report += "Copy it to every node; no restart is needed.\n";
+    let _ = writeln!(report, "Copy {changed} to every node; no restart is needed.");
     if extends_ca {
         report += "Give the new authority.pem to every client before the previous one expires.\n";
     }
     Ok(report)
+}
+
+fn local_names() -> [String; 4] {
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    ["localhost", "127.0.0.1", "::1", host.trim()].map(str::to_owned)
 }
 
 fn combine(mut names: Vec<String>, more: &[String]) -> Vec<String> {
