@@ -72,7 +72,7 @@ kinds! {
     OverdueToken "overdue-token" "a client has not renewed its token, which expires soon",
     ExpiredToken "expired-token" "a client's token has expired",
     RevokedToken "revoked-token" "a client's token was revoked",
-    InvalidToken "invalid-token" "a client's token was not issued by this cluster",
+    InvalidToken "invalid-token" "a client's token has a replaced or unknown signing key",
     NoCredentials "no-credentials" "a client sends no credentials",
     AccessKeyOnly "access-key-only" "a client sends only an access key, which nacre does not check",
     PermissionDenied "permission-denied" "a client lacks a permission",

@@ -9,7 +9,9 @@ pub const CLIENT_CA: &str = "client CA";
 pub const CA: &str = "CA";
 pub const API_TOKEN: &str = "API token";
 
-/// A terminal shows only this many API tokens.
+pub const CA_REMEDY: &str = "renew it (for a CA of nacre: nacre tls DIRECTORY --renew-ca)";
+
+/// A terminal shows only this many API tokens with a warning, and as many without.
 const TOKENS_SHOWN_MAX: usize = 10;
 
 /// When a certificate, a CA or an API token expires.
@@ -95,20 +97,22 @@ pub fn merge(lists: &[(&str, &[Expiry])]) -> Vec<Expiry> {
 /// One unescaped line for each entry, but only a count for the later API tokens.
 pub fn describe(entries: &[Expiry]) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut tokens = 0;
+    // Counted apart, so that short-lived tokens do not hide a warning.
+    let mut tokens_by_urgency = [0; 2];
+    let mut hidden = 0;
     for entry in entries {
-        tokens += usize::from(entry.kind == API_TOKEN);
-        match entry.near {
-            _ if entry.kind == API_TOKEN && tokens > TOKENS_SHOWN_MAX => {}
-            true => lines.push(format!("WARNING {entry}; replace it")),
-            false => lines.push(entry.to_string()),
+        let tokens = &mut tokens_by_urgency[usize::from(entry.near)];
+        *tokens += usize::from(entry.kind == API_TOKEN);
+        match (&*entry.kind, entry.near) {
+            (API_TOKEN, _) if *tokens > TOKENS_SHOWN_MAX => hidden += 1,
+            (CA | CLIENT_CA, true) => lines.push(format!("WARNING {entry}; {CA_REMEDY}")),
+            (_, true) => lines.push(format!("WARNING {entry}; replace it")),
+            (_, false) => lines.push(entry.to_string()),
         }
     }
 
-    if tokens > TOKENS_SHOWN_MAX {
-        lines.push(format!(
-            "{TOKENS_SHOWN_MAX} of {tokens} API tokens are shown; see nacre token list"
-        ));
+    if hidden > 0 {
+        lines.push(format!("API tokens that are not shown: {hidden}; see nacre token list"));
     }
     lines
 }
@@ -154,7 +158,7 @@ mod tests {
             describe(&entries)[TOKENS_SHOWN_MAX..],
             [
                 "http certificate expires in 9 s",
-                "10 of 30 API tokens are shown; see nacre token list"
+                "API tokens that are not shown: 20; see nacre token list"
             ]
         );
     }

@@ -330,7 +330,7 @@ fn ca_expiry(trust: &TrustRoots) -> Option<Expiry> {
 /// Writes to standard error if it is time to replace one of the CAs.
 fn warn_if_ca_expires(trust: &TrustRoots) {
     if let Some(expiry) = ca_expiry(trust).filter(|it| it.near) {
-        note(&format!("warning: a {expiry}"));
+        note(&format!("warning: a {expiry}; {}", expiry::CA_REMEDY));
     }
 }
 

@@ -135,6 +135,13 @@ fn validate_certificates(
     if let Err(reason) = &loaded {
         reject_setting(reader, key, reason);
     }
+    if let Ok((_, dates)) = &loaded
+        && let Err(error) = dates.check(nacre_runtime::clock::wall_ms() / 1_000)
+    {
+        reader
+            .warnings
+            .push(format!("{}: the certificate {error}, so clients reject it", key.name));
+    }
     loaded.is_ok().then_some(certificates)
 }
 

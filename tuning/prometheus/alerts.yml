@@ -241,7 +241,9 @@ groups:
           summary: "{{ $labels.instance }} has a problem with its database."
           runbook: docs/monitoring.md#nacredatabasefailing
       - alert: NacreApiTokenExpiring
-        expr: min by (job) (nacre_api_token_next_expiry_timestamp_seconds) - time() < 7 * 86400
+        expr: >-
+          min by (job) (nacre_api_token_next_expiry_timestamp_seconds) - time() < 7 * 86400
+          unless max by (job) (nacre_api_tokens_expiring) == 0
         labels: {severity: warning}
         annotations:
           summary: "An API token of {{ $labels.job }} expires within 7 days."

@@ -516,6 +516,15 @@ tests:
             exp_annotations:
               summary: "a has a problem with its database."
               runbook: docs/monitoring.md#nacredatabasefailing
+  - name: "NacreApiTokenExpiring: ignores the short-lived tokens of pipelines"
+    interval: 1m
+    input_series:
+      - series: 'nacre_api_token_next_expiry_timestamp_seconds{job="nacre",instance="a"}'
+        values: 3600x10
+      - series: 'nacre_api_tokens_expiring{job="nacre",instance="a"}'
+        values: 0x10
+    alert_rule_test:
+      - {alertname: NacreApiTokenExpiring, eval_time: 8m, exp_alerts: []}
   - name: "NacreApiTokenExpiring: fires when the time left falls below the threshold"
     interval: 1m
     input_series:

@@ -90,7 +90,7 @@ pub type BackupKey = Option<Arc<DataKey>>;
 /// Decrypts the backup's key. `kms` overrides the backup's key service, which may have moved.
 fn decrypt_backup_key(manifest: &Manifest, kms: Option<&Kms>) -> io::Result<BackupKey> {
     let Some(envelope) = &manifest.key else { return Ok(None) };
-    let kms = Kms::select(kms, &envelope);
+    let kms = Kms::select(kms, envelope);
     Ok(Some(kms.unwrap_key(envelope.clone())?.key))
 }
 

@@ -11,25 +11,30 @@ use nacre_messages::health::{
 };
 use nacre_messages::reason;
 use nacre_messages::verdict::Verdict;
-use nacre_node::telemetry::expiry::Expiries;
-
-/// As in the alert rules.
-const TOKEN_WARNING_S: u64 = 7 * 86_400;
+use nacre_node::telemetry::expiry::{Expiries, token_warning_s};
 
 /// The node's own certificates and the CAs that it trusts, in no order.
 pub fn list_certificates(expiries: &Expiries) -> Vec<Expiry> {
-    let trusted = expiries.trusted_cas.load();
-    let trusted = trusted.iter().map(|(name, deadline)| (expiry::CA, &**name, *deadline));
-    let own = expiries.certificates().into_iter().map(|it| {
-        let kind = if it.role == "server" { expiry::CERTIFICATE } else { expiry::CLIENT_CA };
-        (kind, it.port, it.deadline)
-    });
-
     let now_s = expiries.now_s();
-    trusted
-        .chain(own)
-        .map(|(kind, name, it)| Expiry::new(kind, name, it.expires_s, it.warning_s, now_s))
-        .collect()
+    let mut all = Vec::new();
+    for (name, it) in expiries.trusted_cas.load().iter() {
+        all.push(Expiry::new(expiry::CA, name, it.expires_s, it.warning_s, now_s));
+    }
+
+    for tls in &expiries.ports {
+        let port = tls.handshakes.port;
+        let dates = tls.expiry();
+        for (kind, name, deadline) in [
+            (expiry::CERTIFICATE, port, dates.leaf()),
+            (expiry::CA, &format!("{port} certificate"), dates.issuer()),
+            (expiry::CLIENT_CA, port, dates.client_ca),
+        ] {
+            all.extend(
+                deadline.map(|it| Expiry::new(kind, name, it.expires_s, it.warning_s, now_s)),
+            );
+        }
+    }
+    all
 }
 
 /// Adds the valid API tokens, which are the same on all nodes, and sorts the list.
@@ -38,7 +43,13 @@ pub fn with_api_tokens(mut entries: Vec<Expiry>, expiries: &Expiries) -> Vec<Exp
     for (name, token) in expiries.tables.identities().load().api_tokens() {
         let expires_s = token.expires_ms / 1_000;
         if expires_s >= now_s {
-            entries.push(Expiry::new(expiry::API_TOKEN, name, expires_s, TOKEN_WARNING_S, now_s));
+            entries.push(Expiry::new(
+                expiry::API_TOKEN,
+                name,
+                expires_s,
+                token_warning_s(token),
+                now_s,
+            ));
         }
     }
 

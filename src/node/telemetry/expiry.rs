@@ -4,9 +4,18 @@ use crate::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter}
 use arc_swap::ArcSwap;
 use nacre_auth::keys::TokenKeys;
 use nacre_runtime::clock::Epoch;
+use nacre_shards::auth::api_token::ApiToken;
 use nacre_shards::config::table::Tables;
 use nacre_transport::tls::{Deadline, TlsPort};
 use std::sync::Arc;
+
+const DAY_S: u64 = 86_400;
+
+/// How long before its expiry a token causes a warning. One for a day or less is meant to expire.
+pub fn token_warning_s(token: &ApiToken) -> u64 {
+    let lifetime_s = token.expires_ms.saturating_sub(token.created_ms) / 1_000;
+    if lifetime_s <= DAY_S { 0 } else { 7 * DAY_S }
+}
 
 #[derive(Debug)]
 pub struct Expiries {
@@ -19,11 +28,11 @@ pub struct Expiries {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ExpiringCertificate {
-    pub port: &'static str,
+struct ExpiringCertificate {
+    port: &'static str,
     /// `server` or `client_ca`.
-    pub role: &'static str,
-    pub deadline: Deadline,
+    role: &'static str,
+    deadline: Deadline,
 }
 
 impl Expiries {
@@ -31,7 +40,7 @@ impl Expiries {
         self.epoch.unix_ms() / 1_000
     }
 
-    pub fn certificates(&self) -> Vec<ExpiringCertificate> {
+    fn certificates(&self) -> Vec<ExpiringCertificate> {
         let mut certificates = Vec::new();
         for tls in &self.ports {
             let port = tls.handshakes.port;
@@ -52,6 +61,14 @@ impl Expiries {
         let now_ms = self.epoch.unix_ms();
         let all = identities.api_tokens().values().map(|token| token.expires_ms);
         Some(all.filter(|expires_ms| *expires_ms > now_ms).min()? / 1_000)
+    }
+
+    fn expiring_api_token_count(&self) -> u64 {
+        let now_ms = self.epoch.unix_ms();
+        let is_near = |token: &&ApiToken| {
+            (now_ms..now_ms + token_warning_s(token) * 1_000).contains(&token.expires_ms)
+        };
+        self.tables.identities().load().api_tokens().values().filter(is_near).count() as u64
     }
 
     fn expired_api_token_count(&self) -> u64 {
@@ -115,6 +132,11 @@ impl MetricSource for Expiries {
                 name: "nacre_api_token_next_expiry_timestamp_seconds",
                 help: "Expiry of the valid API token that expires first",
                 series: Vec::from_iter(next_token),
+            },
+            GaugeFamily {
+                name: "nacre_api_tokens_expiring",
+                help: "API tokens that expire within 7 days, except those issued for a day or less",
+                series: vec![(Vec::new(), self.expiring_api_token_count())],
             },
             GaugeFamily {
                 name: "nacre_api_tokens_expired",

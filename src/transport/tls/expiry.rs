@@ -63,10 +63,10 @@ impl Validity {
     }
 }
 
-/// Why clients reject a certificate now. The text is a predicate, such as "has expired on …".
+/// Why clients reject a certificate now. The text is a predicate, such as "expired on …".
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DateError {
-    #[error("has expired on {}", format_date(*.0))]
+    #[error("expired on {}", format_date(*.0))]
     Expired(u64),
     #[error("is not valid before {}", format_date(*.0))]
     NotYetValid(u64),
@@ -80,8 +80,11 @@ pub fn format_date(unix_s: u64) -> String {
 /// The dates of a port's certificates.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CertificateExpiry {
-    /// The server's certificate, and then its issuers.
+    /// The server's certificate, and then its issuers. Other certificates in its file are omitted.
     chain: Vec<Validity>,
+    /// How many of them every client needs. For a root or a cross-signed CA, clients may have a
+    /// newer certificate of their own.
+    required: usize,
     /// The earliest expiry among the CAs of client certificates.
     pub client_ca: Option<Deadline>,
 }
@@ -89,14 +92,22 @@ pub struct CertificateExpiry {
 impl CertificateExpiry {
     /// The earliest expiry in the server's chain.
     pub fn server(&self) -> Option<Deadline> {
-        let (leaf, issuers) = self.chain.split_first()?;
-        let issuers = issuers.iter().map(|issuer| issuer.ca_deadline());
-        issuers.chain([leaf.deadline(0, CERTIFICATE_WARNING_S_MAX)]).min()
+        self.leaf().into_iter().chain(self.issuer()).min()
     }
 
-    /// Checks that every certificate of the server's chain is valid at `now_s`.
+    pub fn leaf(&self) -> Option<Deadline> {
+        Some(self.chain.first()?.deadline(0, CERTIFICATE_WARNING_S_MAX))
+    }
+
+    /// The first of the server's CAs to expire, if that is before the server's certificate does.
+    pub fn issuer(&self) -> Option<Deadline> {
+        let (leaf, issuers) = self.chain.split_first()?;
+        issuers.iter().filter(|it| it.until_s < leaf.until_s).map(|it| it.ca_deadline()).min()
+    }
+
+    /// Checks that the certificates that every client needs are valid at `now_s`.
     pub fn check(&self, now_s: u64) -> Result<(), DateError> {
-        self.chain.iter().try_for_each(|validity| validity.check(now_s))
+        self.chain.iter().take(self.required).try_for_each(|validity| validity.check(now_s))
     }
 
     /// Like [`Self::check`], but also passes if the `current` chain is no better.
@@ -116,9 +127,26 @@ impl ServerOptions<'_> {
             ClientAuth::Optional(trusted) | ClientAuth::Required(trusted) => earliest_ca(trusted),
             ClientAuth::Disabled | ClientAuth::RequireAny => None,
         };
-        let chain = parse(&self.identity.chain).iter().map(Validity::new).collect();
-        CertificateExpiry { chain, client_ca }
+        let certificates = parse(&self.identity.chain);
+        let path = issuer_path(&certificates);
+        let has_intermediate = path.get(1).is_some_and(|it| it.subject() != it.issuer());
+
+        let chain = path.into_iter().map(Validity::new).collect();
+        CertificateExpiry { chain, required: 1 + usize::from(has_intermediate), client_ca }
     }
+}
+
+/// The first certificate and its issuers. Of several with one name, the longest-lived counts.
+fn issuer_path<'a>(all: &'a [X509Certificate<'a>]) -> Vec<&'a X509Certificate<'a>> {
+    let mut path = Vec::from_iter(all.first());
+    while let Some(last) = path.last().filter(|it| it.subject() != it.issuer())
+        && path.len() < all.len()
+    {
+        let issuers = all.iter().filter(|it| it.subject() == last.issuer());
+        let Some(issuer) = issuers.max_by_key(|it| Validity::new(it).until_s) else { break };
+        path.push(issuer);
+    }
+    path
 }
 
 /// The earliest expiry among trusted CAs; `None` for a public bundle.
@@ -142,7 +170,11 @@ mod tests {
     fn chain(days: &[(u64, u64)]) -> CertificateExpiry {
         let validity =
             |&(from, until): &(u64, u64)| Validity { from_s: from * DAY_S, until_s: until * DAY_S };
-        CertificateExpiry { chain: days.iter().map(validity).collect(), client_ca: None }
+        CertificateExpiry {
+            chain: days.iter().map(validity).collect(),
+            required: 2,
+            client_ca: None,
+        }
     }
 
     #[test]

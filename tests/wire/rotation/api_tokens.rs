@@ -22,6 +22,7 @@ fn expired_tokens_make_room_and_valid_ones_do_not() {
     let status = as_administrator(&auth.server, &["status", "--json"]).json();
     assert_eq!(status["expiry"].as_array().unwrap().len(), TOKENS_MAX);
     assert_eq!(status["expiry"][0]["name"], "first");
+    assert_eq!(status["expiry"][0]["near"], false, "a token for an hour is meant to expire");
 }
 
 #[test]

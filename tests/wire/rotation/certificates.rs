@@ -96,7 +96,7 @@ fn a_certificate_is_taken_only_while_it_is_valid() {
     let server = ca.start(&[]);
 
     for (validity, text) in
-        [(-DAY_S..-HOUR_S, "has expired"), (DAY_S..2 * DAY_S, "not valid before")]
+        [(-DAY_S..-HOUR_S, "expired on"), (DAY_S..2 * DAY_S, "not valid before")]
     {
         ca.issue(".", validity);
         until_status(&server, 1, text);
@@ -113,9 +113,34 @@ fn a_node_that_starts_with_an_unusable_certificate_is_not_healthy() {
     ca.issue(".", DAY_S..2 * DAY_S);
     let server = ca.start(&[]);
     until_status(&server, 1, "the certificate of port http is not valid before");
+    assert!(server.log().contains("so clients reject it"));
 
     ca.issue(".", -DAY_S..-HOUR_S);
     until_status(&server, 1, "WARNING http certificate expired");
+}
+
+#[test]
+fn an_expired_root_in_the_file_does_not_hold_back_a_renewal() {
+    let ca = OldCa::new();
+    ca.issue(".", -HOUR_S..DAY_S);
+    let server = ca.start(&[]);
+
+    for (name, days, text) in [
+        ("unrelated", 3, "\nhttp certificate expires in 3 d"),
+        ("nacre test authority", 5, "WARNING CA of http certificate expired"),
+    ] {
+        let mut root = params(&[], -2 * DAY_S..-DAY_S);
+        root.distinguished_name.push(DnType::CommonName, name);
+        let root = root.self_signed(ca.issuer.key()).unwrap().pem();
+
+        ca.issue("next", -HOUR_S..days * DAY_S + HOUR_S);
+        let leaf = fs::read_to_string(ca.path("next/server.pem")).unwrap();
+        fs::write(ca.path("server.pem"), leaf + &root).unwrap();
+        fs::rename(ca.path("next/server-key.pem"), ca.path("server-key.pem")).unwrap();
+
+        until_status(&server, 0, text);
+        connect(&server, &ca.path("authority.pem"));
+    }
 }
 
 /// cert-manager updates the Secret. The kubelet writes it to a new directory, renames a link to
@@ -202,6 +227,7 @@ fn renewal_keeps_the_ca_and_refuses_the_key_of_another() {
     let renewed = read();
     assert!(renewed[..2] == created[..2] && renewed[2] != created[2]);
 
+    nacre(&["tls", &directory, "--renew", "--name", "a:8848"]).assert_exit(2, "without a port");
     fs::copy(other.path("authority-key"), own.path("authority-key")).unwrap();
     nacre(&["tls", &directory, "--renew-ca"]).assert_exit(2, "does not belong");
     assert!(read() == renewed);

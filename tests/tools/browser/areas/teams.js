@@ -139,7 +139,7 @@ module.exports = {
       const { accessToken } = await server.json("POST", "v3/auth/user/login", login);
       await server.api("PUT", "v3/auth/administrator", { username: "ann" });
       await server.api("POST", "v3/auth/role", { role: "deploy", username: ADMIN });
-      const token = { name: "pipeline", role: "deploy", ttlSeconds: 600 };
+      const token = { name: "pipeline", role: "deploy", ttlSeconds: 172_800 };
       await server.api("POST", "v3/auth/token", token, { authorization: `Bearer ${accessToken}` });
       await server.api("DELETE", "v3/auth/administrator", { username: "ann" });
 

@@ -9,11 +9,15 @@ const TOKENS_MAX = 10;
 
 const isToken = ({ kind }: Expiry) => kind === "API token";
 
-/** Pipelines let their tokens expire every day, so only the table marks those. */
-export const needsRenewal = (entry: Expiry) => entry.near && !isToken(entry);
+function shorten(entries: Expiry[]): Expiry[] {
+  const hidden = new Set(entries.filter(isToken).slice(TOKENS_MAX));
+  return entries.filter((entry) => !hidden.has(entry));
+}
+
+export const needsRenewal = (entry: Expiry) => entry.near;
 
 export function ExpiryWarning({ entries }: { entries: Expiry[] }) {
-  const due = entries.filter(needsRenewal);
+  const due = shorten(entries.filter(needsRenewal));
   if (due.length === 0) return null;
 
   return (
@@ -43,19 +47,16 @@ function Deadline({ expires_s, left_s, near }: Expiry) {
 /** Everything that expires, soonest first, and the last use of a token key that is being rotated. */
 export function Expiries({ findings, expiry = [] }: ClusterHealth) {
   const keyUses = findings.filter(({ check }) => check === "accepted-token-key");
-  const hidden = new Set(expiry.filter(isToken).slice(TOKENS_MAX));
+  const rows = shorten(expiry);
+  const hidden = expiry.length - rows.length;
 
   return (
     <>
       {expiry.length > 0 && (
-        <Card
-          flush
-          title={t.expiry.title}
-          actions={hidden.size > 0 && t.expiry.moreTokens(hidden.size)}
-        >
+        <Card flush title={t.expiry.title} actions={hidden > 0 && t.expiry.moreTokens(hidden)}>
           <Table
             label={t.expiry.title}
-            rows={expiry.filter((entry) => !hidden.has(entry))}
+            rows={rows}
             rowKey={({ kind, name, expires_s }) => `${kind}/${name}/${expires_s}`}
             columns={[
               { header: t.expiry.name, kind: "name", cell: ({ name }) => <Name>{name}</Name> },

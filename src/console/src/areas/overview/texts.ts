@@ -52,7 +52,7 @@ export const t = defineTexts(
     },
     expiry: {
       title: "Expiry dates",
-      warning: "A certificate or CA must be renewed",
+      warning: "A certificate, CA or API token must be renewed",
       name: "Name",
       kind: "Type",
       nodes: "Nodes",
@@ -65,7 +65,7 @@ export const t = defineTexts(
       kinds: {
         certificate: "Server certificate",
         "client CA": "CA of clients",
-        CA: "CA of another server",
+        CA: "CA",
         "API token": "API token",
       },
     },
@@ -149,7 +149,7 @@ export const t = defineTexts(
     },
     expiry: {
       title: "到期时间",
-      warning: "有证书或 CA 需要续期",
+      warning: "有证书、CA 或 API 令牌需要续期",
       name: "名称",
       kind: "类型",
       nodes: "节点",
@@ -162,7 +162,7 @@ export const t = defineTexts(
       kinds: {
         certificate: "服务器证书",
         "client CA": "客户端的 CA",
-        CA: "其他服务器的 CA",
+        CA: "CA",
         "API token": "API 令牌",
       },
     },
