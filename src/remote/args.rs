@@ -38,7 +38,7 @@ pub enum RemoteCommand {
         #[command(flatten)]
         options: CommonArgs,
         #[command(subcommand)]
-        command: ConfigCommand,
+        command: Box<ConfigCommand>,
     },
     /// Review, publish and roll back config changes
     Change {

@@ -64,7 +64,7 @@ pub struct Context<'a> {
 pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> Result<u8, Error> {
     match command {
         RemoteCommand::Config { options, command } => {
-            let is_watch = matches!(command, ConfigCommand::Watch { .. });
+            let is_watch = matches!(**command, ConfigCommand::Watch { .. });
             return with_session(options, is_watch, context, |session| {
                 run_config(session, options, command, context.check_format)
             });
