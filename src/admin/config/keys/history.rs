@@ -8,6 +8,7 @@ use crate::config::history::query_history;
 use crate::config::history_json::take_config_state;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
+use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::config::search::namespace_param;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
@@ -26,6 +27,7 @@ const PAGE_VERSIONS: usize = 50;
 const PAGE_BYTES: usize = 1024 * 1024;
 
 pub async fn list_revisions(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyHistory>> {
+    ReadAccess::new(api, input).require_configs(input, namespace_param(input))?;
     let source = KeySource {
         namespace_id: namespace_param(input).to_owned(),
         group_name: input.required("groupName")?.to_owned(),
