@@ -33,8 +33,8 @@ function Occurrence({ matches }: { matches: Matches }) {
   const me = useMe();
   const [{ key, value, file }] = matches;
   const canWrite = matches.some(({ file }) => me.canWrite(configOf(file), "configs"));
-  // The form of a replacement would display a secret, and takes one line of plain text.
-  const isPlain = !value.masked && value.kind !== "list" && /^.+$/.test(value.text);
+  // The form of a replacement takes one line of plain text.
+  const isPlain = !["list", "map"].includes(value.kind) && /^.+$/.test(value.text);
   const link = ({ file, key, profile }: Match) => (
     <a
       key={JSON.stringify([urlOfFile(file), key, profile])}
