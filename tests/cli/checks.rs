@@ -1,15 +1,17 @@
 //! `--check`, and what a rollout says that it has observed.
 
-use super::support::{Cli, RunningCommand, assert_contains, start};
+use super::support::{Cli, RunningCommand, assert_contains};
 use nacre_client::Profile;
 use nacre_testkit::grpc::{call_json, connect_as};
+use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{request, send};
 use nacre_testkit::rollout::{Application, publish_old_content};
 use nacre_testkit::server::Server;
-use nacre_testkit::wait::until;
+use nacre_testkit::wait::{WAIT, until};
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::sync::mpsc::sync_channel;
 
 const APPLY: &str = "config apply out --rollout 1:1s,100%:1s";
 const CHECK: &str = "--check ./check --check-delay 0s";
@@ -26,7 +28,11 @@ struct Team {
 
 impl Team {
     fn new(script: &str) -> Self {
-        let (server, cli) = start();
+        Self::on(Server::start(), script)
+    }
+
+    fn on(server: Server, script: &str) -> Self {
+        let cli = Cli::new(&server.address());
         publish_old_content(&server);
         cli.ok("config pull out");
         cli.write("out/g/a", "new");
@@ -203,4 +209,25 @@ fn only_the_new_problems_of_selected_clients_are_shown() {
 
     team.until("the problem", || team.cli.ok("change show 1").contains("did you mean orders?"));
     assert_eq!(team.cli.ok("change show 1").matches("new client problem").count(), 1);
+}
+
+#[test]
+fn webhook_gets_the_result_and_the_evidence_but_not_the_output() {
+    let (sender, events) = sync_channel(100);
+    let receiver = MockServer::start(move |request| {
+        let _ = sender.try_send(String::from_utf8_lossy(&request.body).into_owned());
+        request.respond(200, "");
+    });
+    let url = format!("nacre.webhook.1.url=http://127.0.0.1:{}/", receiver.port());
+    let script = "echo private; test $NACRE_CHECK_STAGE = 1";
+    let team = Team::on(Server::start_with(&["-D", &url]), script);
+    team.run(1, &format!("{APPLY} {CHECK}"));
+
+    let mut sent = String::new();
+    while !sent.contains("change.rolled-back") {
+        sent += &events.recv_timeout(WAIT).unwrap();
+    }
+    assert_contains(&sent, "stage 1: 1 of 2 applications received the content");
+    assert_contains(&sent, "the check ./check failed: exit code 1");
+    assert!(!sent.contains("private"), "{sent}");
 }

@@ -170,6 +170,10 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
             [403; 2]
         );
     }
+    let report = json!({ "action": "require", "digest": change["digest"], "runner": 1 });
+    let runner = CHANGE.replace('?', "/runner?id=1&");
+    assert_eq!(send_json(&node, "POST", &runner, &outsider, &report).status, 403);
+
     assert_eq!(send_action(&node, &node.admin_token, &change, "bypass").status, 400);
     assert_eq!(
         send_action(&node, &node.admin_token, &change, "approve").data()["state"],
