@@ -443,7 +443,7 @@ impl Group {
 
     /// Makes up the number of selected applications. Only new ones replace those that have failed,
     /// so that a bad change cannot work through the service. While one may be restarting, only
-    /// an application at a new address replaces it.
+    /// an application at a new address replaces it, and none while it starts or a check runs.
     pub fn select_replacements(&self, selection: &mut Selection, round: &Round<'_>) {
         let remaining = self.count(|position, it| {
             let is_there = round.now_ms <= it.listened_ms + POLL_GAP_MS;
@@ -451,6 +451,9 @@ impl Group {
         });
         let accepts_any = self.expected == 0 && !self.is_draining(1);
         let is_waiting = self.restarts.awaited(round).next().is_some();
+        if self.restarts.is_any_starting() || (is_waiting && round.is_check_running) {
+            return;
+        }
 
         let mut candidates: Vec<_> = self.members.iter().collect();
         candidates.retain(|((position, _), it)| {

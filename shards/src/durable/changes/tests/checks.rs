@@ -143,6 +143,18 @@ fn check_may_restart_the_canary_in_every_stage() {
 }
 
 #[test]
+fn new_application_does_not_replace_a_canary_that_the_check_restarts() {
+    let mut fleet = checked();
+    fleet.report(1, Start, 1).unwrap();
+    fleet.restart(fleet.canary(), 30, true);
+    fleet.run_with(1, 5);
+
+    fleet.start(1, "orders", Reaction::Works);
+    fleet.run_with(1, 60);
+    assert_eq!((fleet.stage(), fleet.reached()), (1, 1));
+}
+
+#[test]
 fn running_check_does_not_hide_crashes() {
     for reaction in [Reaction::Exits, Reaction::Sickens, Reaction::Loops { up: 4, down: 4 }] {
         let mut fleet = checked();
