@@ -14,6 +14,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::mpsc::sync_channel;
 
 const APPLY: &str = "config apply out --rollout 1:1s,100%:1s";
+const PUT: &str = "config put a out/g/a -g g --rollout 1:1s,100%:1s";
 const CHECK: &str = "--check ./check --check-delay 0s";
 
 /// Ignores SIGTERM, and has a child.
@@ -65,7 +66,7 @@ impl Team {
     }
 
     fn start_hanging_check(&self) -> RunningCommand {
-        let command = self.cli.spawn(&format!("{APPLY} {CHECK}"), "");
+        let command = self.cli.spawn(&format!("{PUT} {CHECK}"), "");
         self.until("the check", || self.cli.path("pid").exists());
         command
     }
@@ -89,6 +90,7 @@ fn check_runs_once_in_each_stage_with_the_selected_addresses() {
     let runs = team.cli.read("runs");
     let sizes = runs.lines().map(|line| (&line[..1], line.matches(" orders=127.0.1.").count()));
     assert!(sizes.eq([("1", 1), ("2", 2)]), "{runs}");
+    assert_eq!(runs.split_whitespace().nth(1), runs.split_whitespace().last(), "new ones first");
 
     for text in [progress, team.cli.ok("change show 1")] {
         assert_contains(&text, "  | 1 orders=");
@@ -143,7 +145,7 @@ fn repeated_command_takes_over_from_the_first() {
     let first = team.start_hanging_check();
 
     team.set_script("true");
-    team.run(0, &format!("{APPLY} {CHECK}"));
+    team.run(0, &format!("{PUT} {CHECK}"));
     assert_contains(&first.assert_exits(5).stderr, "has taken over");
     team.wait_for_end_of_check();
 }

@@ -14,6 +14,7 @@ use nacre_messages::to_json;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::change::check::CheckAction;
 use process::{CheckProcess, Outcome};
+use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 
 /// The progress of the check in one stage.
@@ -38,6 +39,8 @@ pub struct Runner<'a> {
     is_attached: bool,
     stage: u32,
     phase: Phase,
+    /// The addresses that earlier runs were given.
+    earlier: HashSet<String>,
 }
 
 impl<'a> Runner<'a> {
@@ -53,6 +56,7 @@ impl<'a> Runner<'a> {
             is_attached: false,
             stage: 0,
             phase: Phase::Waiting,
+            earlier: HashSet::new(),
         })
     }
 
@@ -134,7 +138,11 @@ impl<'a> Runner<'a> {
     }
 
     fn start(&mut self) -> Result<Change, Error> {
-        let CheckResponse { change, targets } = self.send(CheckAction::Start)?;
+        let CheckResponse { change, mut targets } = self.send(CheckAction::Start)?;
+
+        // A script that tests only the first application should get another one in each stage.
+        targets.sort_by_key(|target| self.earlier.contains(&target.ip));
+        self.earlier.extend(targets.iter().map(|target| target.ip.clone()));
 
         let started = text::variables(&change, &targets)
             .ok_or_else(|| std::io::Error::other("no selected application has a valid address"))

@@ -36,6 +36,10 @@ pub fn follow(
             "change {id} needs a check; unless a command is running it, use \
              `nacre change resume {id} --check COMMAND`"
         )),
+        (Some(_), Some(_)) => note(&format!(
+            "keep this command running; if it is interrupted, use \
+             `nacre change resume {id} --check COMMAND`"
+        )),
         _ => {}
     }
 
@@ -59,6 +63,7 @@ fn wait_for_end(
     // A lagging node may still report the change as a draft.
     while change.state != "completed" {
         if matches!(&*change.state, "rolled-back" | "rejected" | "withdrawn") {
+            reporter.losses.iter().for_each(|text| note(&format!("before the rollback, {text}")));
             return Err(Error::RolledBack(progress));
         }
         if wait_seconds.is_some_and(|seconds| waited_ms / 1_000 >= bake_seconds + seconds) {
@@ -107,6 +112,8 @@ struct Reporter<'a> {
     events: HashSet<(u64, String)>,
     problems: HashSet<String>,
     clients_fetched: Epoch,
+    /// Names the selected applications that were down at that time.
+    losses: Option<String>,
 }
 
 fn event_key(event: &ChangeEvent) -> (u64, String) {
@@ -122,6 +129,7 @@ impl<'a> Reporter<'a> {
             events: change.events.iter().flatten().map(event_key).collect(),
             problems: HashSet::new(),
             clients_fetched: Epoch::now(),
+            losses: None,
         }
     }
 
@@ -150,6 +158,10 @@ impl<'a> Reporter<'a> {
 
         let clients = report::fetch_clients(self.session, change);
         self.clients_fetched = Epoch::now();
+
+        let blocker = clients.gate.as_ref().and_then(|gate| gate.blocker.as_ref());
+        let loss = blocker.filter(|it| matches!(&*it.code, "instances-lost" | "listeners-lost"));
+        self.losses = loss.map(|it| it.text.clone());
 
         let unreached =
             clients.warnings.iter().find(|it| is_new_stage && it.code == "not-selected");

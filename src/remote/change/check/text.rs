@@ -68,7 +68,9 @@ pub fn variables(change: &Change, targets: &[CheckTarget]) -> Option<Vec<(&'stat
 
 /// Names a check by its program, because the rest of the command may have secrets.
 pub fn name(command: &str) -> &str {
-    command.split_whitespace().next().filter(|word| is_plain_word(word)).unwrap_or("sh")
+    let program = command.split_whitespace().find(|word| !matches!(*word, "sh" | "bash"));
+    let is_syntax = |word: &str| matches!(word, "cd" | "for" | "if" | "set" | "until" | "while");
+    program.filter(|word| is_plain_word(word) && !is_syntax(word)).unwrap_or("command")
 }
 
 /// The end of the output, without this command's credentials and other recognizable secrets.
@@ -116,7 +118,8 @@ mod tests {
     #[test]
     fn server_gets_no_arguments_and_no_secrets() {
         assert_eq!(name("./smoke.sh --key hunter2"), "./smoke.sh");
-        assert_eq!(name("KEY=hunter2 ./smoke.sh"), "sh");
+        assert_eq!(name("KEY=hunter2 ./smoke.sh"), "command");
+        assert_eq!(name("bash smoke.sh"), "smoke.sh");
 
         let tail = output_tail(format!("{}\npassword=hunter2\nend\n", "密".repeat(999)).as_bytes());
         assert!(tail.len() <= CHECK_OUTPUT_BYTES_MAX && tail.ends_with("\nend"));
