@@ -1,7 +1,7 @@
 // The console for further administrators, users on call, and the user of one group.
 
 const assert = require("node:assert/strict");
-const { ADMIN, passwordOf } = require("../harness/server.js");
+const { ADMIN } = require("../harness/server.js");
 
 async function submit({ page, click }, label) {
   await click(label);
@@ -135,8 +135,7 @@ module.exports = {
     async run(tab) {
       const { page, server, open, see, click } = tab;
       await server.addUser("ann");
-      const login = { username: "ann", password: passwordOf("ann") };
-      const { accessToken } = await server.json("POST", "v3/auth/user/login", login);
+      const accessToken = await server.tokenOf("ann");
       await server.api("PUT", "v3/auth/administrator", { username: "ann" });
       await server.api("POST", "v3/auth/role", { role: "deploy", username: ADMIN });
       const token = { name: "pipeline", role: "deploy", ttlSeconds: 172_800 };
