@@ -352,12 +352,7 @@ impl Api {
             audit::start_audit_record(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
-            // The console and the command line try the server state before they log in.
-            if !(route.operation.reveals_server)(&input)
-                || input.credentials() != Default::default()
-            {
-                client_problems::record_route_denial(self, route, &input, denial);
-            }
+            client_problems::record_route_denial(self, route, &input, denial);
             if route.operation.is_poll() || denial.status() == 503 {
                 // Delay the denial, because some clients retry at once (`http-api.md` 15.2).
                 pause(REJECT_DELAY).await;

@@ -33,6 +33,10 @@ pub fn record_denial(
 /// there only those of API tokens are recorded.
 #[cold]
 pub fn record_route_denial(api: &Api, route: &Route, input: &Input<'_>, denial: Denial) {
+    // The console and the command line try the server state before they log in.
+    if (route.operation.reveals_server)(input) && input.credentials() == Default::default() {
+        return;
+    }
     let is_interactive = ["/v3/console/", "/v3/auth/"].iter().any(|it| route.path.starts_with(it));
     let token = input.credentials().token();
     if !is_interactive || token.is_some_and(|token| token.starts_with(api_token::TEXT_PREFIX)) {

@@ -42,7 +42,7 @@ impl<'a> LdapLogin<'a> {
         Self { config, account, name, password }
     }
 
-    /// Runs the steps that do not depend on a user. See [`SearchAccount::candidates`] for `retests`.
+    /// Runs the steps that need no user. See [`SearchAccount::candidates`] for `retests`.
     pub async fn check_server(
         &self,
         server: &LdapServer,

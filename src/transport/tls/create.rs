@@ -72,7 +72,7 @@ impl Authority {
     /// Loads a CA from PEM texts.
     ///
     /// # Errors
-    /// Another program has created it, the text has further certificates, or the key is not its own.
+    /// Another program created it, the text has further certificates, or the key is not its own.
     pub fn load(certificate: &str, key: &str) -> Result<Self, ConfigError> {
         let all = parse_certificates(certificate.as_bytes())?;
         let [der] = &all[..] else { return Err(ConfigError::ForeignCa) };
