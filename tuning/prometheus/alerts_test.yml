@@ -488,6 +488,20 @@ tests:
             exp_annotations:
               summary: "Do not restart a: its check key-service fails."
               runbook: docs/monitoring.md#nacrecannotrestart
+  - name: "NacreSecretOverridden: fires when the check keeps failing"
+    interval: 1m
+    input_series:
+      - series: 'nacre_check_failing{job="nacre",instance="a",check="secret-overridden"}'
+        values: 1x10
+    alert_rule_test:
+      - {alertname: NacreSecretOverridden, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreSecretOverridden
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, check: secret-overridden}
+            exp_annotations:
+              summary: "An edited secret has no effect on a."
+              runbook: docs/monitoring.md#nacresecretoverridden
   - name: "NacreLoginServiceFailing: fires when the check keeps failing"
     interval: 1m
     input_series:

@@ -226,6 +226,13 @@ groups:
         annotations:
           summary: "Do not restart {{ $labels.instance }}: its check {{ $labels.check }} fails."
           runbook: docs/monitoring.md#nacrecannotrestart
+      - alert: NacreSecretOverridden
+        expr: nacre_check_failing{check="secret-overridden"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An edited secret has no effect on {{ $labels.instance }}."
+          runbook: docs/monitoring.md#nacresecretoverridden
       - alert: NacreLoginServiceFailing
         expr: nacre_check_failing{check=~"ldap.*|identity-provider.*"} == 1
         for: 5m
