@@ -208,7 +208,8 @@ fn a_job_that_polls_its_own_service_and_times_out_is_no_outage() {
     }
 
     node.expect_views("orders", true);
-    node.expect_views("job", false);
+    let rows = expect_rows(&node.server, "kind=outage", &[DOWN]);
+    assert_eq!(rows[0]["serviceCount"], 1);
 }
 
 #[test]

@@ -16,12 +16,12 @@ use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::private::HiddenItems;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, RawCluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
 use nacre_shards::naming::replicated::{Checker, pairs_to_json};
 use nacre_shards::response::naming::service_names_json;
+use nacre_shards::validate::call::validated_key;
 use std::pin::pin;
 
 type Outcome = Result<Reply, CallError>;
@@ -63,7 +63,7 @@ pub(super) async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
     // A service without settings is deleted without a command.
     audit::describe_action(AuditAction::Service(ServiceAction::Delete));
     let name = input.service_name()?;
-    let key = ServiceKey::new(&name.namespace, &name.group, &name.service);
+    let key = validated_key(&name, false);
     let has_outage =
         key.is_ok_and(|it| audit::observer::has_outage([it.namespace(), it.group(), it.service()]));
 
