@@ -33,8 +33,12 @@ pub fn main_service<'a, T>(
     own.min_by_key(|it| (name_of(it).len(), name_of(it)))
 }
 
-/// Reads the application from the stored JSON metadata of an instance of a Dubbo interface.
-pub fn name_in_dubbo_metadata(metadata: &str) -> Option<&str> {
+/// Returns the Dubbo application of an instance, given its stored JSON metadata.
+pub fn name_in_dubbo_instance<'a>(service: &'a str, metadata: &'a str) -> Option<&'a str> {
+    if !is_dubbo_interface(service) {
+        return metadata.contains(r#""dubbo.metadata"#).then_some(service);
+    }
+
     let (_, rest) = metadata.split_once(r#""application":""#)?;
     let (name, _) = rest.split_once('"')?;
     reported_name(name).filter(|name| !name.contains('\\'))

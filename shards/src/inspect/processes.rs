@@ -2,9 +2,7 @@
 
 use super::rollout::instances_of;
 use super::visible_clients::watched_keys;
-use crate::application::{
-    is_dubbo_interface, name_in_dubbo_metadata, names_all_connections, reported_name,
-};
+use crate::application::{name_in_dubbo_instance, names_all_connections, reported_name};
 use crate::home::HomeState;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
@@ -180,12 +178,13 @@ impl PageBuilder<'_> {
 }
 
 fn describe_instance(service: &Service, host: &Host, publisher: Publisher) -> RegisteredInstance {
-    let metadata = is_dubbo_interface(service.key.service()).then(|| host.metadata());
+    let metadata = host.metadata();
     RegisteredInstance {
         service: service.key.clone(),
         address: Address { ip: host.ip().into(), port: host.port() },
         publisher,
         is_available: service.apply_override(host).is_available(),
-        dubbo_application: metadata.as_deref().and_then(name_in_dubbo_metadata).map(str::to_owned),
+        dubbo_application: name_in_dubbo_instance(service.key.service(), &metadata)
+            .map(str::to_owned),
     }
 }

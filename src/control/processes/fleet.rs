@@ -52,7 +52,7 @@ pub struct Client {
     pub sdk: String,
     pub user: String,
     pub reported_name: Option<String>,
-    /// The application in the metadata of this Dubbo interface.
+    /// Its name in Dubbo, and the service whose instance shows that.
     pub dubbo_name: Option<(ServiceId, String)>,
     /// `None` without a connection.
     pub connected_ms: Option<u64>,

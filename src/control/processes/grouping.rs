@@ -280,7 +280,13 @@ pub fn count_processes<'a>(clients: impl Iterator<Item = &'a Client> + Clone) ->
         counts.into_values().max()
     };
 
-    most(&|it| it.registers().collect())
+    // Spring Cloud and Dubbo may each register the same application.
+    let registrations = |is_dubbo: bool| {
+        most(&|it| it.registers().filter(|_| it.dubbo_name.is_some() == is_dubbo).collect())
+    };
+
+    registrations(true)
+        .max(registrations(false))
         .or_else(|| most(&|it| it.listens.iter().copied().collect()))
         .or_else(|| most(&|it| it.subscribes.iter().copied().collect()))
         .unwrap_or(1)

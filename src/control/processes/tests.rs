@@ -102,6 +102,12 @@ fn dubbo_names_its_providers_and_consumers() {
 }
 
 #[test]
+fn spring_cloud_and_dubbo_register_one_process_twice() {
+    let clients = ["naming registers=shop", "naming registers=shop dubbo=shop"];
+    assert_eq!(processes(&clients), ["1 shop [0, 1]"]);
+}
+
+#[test]
 fn go_reports_its_name_only_for_configs() {
     let clients = ["naming registers=api sdk=Go", "config listens=db name=billing sdk=Go"];
     assert_eq!(processes(&clients), ["1 billing [0, 1]"]);
