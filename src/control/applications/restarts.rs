@@ -118,7 +118,7 @@ impl Audience {
         let survey = &self.view.survey;
         let mut found = Vec::new();
         let mut applications = BTreeMap::new();
-        let mut listening_hosts = BTreeSet::new();
+        let mut ambiguous_hosts = BTreeSet::new();
         for process in &survey.processes {
             let Some(config) = self.config_of(process) else { continue };
             let listeners = self
@@ -130,20 +130,21 @@ impl Audience {
             found
                 .extend(counts.into_iter().map(|(status, count)| (process, config, status, count)));
 
-            listening_hosts.insert(&process.address);
+            ambiguous_hosts.extend((!process.is_named()).then_some(&process.address));
             if let Some(name) = process.name() {
                 applications.insert((&self.view.config(config).namespace, &name.text), config);
             }
         }
 
         // A process of the same application that listens to nothing may have lost its connection.
-        for process in survey.processes.iter().filter(|it| !listening_hosts.contains(&it.address)) {
-            if self.view.clients(process).all(|it| it.listens.is_empty())
+        for process in survey.processes.iter().filter(|it| !ambiguous_hosts.contains(&it.address)) {
+            let listening = self.view.clients(process).filter(|it| !it.listens.is_empty()).count();
+            if listening < process.count
                 && let Some(name) = process.name()
                 && let Some((service, _)) = examined_instances(&survey.fleet, process).next()
                 && let Some(config) = applications.get(&(&service.namespace, &name.text))
             {
-                found.push((process, *config, StartStatus::Unknown, process.count));
+                found.push((process, *config, StartStatus::Unknown, process.count - listening));
             }
         }
         found
