@@ -41,7 +41,8 @@ pub async fn delivery_status(
     }
 
     let clients = total.rows.iter_mut().map(|it| (&*it.client_id, &*it.ip, &mut it.app_name));
-    names::complete(control(api), &RequestCaller { api, input }, clients.collect()).await;
+    let caller = RequestCaller { api, input };
+    names::complete_within(control(api), &caller, &name.namespace, clients.collect()).await;
 
     let mut polls = None;
     if with_polls {

@@ -9,6 +9,7 @@ use crate::context::Context;
 use ahash::AHashMap;
 use nacre_runtime::executor::{for_each, with_timeout};
 use nacre_shards::application::reported_name;
+use nacre_shards::auth::Resource;
 use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -109,10 +110,28 @@ impl ApplicationNames {
 pub type ClientFields<'a> = (&'a str, &'a str, &'a mut String);
 
 /// Fills in the names that the clients have not reported, where they can be determined.
-pub async fn complete(cx: &Context, caller: &dyn Caller, mut rows: Vec<ClientFields<'_>>) {
+pub async fn complete(cx: &Context, caller: &dyn Caller, rows: Vec<ClientFields<'_>>) {
+    complete_with(cx, &|it| caller.may_see_clients_of(it), rows).await;
+}
+
+/// Like [`complete`], but takes no name from another namespace.
+pub async fn complete_within(
+    cx: &Context,
+    caller: &dyn Caller,
+    own: &str,
+    rows: Vec<ClientFields<'_>>,
+) {
+    let may_see = |it: &Resource<'_>| {
+        matches!(it, Resource::Item { namespace, .. } if *namespace == own)
+            && caller.may_see_clients_of(it)
+    };
+    complete_with(cx, &may_see, rows).await;
+}
+
+async fn complete_with(cx: &Context, may_see: Visibility<'_>, mut rows: Vec<ClientFields<'_>>) {
     rows.retain(|(_, _, name)| reported_name(name).is_none());
     let addresses = rows.iter().map(|(_, address, _)| *address).collect();
-    let names = ApplicationNames::look_up(cx, &|it| caller.may_see_clients_of(it), addresses).await;
+    let names = ApplicationNames::look_up(cx, may_see, addresses).await;
 
     for_each(rows, |(id, address, name)| {
         if let Some(found) = names.of_client(id, address) {

@@ -79,7 +79,16 @@ impl View {
             Origin::DubboConfig(id) => self.visible_configs[id],
             Origin::Label | Origin::Address => true,
         };
-        if is_visible { (&name.text, name.origin) } else { (&process.address, Origin::Address) }
+
+        // Several groups may have a service of that name.
+        let mut registered = self.clients(process).flat_map(Client::registers);
+        if is_visible
+            || registered.any(|id| self.visible_services[id] && self.service(id).name == name.text)
+        {
+            (&name.text, name.origin)
+        } else {
+            (&process.address, Origin::Address)
+        }
     }
 
     /// Returns `None` if the clients may belong to several applications.
