@@ -22,6 +22,7 @@ use nacre_shards::config::change::{Change, ChangeState, EventKind};
 use nacre_shards::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC};
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::fuzzy::MatchableName as _;
+use nacre_shards::validate::call::validated_key;
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(list_applications).authenticated().exceeds_target().takes(&["namespaceId"]).route(
@@ -86,6 +87,7 @@ async fn get_dependencies(
     api: &Api,
     input: &Input<'_>,
 ) -> Result<Json<ServiceDependencies>, CallError> {
+    validated_key(&input.service_name()?, true)?;
     let service = permitted_service(api, input, Action::Read)?.parts().into();
 
     let _permit = api.searches.acquire()?;

@@ -66,6 +66,13 @@ const OTHERS: &[&str] = &[
     "nacre/timeline/histogram",
     // The tests of their features have the data that these need.
     "cs/change/attention",
+    "cs/change/restarts",
+    "cs/config/restarts",
+    "nacre/application",
+    "nacre/applications",
+    "nacre/dependencies",
+    "nacre/keys/history",
+    "nacre/networks",
     "nacre/configs/export",
     "nacre/locks",
     "nacre/timeline/availability",
