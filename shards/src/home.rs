@@ -232,9 +232,7 @@ impl HomeState {
                 }
                 self.cx.conns.reject_call(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
-            CoreReply::ApiReply { waiter, result: answer } => {
-                self.on_api_reply(waiter, answer, turn)
-            }
+            CoreReply::ApiReply { waiter, result } => self.on_api_reply(waiter, result, turn),
             CoreReply::LockNotice { waiter, reply } => {
                 self.cx.conns.on_lock_reply(waiter, reply, turn)
             }

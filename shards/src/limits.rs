@@ -331,7 +331,7 @@ pub const CHECKS_PER_HOST_MAX: usize = 32;
 /// count as one host, because their addresses are not known in advance.
 pub const CHECKS_BY_NAME_MAX: usize = 64;
 
-/// Maximum concurrent opt-in health checks per core; further ones are retried shortly. Each may take
+/// Maximum concurrent opt-in checks per core; further ones are retried shortly. Each may take
 /// five seconds, so the limit leaves capacity for other kinds of checks.
 pub const OPT_IN_CHECKS_IN_FLIGHT_MAX: usize = CHECKS_IN_FLIGHT_MAX / 2;
 

@@ -85,6 +85,7 @@ kinds! {
     DuplicateAddress "duplicate-address" "several hosts have registered the same address",
     ReplacedInstance "replaced-instance" "a client's instances keep replacing each other",
     ForbiddenTarget "forbidden-target" "an instance is not an allowed health check target",
+    FailedCheck "failed-check" "an ephemeral instance fails the check that it has requested",
     Drained "drained" "a running instance has been drained for long",
     Unacknowledged "unacknowledged" "a client does not acknowledge changes",
     NotFetched "not-fetched" "a client acknowledges a change but does not fetch it",

@@ -26,6 +26,7 @@ pub struct ClientProblem {
         "unacknowledged", "not-fetched", "too-large", "invalid-request", "unavailable",
         "not-connected", "dns-refused", "limit", "tls-handshake", "overdue-token",
         "refused-network", "local-address", "duplicate-address", "replaced-instance",
+        "failed-check",
     ])))]
     pub kind: String,
     /// The address from which the client connects. Empty for an outage without a listed client.

@@ -318,7 +318,7 @@ fn explain_service(
         let all = pluralize(found.instance_count, "instance");
         let verdict = match found.instance_count {
             0 => format!(
-                "{} receives no instances, because there are none.",
+                "{} receives no instances, because none is listed.",
                 describe_client(client)
             ),
             _ => format!("{} can use {usable} of {all}.", describe_client(client)),

@@ -74,6 +74,10 @@ pub(crate) fn respond(
             DiagnosisReply::ForbiddenInstances { rows, next }
         }
         DiagnosisQuery::Registrations { filter, from } => registrations::list(owner, filter, *from),
+        DiagnosisQuery::FailedChecks { from } => {
+            let (rows, next) = owner.check_scheduler().list_failed(*from);
+            DiagnosisReply::FailedChecks { rows, next }
+        }
         DiagnosisQuery::Clients { conns } => {
             let client = |conn| home.cx.conns.client(conn).map(Client::into_owned);
             let conns = conns.iter().take(INSPECTION_ROWS_MAX).copied();

@@ -24,7 +24,8 @@ use crate::limits::{
     CHECKED_PER_CORE_MAX, CHECKS_BY_NAME_MAX, CHECKS_IN_FLIGHT_MAX, CHECKS_PER_HOST_MAX,
     CHECKS_STARTED_MAX, INSPECTION_VISITS_MAX, OPT_IN_CHECKS_IN_FLIGHT_MAX,
 };
-use crate::message::inspection::diagnosis::ForbiddenInstance;
+use crate::message::inspection::clients::Address;
+use crate::message::inspection::diagnosis::{FailedCheck, ForbiddenInstance};
 use crate::naming::host::CheckStatus;
 use crate::naming::switches::{CheckInterval, Switches};
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
@@ -43,6 +44,9 @@ pub const EPHEMERAL_REVISION: u64 = u64::MAX;
 
 /// Interval between checks of an ephemeral instance, with 10 % jitter.
 const EPHEMERAL_INTERVAL_MS: u32 = 20_000;
+
+/// Delay after the first failure of a TCP or HTTP check. An application may have been warming up.
+const FIRST_RETRY_MS: u64 = 2_000;
 
 /// Consecutive failures after which an ephemeral instance is hidden.
 const HIDE_AFTER_FAILURES: u16 = 3;
@@ -374,6 +378,24 @@ impl Scheduler {
         (rows.collect(), (last < end).then_some(last))
     }
 
+    /// Like [`Self::list_forbidden`], for the ephemeral instances whose latest check has failed.
+    pub fn list_failed(&self, from: u32) -> (Vec<FailedCheck>, Option<u32>) {
+        let end = self.records.index_bound();
+        let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
+
+        let records = (from..last).filter_map(|at| self.records.get(at));
+        let rows = records.filter(|it| it.is_ephemeral() && it.streak > 0).filter_map(|it| {
+            Some(FailedCheck {
+                service: it.service.clone(),
+                instance: Address { ip: it.ip.clone(), port: it.port },
+                check_port: it.check_port,
+                probe: self.probes.get(it.probe).clone()?,
+                outcome: it.last?,
+            })
+        });
+        (rows.collect(), (last < end).then_some(last))
+    }
+
     /// Stops checking an instance. The result of a probe in flight is ignored.
     pub fn remove_instance(&mut self, service: &ServiceKey, ip: &str, port: i32) {
         let Some(at) = self.find_record((service, ip, port)) else { return };
@@ -520,9 +542,15 @@ impl Scheduler {
         }
         record.state = ProbeState::Idle;
         if record.is_ephemeral() {
+            let is_grpc = matches!(self.probes.get(record.probe), Some(Probe::Grpc(_)));
+            let has_failed = outcome != ProbeOutcome::Passed && !outcome.is_inconclusive();
+            let retry_ms = (has_failed && record.streak == 0 && !is_grpc)
+                .then_some(context.now_ms + FIRST_RETRY_MS);
+
             let spread = EPHEMERAL_INTERVAL_MS / 5;
             let interval_ms = EPHEMERAL_INTERVAL_MS - spread / 2 + self.random_below(spread);
-            self.arm_timer(at, probe.started_ms + u64::from(interval_ms), context.wheel);
+            let due_ms = retry_ms.unwrap_or(probe.started_ms + u64::from(interval_ms));
+            self.arm_timer(at, due_ms, context.wheel);
             return self.evaluate_ephemeral_probe(at, outcome, context.switches);
         }
         let interval = match self.probes.get(record.probe) {
@@ -550,6 +578,7 @@ impl Scheduler {
             return None;
         }
         let record = &mut self.records[at];
+        record.last = Some(outcome);
         let status = if matches!(outcome, ProbeOutcome::Passed | ProbeOutcome::Unimplemented) {
             if std::mem::take(&mut record.streak) == 0 {
                 return None;

@@ -153,6 +153,8 @@ impl Subject<'_> {
             })
         };
         let is_wanted = |problem: &ClientProblem| match client {
+            // It explains to every client why an instance is missing.
+            _ if problem.kind == Kind::FailedCheck.name() => concerns_name(problem),
             Some(client) => {
                 concerns_client(problem, client)
                     && (problem.resource.is_none()

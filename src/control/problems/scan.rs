@@ -4,6 +4,7 @@
 use super::catalog::{self, Namespaces};
 use super::convert::to_message;
 use super::near::{CASE, EXTENSION, GROUP};
+use super::text::describe_check;
 use crate::context::Context;
 use crate::query::NodeQuery;
 use crate::watchers;
@@ -126,6 +127,7 @@ async fn cached_scan(
     scan.configs().await?;
     scan.services().await?;
     scan.forbidden_targets().await?;
+    scan.failed_checks().await?;
     scan.lingering_drains().await?;
 
     let known: HashSet<_> = previous.iter().map(Finding::identity).collect();
@@ -348,6 +350,22 @@ impl<'a> Scan<'a> {
             for row in rows {
                 let detail = format!("{}:{}", row.host, row.port);
                 self.add_instance(Kind::ForbiddenTarget, &row.service, &row.host, detail);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports the ephemeral instances that fail their check, because lists soon omit them.
+    async fn failed_checks(&mut self) -> Result<(), CallError> {
+        let mut pages = self.cx.core_query.scan(scan::FailedChecks {});
+        while let Some(rows) = pages.next_page().await? {
+            for row in rows {
+                self.add_instance(
+                    Kind::FailedCheck,
+                    &row.service,
+                    &row.instance.ip,
+                    describe_check(&row),
+                );
             }
         }
         Ok(())

@@ -3,6 +3,9 @@
 use nacre_messages::problems::{ClientProblem, Permission};
 use nacre_node::problems::NO_CREDENTIALS_REMEDY;
 use nacre_shards::auth::api_token;
+use nacre_shards::health::check::ProbeOutcome;
+use nacre_shards::health::probe::Probe;
+use nacre_shards::message::inspection::diagnosis::FailedCheck;
 use nacre_shards::problems::Kind;
 
 /// Returns the message and the remedy.
@@ -16,6 +19,23 @@ pub fn describe(problem: &ClientProblem) -> (String, String) {
         false => format!("{}; also, {}", remedy(kind, problem), suggestions.join("; ")),
     };
     (message(kind, problem), remedy)
+}
+
+/// Omits the path of an HTTP check, because it may hold a password, and this text is logged.
+pub fn describe_check(check: &FailedCheck) -> String {
+    let protocol = match check.probe {
+        Probe::Connect => "TCP",
+        Probe::Get(_) => "HTTP",
+        Probe::Grpc(_) => "gRPC",
+        Probe::Query(_) => "MySQL",
+    };
+    let result = match check.outcome {
+        ProbeOutcome::TimedOut => "timeout",
+        ProbeOutcome::Refused => "connection refused",
+        ProbeOutcome::Busy | ProbeOutcome::BadStatus => "error status",
+        _ => "failed",
+    };
+    format!("{} ({protocol}, port {}: {result})", check.instance, check.check_port)
 }
 
 fn subject(problem: &ClientProblem) -> String {
@@ -80,7 +100,10 @@ fn message(kind: Kind, problem: &ClientProblem) -> String {
             format!("{subject} has no available instance of its own")
         }
         Kind::NoProviders => format!("{subject} has no available instance"),
-        Kind::RefusedNetwork => format!("{subject} accepts no registration from this address"),
+        Kind::RefusedNetwork => {
+            format!("this address is outside the networks that may register {subject}")
+        }
+        Kind::FailedCheck => format!("an instance of {subject} fails its health check: {detail}"),
         Kind::LocalAddress => format!("other hosts cannot call instance {detail} of {subject}"),
         Kind::DuplicateAddress => format!("several hosts have registered {detail} for {subject}"),
         Kind::ReplacedInstance => format!("instances of {subject} replace each other: {detail}"),
@@ -175,9 +198,11 @@ fn general_remedy(kind: Kind, problem: &ClientProblem) -> String {
              for each instance"
         }
         Kind::ForbiddenTarget => {
-            "register another address, or set the cluster's health check to NONE; \
+            "register another address, or turn off the check in the cluster's settings or the \
+             instance's metadata; \
              nacre.health.allow-targets can allow a loopback address"
         }
+        Kind::FailedCheck => "repair the instance, or correct preserved.health.* in its metadata",
         Kind::Drained => "end the drain with nacre undrain, or replace it with --maintenance",
         Kind::Unacknowledged => "check the application for long pauses, and its network",
         Kind::NotFetched => "check the application's log, and restart it if it is stuck",

@@ -12,8 +12,8 @@ use nacre_shards::message::inspection::clients::{
     Address, AddressRow, ConnectionRow, Cursor, PublisherRow, ServiceFilter, SubscriberRow,
 };
 use nacre_shards::message::inspection::diagnosis::{
-    DiagnosisQuery, DiagnosisReply, ForbiddenInstance, RegistrationCursor, RegistrationFilter,
-    RegistrationPage, SuspectConfig, UsedNamesPage, Watcher,
+    DiagnosisQuery, DiagnosisReply, FailedCheck, ForbiddenInstance, RegistrationCursor,
+    RegistrationFilter, RegistrationPage, SuspectConfig, UsedNamesPage, Watcher,
 };
 use nacre_shards::message::inspection::drain::{self, DrainAddress};
 use nacre_shards::message::inspection::health::HealthSource;
@@ -178,6 +178,10 @@ queries! {
     ForbiddenInstances {} -> Vec<ForbiddenInstance>,
     |from: u32| Query::Diagnosis(DiagnosisQuery::ForbiddenInstances { from }),
     Reply::Diagnosis(DiagnosisReply::ForbiddenInstances { rows, next }) => (rows, next);
+
+    FailedChecks {} -> Vec<FailedCheck>,
+    |from: u32| Query::Diagnosis(DiagnosisQuery::FailedChecks { from }),
+    Reply::Diagnosis(DiagnosisReply::FailedChecks { rows, next }) => (rows, next);
 
     Registrations { filter: RegistrationFilter } -> RegistrationPage,
     |from: RegistrationCursor| Query::Diagnosis(DiagnosisQuery::Registrations { filter, from }),

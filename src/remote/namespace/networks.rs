@@ -1,6 +1,6 @@
 //! `nacre namespace networks`.
 
-use super::{add_namespace_hint, check_session_namespace};
+use super::{check_session_namespace, unknown_namespace_message};
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
@@ -43,7 +43,12 @@ pub fn run(session: &Session, args: &NetworksArgs, on_risk: OnRisk) -> Result<()
     check_session_namespace(session)?;
 
     let result = if args.is_write() { set(session, args, on_risk) } else { show(session) };
-    result.map_err(|error| add_namespace_hint(session, error))
+    match result {
+        Err(Error::NotFound(_)) if !session.namespace_exists()? => {
+            Err(Error::NotFound(unknown_namespace_message(session)))
+        }
+        result => result,
+    }
 }
 
 fn show(session: &Session) -> Result<(), Error> {
@@ -97,7 +102,7 @@ fn set(session: &Session, args: &NetworksArgs, on_risk: OnRisk) -> Result<(), Er
 fn describe_risk(preview: &NetworkPreview) -> Option<String> {
     if preview.total > 0 {
         let instances = pluralize(preview.total, "instance");
-        return Some(format!("{instances} would be lost at the next reconnect or restart"));
+        return Some(format!("{instances} would be refused at the next registration"));
     }
 
     let is_incomplete = preview.truncated || !preview.silent.is_empty();

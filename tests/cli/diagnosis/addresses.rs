@@ -106,7 +106,7 @@ fn ephemeral_instances_get_the_checks_that_they_request() {
     let web = MockServer::start(|request| {
         request.respond(if request.target == "/up" { 200 } else { 503 }, "");
     });
-    let (server, _) = start();
+    let (server, cli) = start();
     let client = grpc::client(&server);
     let cases = [
         ("open", "tcp", open.number(), "", true),
@@ -121,10 +121,11 @@ fn ephemeral_instances_get_the_checks_that_they_request() {
             .register(&ServiceName::public(name), &instance("127.0.0.1", port, &metadata))
             .unwrap();
     }
-    for outcome in ["passed", "failed"] {
-        let series = format!("nacre_health_probes_total{{outcome=\"{outcome}\"}}");
-        until(outcome, || metric(&server, &series) >= Some(2.0));
-    }
+    let passed = "nacre_health_probes_total{outcome=\"passed\"}";
+    until("two checks pass", || metric(&server, passed) >= Some(2.0));
+    wait_for_problem(&cli, &format!("TCP, port {}: connection refused", closed.number()));
+    wait_for_problem(&cli, &format!("HTTP, port {}: error status", web.port()));
+    cli.spawn("explain service down", "").wait_for_stdout("failed-check");
 
     for (name, .., is_healthy) in cases {
         let target = format!("/nacos/v3/admin/ns/instance/list?serviceName={name}");

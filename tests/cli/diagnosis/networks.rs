@@ -66,7 +66,7 @@ fn every_api_refuses_other_networks() {
         };
         let path = format!("/nacre.naming.v1.NamingService/{method}");
         call_raw_typed(&server, &path, &message.encode_to_vec(), &[]);
-        wait_for_problem(&cli, &format!("{method} in namespace public accepts no registration"));
+        wait_for_problem(&cli, &format!("may register service DEFAULT_GROUP/{method}"));
         assert!(!cli.ok("service list").contains(method));
     }
 }
@@ -79,7 +79,7 @@ fn rule_removes_nobody_and_survives_a_restart() {
     let target = "/nacos/v1/ns/instance?serviceName=orders&ip=10.0.0.9&port=81";
     request_from(&server, LAPTOP, "POST", target).send_ok();
 
-    cli.fails(2, &format!("{RESTRICT} --on-risk refuse"), "2 instances would be lost");
+    cli.fails(2, &format!("{RESTRICT} --on-risk refuse"), "2 instances would be refused");
     assert_contains(&cli.ok("namespace networks public"), "from all networks");
     assert_contains(&cli.exits(0, RESTRICT).stderr, LAPTOP);
 

@@ -6,6 +6,8 @@ use super::clients::Address;
 use super::rollout::Publisher;
 use crate::config::entry::Entry;
 use crate::config::md5::Md5;
+use crate::health::check::ProbeOutcome;
+use crate::health::probe::Probe;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
 use crate::problems::Client;
 use crate::problems::names::Relation;
@@ -34,6 +36,8 @@ pub enum DiagnosisQuery {
     UsedNames { namespace: Box<str>, from: u32 },
     /// A page of the instances whose address health checks may not probe.
     ForbiddenInstances { from: u32 },
+    /// A page of the ephemeral instances whose latest check has failed.
+    FailedChecks { from: u32 },
     /// A page of instances. The rows of a service are consecutive, also across pages.
     Registrations { filter: RegistrationFilter, from: RegistrationCursor },
 }
@@ -53,11 +57,24 @@ pub struct RegistrationCursor {
     pub(crate) persistent: usize,
 }
 
+#[derive(Debug, Clone, PartialEq)]
+pub struct FailedCheck {
+    pub service: ServiceKey,
+    pub instance: Address,
+    pub check_port: u16,
+    pub probe: Probe,
+    pub outcome: ProbeOutcome,
+}
+
 pub type RegistrationPage = Vec<(ServiceKey, Vec<(Address, Publisher)>)>;
 
 /// The response to the [`DiagnosisQuery`] with the same name.
 #[derive(Debug, Clone, PartialEq)]
 pub enum DiagnosisReply {
+    FailedChecks {
+        rows: Vec<FailedCheck>,
+        next: Option<u32>,
+    },
     Registrations {
         rows: RegistrationPage,
         next: Option<RegistrationCursor>,

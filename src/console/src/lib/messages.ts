@@ -520,7 +520,8 @@ export interface ClientProblem {
     | "refused-network"
     | "local-address"
     | "duplicate-address"
-    | "replaced-instance";
+    | "replaced-instance"
+    | "failed-check";
   lastTime: number;
   /**
    * The names that the client probably means.

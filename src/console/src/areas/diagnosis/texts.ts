@@ -149,6 +149,13 @@ const KINDS_EN: Kinds = {
       "Turn off this client's registration, or add its network to the namespace's allowed networks.",
     ],
   },
+  "failed-check": {
+    title: "Health check fails",
+    describe: ({ subject, detail }) => [
+      `${subject} has an instance that fails its health check: ${detail}.`,
+      "Repair the instance, or correct preserved.health.* in its metadata.",
+    ],
+  },
   "local-address": {
     title: "Local address",
     describe: ({ subject, detail }) => [
@@ -348,6 +355,13 @@ const KINDS_ZH: Kinds = {
     describe: ({ subject }) => [
       `${subject} 不接受来自此地址的注册。`,
       "请关闭该客户端的注册，或将其网段加入命名空间允许的网段。",
+    ],
+  },
+  "failed-check": {
+    title: "健康检查失败",
+    describe: ({ subject, detail }) => [
+      `${subject} 有实例未通过健康检查：${detail}。`,
+      "请修复该实例，或修正其元数据中的 preserved.health.*。",
     ],
   },
   "local-address": {
