@@ -3,6 +3,7 @@
 import os
 from dataclasses import dataclass
 
+import applications
 import company
 import console_pages
 from harness import Setup
@@ -65,6 +66,11 @@ class CompanyWorkloads(Workloads):
         arguments = self.company(1, "--logins per-user")
         rows = console_pages.ROWS
         return Workload(arguments, rows, needs_new_server=True, measure=console_pages.measure)
+
+    def application_pages(self) -> Workload:
+        arguments = self.company(1, "")
+        rows = applications.ROWS
+        return Workload(arguments, rows, needs_new_server=True, measure=applications.measure)
 
     def metadata(self, label: str, options: str) -> Workload:
         arguments = self.company(0.1, f"{ONLY_DUBBO} --warmup 0s --hold 5s {options}")
@@ -137,6 +143,7 @@ def company_tables(scale: float) -> dict[str, Table]:
     return {
         "company": Table(secured, [load.running(NACOS_SCALE)]),
         "company-full": Table(limited, [load.running(1)]),
+        "applications": Table({"nacre": Setup()}, [load.application_pages()]),
         "pages": Table(limited, [load.pages()]),
         "logins": Table({"nacre": Setup(cores=2, permissions=1)}, [load.logins()]),
         "metadata": Table(releases(), metadata),
