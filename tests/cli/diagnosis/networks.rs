@@ -54,7 +54,8 @@ fn every_api_refuses_other_networks() {
     }
     assert_eq!(laptop.subscribe(&ServiceName::public("a"), "").unwrap().hosts.len(), 1);
 
-    let sidecar = json!({"Name": "sidecar", "Address": "127.0.0.1", "Port": 80});
+    let check = json!({"HTTP": "http://127.0.0.1:80/v1.0/healthz", "Interval": "15s"});
+    let sidecar = json!({"Name": "sidecar", "Address": "127.0.0.1", "Port": 80, "Checks": [check]});
     let consul = request(&server, "PUT", "/v1/agent/service/register").body(sidecar.to_string());
     assert_contains(consul.send().text(), REFUSAL);
 
@@ -132,7 +133,7 @@ fn mistakes_and_other_users_change_nothing() {
 
     admin.fails(2, "namespace networks public --allow 10.0.0.0/33", "invalid network");
     admin.fails(2, "namespace networks public --allow=", "--allow is empty");
-    admin.fails(3, "namespace networks prd --allow 10.0.0.0/8", "does not exist");
+    admin.fails(1, "namespace networks prd --allow 10.0.0.0/8", "does not exist");
     dev.exits(4, "namespace networks public --allow-all");
     dev.exits(4, "namespace networks prod");
     assert_contains(&dev.ok("namespace networks public"), "only from 192.0.2.0/24");
