@@ -82,6 +82,11 @@ fn is_filled_section(key: &Key, other: &Config<'_>) -> bool {
     key.value.kind() == Kind::Null && other.has_keys_below(key)
 }
 
+/// A gateway's filter either names or numbers its arguments, so the two forms must not be merged.
+fn has_numbered_arguments(element: &Part<'_>) -> bool {
+    element.fields().iter().any(|field| field.path.ends_with("._genkey_0"))
+}
+
 struct Diff {
     masking: Masking,
     with_types: bool,
@@ -101,7 +106,9 @@ impl Diff {
         }
 
         let count = self.changes.len();
-        if let (Value::Map(_), Value::Map(_)) = (old.value, new.value) {
+        if let (Value::Map(_), Value::Map(_)) = (old.value, new.value)
+            && has_numbered_arguments(old) == has_numbered_arguments(new)
+        {
             self.compare_fields(name, old, new);
         } else if old.value.as_list().is_some() && new.value.as_list().is_some() {
             self.compare_lists(name, old, new);

@@ -35,7 +35,7 @@ pub enum Error {
     IsSection(String),
     #[error("name an item of the list, as in {0}[0] or {0}[id=NAME]")]
     InsideList(String),
-    #[error("no element has this name; use its index, or add a whole element of that name")]
+    #[error("the list has no such item; name one by its index, or append a whole one")]
     NoElement,
     #[error("several elements match; name one by its index, such as {0}")]
     SeveralElements(String),

@@ -41,6 +41,7 @@ fn a_missing_element_is_promoted_beside_its_neighbour() {
         ),
         (Yaml, "r: [{name: a, u: 1}]", "r:\n- name: a\n", "r[name=a].u", "r:\n- name: a\n  u: 1\n"),
         (Yaml, "r: [id: a, id: b]", "r:\n", "r[id=a] r[id=b]", "r:\n  - id: a\n  - id: b\n"),
+        (Yaml, "r: [{name: P, _genkey_0: a}]", "r: [{name: P, p: a}]", "", "r: [{name: P, p: a}]"),
         (Yaml, "r: [a, b]", "r: [a]", "", "r: [a]"),
         (Yaml, "r: [host: test]", "r: [host: prod]", "", "r: [host: prod]"),
         (Yaml, "secrets: [name: S3]", "secrets: []", "secrets[0]", "secrets: [{name: S3}]"),
