@@ -79,13 +79,13 @@ fn list_users(users: &[String]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn skip_reason(item: &RollbackItem) -> String {
+fn skip_reason(item: &RollbackItem, namespace: &str) -> String {
     match (&*item.reason, item.rollout) {
         ("history", _) => "its history does not reach that far".to_owned(),
         ("other-editor", _) => format!("also edited by {}", list_users(&item.other_editors)),
         ("forbidden", _) => "no permission to write it".to_owned(),
         ("rollout", Some(id)) => {
-            format!("change {id} is rolling it out; run: nacre change rollback {id}")
+            format!("change {id} is rolling it out; run: nacre change rollback {id} -n {namespace}")
         }
         ("modified", _) => "it has changed while the command ran".to_owned(),
         ("too-large", _) => "it exceeds the size of a change; roll it back by its name".to_owned(),
@@ -240,7 +240,8 @@ impl Rollback<'_> {
             note("this is a preview; add --yes to submit it");
         }
         if is_finished && self.changes.iter().any(|change| change.state == "completed") {
-            note("to revert a change: nacre change rollback ID");
+            let namespace = &self.session.namespace;
+            note(&format!("to revert a change: nacre change rollback ID -n {namespace}"));
         }
         Ok(())
     }
@@ -272,8 +273,9 @@ impl Rollback<'_> {
     fn outcome(&self) -> Result<(), Error> {
         let mut problems = Vec::new();
         let skipped = self.plan.items.iter().filter(|item| item.is_skipped());
-        let skipped: Vec<_> =
-            skipped.map(|item| format!("{}: {}", key_of(item), skip_reason(item))).collect();
+        let skipped: Vec<_> = skipped
+            .map(|item| format!("{}: {}", key_of(item), skip_reason(item, &self.session.namespace)))
+            .collect();
         if !skipped.is_empty() {
             problems.push(format_list("these configs are left alone", &skipped));
         }
