@@ -327,7 +327,7 @@ fn the_history_of_a_key_has_only_its_own_changes_and_their_authors() {
     let history = admin.json("config history a.yml --key r[id=a].size");
     let values = history.as_array().unwrap().iter().map(|it| &it["changes"][0]["after"]["text"]);
     assert_eq!(json!(Vec::from_iter(values)), json!([null, "2", "1"]));
-    assert_eq!([&history[1]["user"], &history[1]["comment"]], ["author", "more"]);
+    assert_eq!([&history[1]["user"], &history[1]["comment"]], ["author", "change 1: more"]);
 
     assert!(!admin.ok("config history a.yml --key pwd").contains("hunter"));
     admin.fails(1, "config history a.yml --key absent", "which has 6 writes");
