@@ -183,7 +183,11 @@ fn show_change(
         change.clients = Some(report::fetch_clients(session, &change));
     }
 
-    let starts = restarts::of_change(session, &change);
+    let mut starts = restarts::of_change(session, &change);
+    if require_restart {
+        starts = starts.and_then(|report| restarts::confirm(session, &change, report));
+    }
+
     let mut json = to_json(&change);
     json["restarts"] = to_json(&starts);
     let mut summary = String::new();

@@ -8,8 +8,12 @@ use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, Sta
 use nacre_messages::changes::Change;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
+use std::time::Duration;
 
 const LISTED_MAX: usize = 50;
+
+/// No node sees a process between two connections. SDKs listen again within this time.
+const RECONNECT_TIME: Duration = Duration::from_secs(8);
 
 /// The report is an addition to another command's output, so a failure is only noted.
 fn fetch(session: &Session, path: &str, pairs: &[Pair<'_>]) -> Option<RestartReport> {
@@ -37,6 +41,17 @@ pub fn of_change(session: &Session, change: &Change) -> Option<RestartReport> {
     )
 }
 
+/// Repeats a report that all processes have started, in case an old one was only reconnecting.
+pub fn confirm(session: &Session, change: &Change, report: RestartReport) -> Option<RestartReport> {
+    if report.verdict != Verdict::Yes {
+        return Some(report);
+    }
+
+    note(&format!("waiting {} s for processes that may be reconnecting", RECONNECT_TIME.as_secs()));
+    std::thread::sleep(RECONNECT_TIME);
+    of_change(session, change)
+}
+
 /// Fails with exit code 1 unless all processes are known to have started since the change.
 pub fn require(change: &Change, report: Option<&RestartReport>) -> Result<(), Error> {
     let id = change.id;
@@ -50,7 +65,10 @@ pub fn require(change: &Change, report: Option<&RestartReport>) -> Result<(), Er
             Verdict::Yes => return Ok(()),
             Verdict::No => format!("not all processes have started since change {id}"),
             Verdict::Unknown => {
-                format!("it is unknown whether all processes have started since change {id}")
+                format!(
+                    "it is unknown whether all processes have started since change {id}; \
+                     restart those that stay unknown"
+                )
             }
         },
     };
@@ -79,7 +97,7 @@ pub fn describe(report: &RestartReport) -> String {
         text += &table(header, rows.iter().map(to_cells));
     }
     if let more @ 1.. = report.counts.total().saturating_sub(rows.iter().map(|it| it.count).sum()) {
-        text += &format!("and {more} more\n");
+        text += &format!("and {more} more, which exceed this list or your permissions\n");
     }
 
     let unused =

@@ -155,8 +155,17 @@ fn only_a_restart_of_every_listener_meets_require_restart() {
     second.listen();
     expect("1 started, 0 not started, 1 unknown");
 
-    drop(second);
+    second.naming = connect(&server, "naming", &second.ip, "");
+    second.reconnect_config(&server);
     let _third = Process::start(&server, 3, "orders");
+    expect("2 started, 0 not started, 0 unknown");
+    let confirming = cli.spawn(&require, "");
+    until("the wait", || confirming.output().stderr.contains("may be reconnecting"));
+    second.reconnect_config(&server);
+    second.listen();
+    confirming.assert_exits(1);
+
+    drop(second);
     expect("2 started, 0 not started, 0 unknown");
     cli.ok(&require);
 
