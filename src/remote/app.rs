@@ -54,7 +54,8 @@ fn note_gaps(unattributed: &[UnattributedClients], coverage: &ProcessCoverage) {
         let owners =
             if candidates.is_empty() { "any of them".to_owned() } else { candidates.join(" or ") };
         note(&format!(
-            "the processes at {address} cannot be told apart: {} may belong to {owners}",
+            "the processes at {address} cannot be told apart: {} may belong to {owners}; \
+             let them report their names, as with -Dproject.name",
             pluralize(*connections, "connection")
         ));
     }
@@ -103,7 +104,8 @@ fn describe(app: &Application) -> String {
         return text + "\nRecent events: unknown, because the timeline cannot be read\n";
     };
     text + &section("Recent events", ["TIME (UTC)", "EVENT"], events, |it| {
-        [format_time(it.time), timeline::text::describe(it, false)]
+        let event = timeline::text::describe(it, false);
+        [format_time(it.time), Vec::from_iter(event.split_whitespace()).join(" ")]
     })
 }
 
