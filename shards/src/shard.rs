@@ -558,6 +558,8 @@ fn inspect(
     inspection: &Inspection,
 ) -> InspectionReply {
     let UnixTimeConverter { now, run_time_ms } = clock;
+    let conns = &home.cx.conns;
+
     match inspection {
         Inspection::Counts => InspectionReply::Counts(Box::new(collect_metrics(home, owner))),
         Inspection::Service { service } => owner.inspect_service(service),
@@ -576,20 +578,18 @@ fn inspect(
         }
         Inspection::PollReceipts { config } => home.inspect_poll_receipts(config, run_time_ms),
         Inspection::Connections { id, from } => {
-            home.cx.conns.inspect_connections(clock, id.as_deref(), *from)
+            conns.inspect_connections(clock, id.as_deref(), *from)
         }
         Inspection::Health { service, addresses, from } => {
             owner.inspect_health(clock, service, addresses, *from)
         }
         Inspection::Ids { conns } => home.cx.conns.inspect_connection_ids(clock, conns),
-        Inspection::Published { conn, from } => {
-            home.cx.conns.inspect_published_services(*conn, *from)
-        }
+        Inspection::Published { conn, from } => conns.inspect_published_services(*conn, *from),
         Inspection::Subscribed { conn, from } => {
-            home.subscriptions.inspect_subscriptions(&home.cx.conns, *conn, *from)
+            home.subscriptions.inspect_subscriptions(conns, *conn, *from)
         }
         Inspection::Listened { conn, from } => {
-            home.listeners.subscriptions().inspect_listened_configs(&home.cx.conns, *conn, *from)
+            home.listeners.subscriptions().inspect_listened_configs(conns, *conn, *from)
         }
         Inspection::Publications { conn, services, at } => {
             owner.inspect_publications(*conn, services, *at)

@@ -65,9 +65,8 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
     match command {
         RemoteCommand::Config { options, command } => {
             let is_watch = matches!(**command, ConfigCommand::Watch { .. });
-            return with_session(options, is_watch, context, |session| {
-                run_config(session, options, command, context.check_format)
-            });
+            let run = |it: &mut Session| run_config(it, options, command, context.check_format);
+            return with_session(options, is_watch, context, run);
         }
         RemoteCommand::Change { options, command } => {
             with_session(options, false, context, |session| change::run(session, command))?;
@@ -87,9 +86,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>, on_risk: OnRisk) -> R
             drain::undrain(&connect(connection, context)?, scope, address)?;
         }
         RemoteCommand::Sharing { options, command } => {
-            with_session(options, false, context, |session| {
-                sharing::run(session, command, on_risk)
-            })?;
+            with_session(options, false, context, |it| sharing::run(it, command, on_risk))?;
         }
         RemoteCommand::Site { json, connection, command } => {
             let (client, output) = (connect(connection, context)?, Output { json: *json });

@@ -16,7 +16,7 @@ use nacre_timeline::outages::Outages;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the callers of a service, and what its providers call, as far as the caller may see them.
+/// Returns the callers of a service, and what its providers call, as far as the caller may see.
 pub async fn of_service(
     cx: &Context,
     caller: &dyn Caller,
