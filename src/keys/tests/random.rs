@@ -220,7 +220,7 @@ fn keeps_other_bytes(config: &Config<'_>, edit: &Edit, new: &str) -> bool {
 
 #[test]
 fn random_edits_change_only_their_key() {
-    check_edits(&samples(), seeds(12), &mut load);
+    check_edits(&samples(), seeds(20), &mut load);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn a_search_finds_every_key_with_its_whole_value() {
 
 #[test]
 fn damaged_texts_cause_no_panic() {
-    for seed in seeds(30) {
+    for seed in seeds(50) {
         let mut random = StdRng::seed_from_u64(seed);
         for Sample { format, mut text, .. } in samples() {
             let start = text.floor_char_boundary(random.random_range(0..text.len()));
