@@ -4,7 +4,7 @@ import { useQuery } from "@/lib/query";
 import { type PageProps, listUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Async, Button, Card, Facts, Page, Time } from "@/ui";
-import { Restarts } from "../applications/Restarts";
+import { Restarts } from "../applications";
 import { Actions } from "./Actions";
 import { ItemCard } from "./ItemCard";
 import { openRebase } from "./RebaseDialog";

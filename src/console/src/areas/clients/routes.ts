@@ -1,6 +1,8 @@
 import type { Route } from "@/lib/router";
-import { ClientPage } from "./ClientPage";
-import { ClientsPage } from "./ClientsPage";
+import { lazy } from "@/ui";
+
+const ClientPage = lazy(() => import("./ClientPage").then((module) => module.ClientPage));
+const ClientsPage = lazy(() => import("./ClientsPage").then((module) => module.ClientsPage));
 
 export const routes: Route[] = [
   { path: "clients", page: ClientsPage, section: "clients" },

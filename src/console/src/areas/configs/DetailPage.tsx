@@ -26,7 +26,7 @@ import {
   Page,
   Time,
 } from "@/ui";
-import { Restarts } from "../applications/Restarts";
+import { Restarts } from "../applications";
 import { useNeedsApproval } from "../changes/policies";
 import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";

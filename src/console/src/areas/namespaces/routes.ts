@@ -1,5 +1,9 @@
 import type { Route } from "@/lib/router";
-import { NamespacesPage } from "./NamespacesPage";
+import { lazy } from "@/ui";
+
+const NamespacesPage = lazy(() =>
+  import("./NamespacesPage").then((module) => module.NamespacesPage),
+);
 
 export const routes: Route[] = [
   { path: "namespaces", page: NamespacesPage, section: "namespaces" },
