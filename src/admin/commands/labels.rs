@@ -30,6 +30,7 @@ pub fn table_label(name: &str) -> &str {
         "sharing" => "export or link record",
         "site" => "site or mirror record",
         "enforcement" => "enforcement rule",
+        "networks" => "network rule",
         "lock" => "lock record",
         "cluster" => "cluster version record",
         other => other,
