@@ -45,6 +45,8 @@ fn every_json_route_of_the_console_has_a_response_schema() {
     let untyped = own.filter(|row| row.operation.response_schema.is_none());
     let paths: Vec<_> = untyped.map(|row| row.path).collect();
 
-    // These respond with an archive, and with a stream of lines and raw bytes.
-    assert_eq!(paths, ["/v3/console/nacre/configs/export", "/v3/console/nacre/commands"]);
+    // These respond with Prometheus' text, a part of Nacos' untyped server state, an archive, and a
+    // stream of lines and raw bytes.
+    let expected = ["metrics", "login-options", "configs/export", "commands"];
+    assert_eq!(paths, expected.map(|it| format!("/v3/console/nacre/{it}")));
 }
