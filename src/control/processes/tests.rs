@@ -9,7 +9,8 @@ fn processes(clients: &[&str]) -> Vec<String> {
         builder.add_fleet(parse(text, &format!("h:{port}")));
     }
 
-    let rows = group(&builder.finish()).into_iter().map(|process| {
+    let rows = group(&builder.finish()).into_iter().map(|mut process| {
+        process.clients.sort_unstable();
         let names = Vec::from_iter(process.names.iter().map(|it| &*it.text)).join("|");
         format!("{} {names} {:?}", process.count, process.clients)
     });
