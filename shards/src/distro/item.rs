@@ -102,13 +102,11 @@ pub fn encode_put(
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
-    // Only visible instances are replicated. If all are hidden, an empty batch is sent.
-    let visible = publication.visible_hosts().count();
-    let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
+    let is_batch = matches!(publication, Publication::Batch(_));
     let mut writer = write_item_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
-    writer.u64(visible as u64);
-    for host in publication.visible_hosts() {
+    writer.u64(publication.hosts().len() as u64);
+    for host in publication.hosts() {
         host.encode(&mut writer);
     }
     writer.finish()

@@ -331,6 +331,21 @@ impl Scheduler {
         }
     }
 
+    /// Whether [`Self::upsert`] would lead to probes of a further ephemeral instance at this host.
+    pub fn can_check_ephemeral(&self, ip: &str, policy: &Policy) -> bool {
+        self.records.len() < CHECKED_PER_CORE_MAX && ip.parse().is_ok_and(|ip| policy.allows(ip))
+    }
+
+    /// Continues the count of failures of an ephemeral instance that already has this status.
+    pub fn resume_failures(&mut self, key: (&ServiceKey, &str, i32), status: CheckStatus) {
+        let Some(at) = self.find_record(key) else { return };
+        self.records[at].streak = match status {
+            CheckStatus::Healthy => 0,
+            CheckStatus::Unhealthy => 1,
+            CheckStatus::Hidden => HIDE_AFTER_FAILURES,
+        };
+    }
+
     fn update_skip_reason(&mut self, at: u32, policy: &Policy) {
         let record = &mut self.records[at];
         let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {

@@ -43,10 +43,14 @@ impl<'a> Context<'a> {
         &mut self,
         key: &ServiceKey,
         publisher: ClientKey,
-        publication: Box<Publication>,
+        mut publication: Box<Publication>,
         version: u32,
     ) -> Result<ServiceId, String> {
         let opts_in = opt_in_checks::has_opted_in_instance(publisher, &publication);
+        if opts_in && let Some(service) = self.services.service(key) {
+            self.health.inherit_failures(self.env, service, &mut publication);
+        }
+
         let checked = self.health.checked_addresses(publisher, || self.services.service(key));
         let (id, is_changed) = self.services.put_versioned(
             self.now,

@@ -41,6 +41,8 @@ impl CheckProtocol {
 pub(super) enum CheckOptIn {
     No,
     Yes,
+    /// The instance has opted in, and is unhealthy because it has failed its latest check.
+    Failing,
     /// The instance has opted in, and has failed so many checks that it is not listed.
     Hidden,
 }
@@ -76,6 +78,15 @@ impl Host {
         self.opt_in == CheckOptIn::Hidden
     }
 
+    /// The result of its checks; `Healthy` if it has failed none, whatever its client reports.
+    pub(crate) fn check_status(&self) -> CheckStatus {
+        match self.opt_in {
+            CheckOptIn::No | CheckOptIn::Yes => CheckStatus::Healthy,
+            CheckOptIn::Failing => CheckStatus::Unhealthy,
+            CheckOptIn::Hidden => CheckStatus::Hidden,
+        }
+    }
+
     /// Returns the port and gRPC service name to health-check, if the instance has opted in.
     pub fn grpc_check_target(&self) -> Option<(i32, Arc<str>)> {
         match self.requested_check()? {
@@ -105,10 +116,13 @@ impl Host {
     }
 
     fn set_check_status(&mut self, status: CheckStatus) -> bool {
-        let hidden =
-            if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };
-        let before = std::mem::replace(&mut self.opt_in, hidden);
-        self.set_healthy(status == CheckStatus::Healthy) | (before != hidden)
+        let opt_in = match status {
+            CheckStatus::Healthy => CheckOptIn::Yes,
+            CheckStatus::Unhealthy => CheckOptIn::Failing,
+            CheckStatus::Hidden => CheckOptIn::Hidden,
+        };
+        let before = std::mem::replace(&mut self.opt_in, opt_in);
+        self.set_healthy(status == CheckStatus::Healthy) | (before != opt_in)
     }
 }
 

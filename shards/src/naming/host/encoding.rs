@@ -12,6 +12,9 @@ use nacre_proto::text::Pairs;
 const HAS_IP: u8 = 1;
 const HEALTHY: u8 = 2;
 const ENABLED: u8 = 4;
+/// Release 0.5.0 ignores these two flags, and lists both kinds of instances as unhealthy.
+const FAILS_CHECK: u8 = 8;
+const HIDDEN_BY_CHECK: u8 = 16;
 
 impl IdForm {
     const fn to_u8(self) -> u8 {
@@ -40,7 +43,9 @@ impl Host {
         let flag = |on: bool, bit: u8| if on { bit } else { 0 };
         writer.u8(flag(self.has_ip, HAS_IP)
             | flag(self.healthy, HEALTHY)
-            | flag(self.enabled, ENABLED));
+            | flag(self.enabled, ENABLED)
+            | flag(self.opt_in == CheckOptIn::Failing, FAILS_CHECK)
+            | flag(self.opt_in == CheckOptIn::Hidden, HIDDEN_BY_CHECK));
         writer.text(self.ip());
         writer.u64(u64::from(self.port as u32));
         let start = usize::from(self.ip_bytes);
@@ -87,6 +92,11 @@ impl Host {
         let metadata_bytes = text.len() - before_metadata;
         write_custom_json_fields(&mut text, &metadata);
         let text = String::from_utf8(text).map_err(|_| "invalid UTF-8")?;
+        let opt_in = match CheckOptIn::from_metadata(&metadata) {
+            CheckOptIn::Yes if flags & HIDDEN_BY_CHECK != 0 => CheckOptIn::Hidden,
+            CheckOptIn::Yes if flags & FAILS_CHECK != 0 => CheckOptIn::Failing,
+            opt_in => opt_in,
+        };
         let to_u32 = |bytes: usize| u32::try_from(bytes).map_err(|_| "a string exceeds 4 GiB");
         Ok(Self {
             port,
@@ -102,7 +112,7 @@ impl Host {
             is_json_safe: plain,
             is_common: false,
             ephemeral: false,
-            opt_in: CheckOptIn::from_metadata(&metadata),
+            opt_in,
             id,
         })
     }

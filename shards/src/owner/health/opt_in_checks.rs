@@ -2,11 +2,14 @@
 //!
 //! The client's node runs the checks, and replicates the results with the publication. A failing
 //! instance is hidden instead of removed, because its client would not register it again.
+//! It keeps that status when its client moves to another node.
 
 use crate::key::{ClientKey, ServiceKey};
+use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::event::Cause;
-use crate::naming::host::{Host, Publication};
+use crate::naming::host::{CheckStatus, Host, Publication};
 use crate::naming::services::{Service, ServiceId, Services};
+use crate::naming::version::Flags;
 use crate::owner::checker::{CheckedInstance, EPHEMERAL_REVISION, EphemeralCheckResult};
 use crate::owner::environment::OwnerEnv;
 use crate::owner::health::HealthChecks;
@@ -40,7 +43,39 @@ fn is_address_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
 }
 
+/// The failing instances whose clients may be moving here: those of other nodes, and retained ones.
+fn failing_instances_elsewhere(service: &Service) -> impl Iterator<Item = &Host> {
+    let publications = service.publishers.versioned().take(REPLACEMENT_SCAN_MAX);
+    publications
+        .filter(|(client, version, _)| !is_local(*client) || Flags::RETAINED.are_set_in(*version))
+        .flat_map(|(.., publication)| publication.hosts())
+        .filter(|host| host.check_status() != CheckStatus::Healthy)
+}
+
 impl HealthChecks {
+    /// Gives the instances of a new publication the failures that they had before their client
+    /// moved. One that this node does not check has none, because nothing would ever clear them.
+    pub fn inherit_failures(
+        &self,
+        env: &OwnerEnv,
+        service: &Service,
+        publication: &mut Publication,
+    ) {
+        for old in failing_instances_elsewhere(service) {
+            let is_same = |new: &Host| {
+                new.has_addr(old.ip(), old.port()) && new.requested_check() == old.requested_check()
+            };
+            if !publication.hosts().iter().any(is_same) {
+                continue;
+            }
+
+            let is_checked = env.is_health_check_enabled()
+                && self.checks.can_check_ephemeral(old.ip(), &env.rules.probe_policy);
+            let status = if is_checked { old.check_status() } else { CheckStatus::Healthy };
+            publication.set_check_status(old.ip(), old.port(), status);
+        }
+    }
+
     /// Returns a client's health-checked addresses. Skips `service` if no ephemeral check exists.
     pub fn checked_addresses<'a>(
         &self,
@@ -62,21 +97,17 @@ impl HealthChecks {
         let key = service.key.clone();
         let publication = service.publishers.get(publisher);
         let hosts = publication.into_iter().flat_map(|publication| publication.hosts());
-        let targets = hosts.filter_map(|host| {
-            let (check_port, probe) = host.requested_check()?;
-            Some((host.ip().into(), host.port(), check_port, probe))
-        });
-        let targets: Vec<(Box<str>, i32, i32, _)> = targets.collect();
         let removed = before.iter().filter(|(ip, port)| !is_address_opted_in(service, ip, *port));
         let removed: Vec<&Address> = removed.collect();
         for (ip, port) in removed {
             self.checks.remove_instance(&key, ip, *port);
         }
-        for (ip, port, check_port, probe) in targets {
+        for host in hosts {
+            let Some((check_port, probe)) = host.requested_check() else { continue };
             let instance = CheckedInstance {
                 service: &key,
-                ip: &ip,
-                port,
+                ip: host.ip(),
+                port: host.port(),
                 check_port,
                 probe,
                 healthy: true,
@@ -86,6 +117,7 @@ impl HealthChecks {
             self.with_scheduler(now, env, wheel, |checks, context| {
                 checks.upsert(&instance, context)
             });
+            self.checks.resume_failures((&key, host.ip(), host.port()), host.check_status());
         }
     }
 }

@@ -1,7 +1,8 @@
 use super::*;
+use crate::distro::item::{Origin, ReplicatedChange, decode, encode_put};
 use crate::health::check::{ProbeOutcome, ProbeRequest, ProbeTarget};
 use crate::health::probe::Probe;
-use crate::key::{ConnKey, Core, CoreMap, Home};
+use crate::key::{ConnKey, Core, CoreMap, Home, PeerId};
 use crate::limits::OPT_IN_CHECKS_IN_FLIGHT_MAX;
 use crate::message::CoreRequest;
 use crate::message::effect::{Effect, Effects};
@@ -12,6 +13,7 @@ use crate::owner::OwnerState;
 use nacre_proto::naming::Instance;
 
 const LOCAL_CORE: Core = Core(0);
+const REMOTE: ClientKey = ClientKey::Remote { peer: PeerId(1), core: 0, slot: 1, generation: 0 };
 const GRPC: (&str, &str) = ("preserved.health.check", "grpc");
 
 struct Fixture {
@@ -186,16 +188,68 @@ fn health_checks_stop_when_no_client_opts_in() {
 #[test]
 fn remote_clients_are_not_checked_locally() {
     let mut fixture = Fixture::new();
-    let remote = ClientKey::Remote { peer: crate::key::PeerId(1), core: 0, slot: 1, generation: 0 };
     fixture.publish(client(1), &[host("10.0.0.1", &[GRPC])]);
     for weight in [1, 2] {
         let hosts = (1..=weight).map(|last| host(&format!("10.0.1.{last}"), &[GRPC]));
         let publication = Box::new(Publication::Batch(hosts.collect()));
         context!(fixture.owner, fixture.now)
-            .put_publication(&key(), remote, publication, weight)
+            .put_publication(&key(), REMOTE, publication, weight)
             .unwrap();
     }
     assert_eq!(fixture.owner.health_check_counters().checked, 1);
+}
+
+/// Returns a node that has the instance of a client of another node, with this status.
+fn with_remote_instance(host: &Host, status: CheckStatus) -> Fixture {
+    let mut publication = Publication::One(host.clone());
+    publication.set_check_status(host.ip(), host.port(), status);
+    let encoded = encode_put(&key(), Origin { core: 0, slot: 1, generation: 0 }, 1, &publication);
+    let Ok(ReplicatedChange::Put { publication, .. }) = decode(&encoded) else { panic!("no put") };
+
+    let mut fixture = Fixture::new();
+    context!(fixture.owner, fixture.now).put_publication(&key(), REMOTE, publication, 1).unwrap();
+    fixture
+}
+
+impl Fixture {
+    fn move_here(&mut self, host: Host) {
+        self.publish(client(1), &[host]);
+        let id = self.owner.services.find(&key()).expect("a service");
+        context!(self.owner, self.now).remove_publication(id, REMOTE, Cause::Node);
+    }
+}
+
+#[test]
+fn failing_instance_keeps_its_status_on_another_node_until_a_check_passes() {
+    let opted_in = host("10.0.0.1", &[GRPC]);
+    for (status, expected) in
+        [(CheckStatus::Unhealthy, &[("1", false)][..]), (CheckStatus::Hidden, &[])]
+    {
+        let mut fixture = with_remote_instance(&opted_in, status);
+        assert_eq!(fixture.visible(), expected_instances(expected), "before the move");
+
+        fixture.move_here(opted_in.clone());
+        assert_eq!(fixture.visible(), expected_instances(expected), "after the move");
+        fixture.complete_next_check(ProbeOutcome::Refused);
+        assert_eq!(fixture.visible(), expected_instances(expected), "after a further failure");
+
+        fixture.complete_next_check(ProbeOutcome::Passed);
+        assert_eq!(fixture.visible(), expected_instances(&[("1", true)]));
+    }
+}
+
+#[test]
+fn failures_are_not_inherited_by_another_check_or_without_checks() {
+    let other_port = ("preserved.health.grpc.port", "90");
+    for (old, new) in [
+        (host("10.0.0.1", &[GRPC]), host("10.0.0.1", &[GRPC, other_port])),
+        (host("10.0.0.1", &[GRPC]), host("10.0.0.1", &[])),
+        (host("127.0.0.1", &[GRPC]), host("127.0.0.1", &[GRPC])),
+    ] {
+        let mut fixture = with_remote_instance(&old, CheckStatus::Hidden);
+        fixture.move_here(new);
+        assert_eq!(fixture.visible(), expected_instances(&[("1", true)]));
+    }
 }
 
 #[test]
