@@ -5,7 +5,7 @@ pub mod all_nodes;
 pub mod polls;
 
 use crate::dead_services;
-use all_nodes::{WatchKind, delivery_status};
+use all_nodes::{Extras, WatchKind, delivery_status};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
@@ -60,7 +60,7 @@ pub(super) async fn get_service_delivery(
         input,
         WatchKind::Service,
         [key.namespace(), key.group(), key.service()],
-        false,
+        Extras { with_polls: false, with_names: true },
     )
     .await
 }

@@ -1,7 +1,7 @@
 //! Lists the gRPC clients and long polls that listen to configs, node by node (`config.md` 15).
 
 use crate::controllers::gather;
-use crate::delivery::all_nodes::{WatchKind, delivery_status};
+use crate::delivery::all_nodes::{Extras, WatchKind, delivery_status};
 use nacre_api::http_api::config::search::namespace_param;
 use nacre_api::http_api::config::{HandlerError, HandlerResult, NameParams, required_param};
 use nacre_api::http_api::document::Document;
@@ -40,8 +40,11 @@ pub async fn get_delivery_status(
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
-    let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
-    Ok(delivery_status(api, input, WatchKind::Config, parts, with_polls).await?)
+    let extras = Extras {
+        with_polls: input.flag("outdatedPolls")?.unwrap_or(false),
+        with_names: input.flag("withNames")?.unwrap_or(true),
+    };
+    Ok(delivery_status(api, input, WatchKind::Config, parts, extras).await?)
 }
 
 /// Lists the configs that a client IP listens to, in one namespace or, with `all`, in every one.

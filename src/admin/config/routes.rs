@@ -114,7 +114,7 @@ pub static OPERATIONS: &[Operation] = &[
         .auth_resource("/v1/cs/listener")
         .route(Get, "/v3/admin/cs/listener", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/listener/ip", READ_CONSOLE),
-    config!(listeners::get_delivery_status).exceeds_target().takes(&[CONFIG]).route(
+    config!(listeners::get_delivery_status).exceeds_target().takes(&[CONFIG, "withNames:b"]).route(
         Get,
         "/v3/console/cs/config/delivery",
         READ_CONSOLE,

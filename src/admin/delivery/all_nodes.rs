@@ -20,14 +20,22 @@ pub enum WatchKind {
     Service,
 }
 
-/// Collects the delivery status from all nodes. `name` is `[namespace, group, name]`. If
-/// `with_polls` is true, includes long-polling clients that have an outdated config.
+/// The optional parts of a delivery status.
+#[derive(Debug, Clone, Copy)]
+pub struct Extras {
+    /// The long-polling clients that have an outdated config.
+    pub with_polls: bool,
+    /// The applications of the clients that report none. That takes a survey of all nodes.
+    pub with_names: bool,
+}
+
+/// Collects the delivery status from all nodes. `name` is `[namespace, group, name]`.
 pub async fn delivery_status(
     api: &Api,
     input: &Input<'_>,
     kind: WatchKind,
     name: [&str; 3],
-    with_polls: bool,
+    Extras { with_polls, with_names }: Extras,
 ) -> Result<Encoded<DeliveryStatus>, CallError> {
     let name = ResourceName::from(name);
     let query = DeliveryStatusQuery { of: kind, name: name.clone() };
@@ -40,9 +48,11 @@ pub async fn delivery_status(
         merge_reports(&mut total, report);
     }
 
-    let clients = total.rows.iter_mut().map(|it| (&*it.client_id, &*it.ip, &mut it.app_name));
-    let caller = RequestCaller { api, input };
-    names::complete_within(control(api), &caller, &name.namespace, clients.collect()).await;
+    if with_names {
+        let clients = total.rows.iter_mut().map(|it| (&*it.client_id, &*it.ip, &mut it.app_name));
+        let caller = RequestCaller { api, input };
+        names::complete_within(control(api), &caller, &name.namespace, clients.collect()).await;
+    }
 
     let mut polls = None;
     if with_polls {

@@ -14,6 +14,9 @@ use std::time::Duration;
 const INTERVAL_MIN: Duration = Duration::from_millis(50);
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
+/// Only the message of a timeout names applications, so only the polls in this last period do.
+const NAMING_PERIOD: Duration = Duration::from_secs(3);
+
 pub struct ExpectedVersion {
     pub key: Key,
     /// The config's expected MD5; empty if it was deleted.
@@ -75,7 +78,7 @@ struct NodeVersion {
 impl LongPollSnapshot {
     /// Counts the long polls on a config. Call this before its content (`replaced_md5`) is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
-        let report = fetch_delivery_report(session, key)?;
+        let report = fetch_delivery_report(session, key, false)?;
         if report.versions.is_none() {
             return Err(Error::Request("--wait requires a newer server".to_owned()));
         }
@@ -92,8 +95,14 @@ impl LongPollSnapshot {
     }
 }
 
-fn fetch_delivery_report(session: &Session, key: &Key) -> Result<DeliveryReport, Error> {
-    let pairs = [&key.query_params(session)[..], &[("outdatedPolls", "true")]].concat();
+fn fetch_delivery_report(
+    session: &Session,
+    key: &Key,
+    with_names: bool,
+) -> Result<DeliveryReport, Error> {
+    let with_names = with_names.to_string();
+    let extras = [("outdatedPolls", "true"), ("withNames", &with_names)];
+    let pairs = [&key.query_params(session)[..], &extras].concat();
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
 
@@ -149,9 +158,10 @@ fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
 fn find_undelivered(
     session: &Session,
     expected: &ExpectedVersion,
+    with_names: bool,
 ) -> Result<(Vec<String>, u64), Error> {
     let ExpectedVersion { key, md5, pollers } = expected;
-    let report = fetch_delivery_report(session, key)?;
+    let report = fetch_delivery_report(session, key, with_names)?;
     let mut lagging = find_outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
@@ -191,7 +201,7 @@ pub fn wait_for_delivery(
     loop {
         waiting = parallel::map(&waiting, JOBS, |(expected, before)| {
             let (lagging, listeners) = match now() < deadline {
-                true => find_undelivered(session, expected)
+                true => find_undelivered(session, expected, deadline <= now() + NAMING_PERIOD)
                     .unwrap_or_else(|error| (vec![error.to_string()], 0)),
                 false => (before.clone(), 0),
             };
