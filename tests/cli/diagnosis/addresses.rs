@@ -132,3 +132,29 @@ fn ephemeral_instances_get_the_checks_that_they_request() {
         assert_eq!(send_ok(&server, "GET", &target).data()[0]["healthy"], is_healthy, "{name}");
     }
 }
+
+#[test]
+fn failing_instance_is_not_served_again_when_its_client_moves() {
+    let closed = Port::closed();
+    let mut nodes = Nodes::start(3);
+    let cli = Cli::new(&nodes.nodes[1].address());
+    let service = ServiceName::public("orders");
+    let dead = instance("127.0.0.1", closed.number(), &[("preserved.health.check", "tcp")]);
+    let old_connection = nodes.client(0);
+    old_connection.register(&service, &dead).unwrap();
+
+    wait_for_problem(&cli, "connection refused");
+    assert_eq!(cli.json("app show orders")["problems"][0]["kind"], "failed-check");
+
+    let health = |node: &Server| {
+        let target = "/nacos/v3/admin/ns/instance/list?serviceName=orders";
+        let rows = send_ok(node, "GET", target).data();
+        Vec::from_iter(rows.as_array().expect("rows").iter().map(|it| it["healthy"] == true))
+    };
+    until("the failure on the other node", || health(&nodes.nodes[1]) == [false]);
+
+    nodes.nodes[0].terminate();
+    let new_connection = nodes.client(1);
+    new_connection.register(&service, &dead).unwrap();
+    assert!(!health(&nodes.nodes[1]).contains(&true));
+}

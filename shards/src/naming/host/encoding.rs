@@ -139,6 +139,22 @@ mod tests {
     }
 
     #[test]
+    fn the_first_byte_has_the_status_of_a_requested_check() {
+        let metadata = [("preserved.health.check", "tcp")].into_iter().collect();
+        let instance = Instance { ip: Some("10.0.0.1".into()), metadata, ..Instance::default() };
+
+        for (opt_in, healthy, flags) in [
+            (CheckOptIn::Yes, true, 7),
+            (CheckOptIn::Failing, false, 13),
+            (CheckOptIn::Hidden, false, 21),
+        ] {
+            let bytes = encode_host(&Host { opt_in, healthy, ..host(&instance) });
+            assert_eq!(bytes[0], flags);
+            assert_eq!(Host::decode(&mut Reader::new(&bytes)).unwrap().opt_in, opt_in);
+        }
+    }
+
+    #[test]
     fn hosts_round_trip_through_the_binary_encoding() {
         let pairs = |pairs: &[(&'static str, &'static str)]| pairs.iter().copied().collect();
         let plain = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
