@@ -1,4 +1,4 @@
-//! Masks secret values, by the rules of `docs/console-secrets.md`.
+//! Masks secret values, by the rules of `docs/console-reference.md`.
 
 use crate::name;
 use crate::scalar::{Scalar, Style};

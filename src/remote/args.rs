@@ -78,7 +78,7 @@ pub enum RemoteCommand {
         #[command(subcommand)]
         command: InstanceCommand,
     },
-    /// List, create, copy, export and delete the namespaces of a server
+    /// List, create, copy, download and delete the namespaces of a server
     Namespace {
         /// Print JSON
         #[arg(long, global = true)]

@@ -1,7 +1,7 @@
 //! `nacre namespace`, and the error hints for a wrong `--namespace`.
 
 mod copy;
-mod export;
+mod download;
 pub mod networks;
 
 use crate::args::NamespaceCommand;
@@ -51,7 +51,7 @@ pub fn run(
     let (action, id, dry_run, result) = match command {
         NamespaceCommand::List => return list_namespaces(&client, output),
         NamespaceCommand::Copy(args) => return copy::run(&mut session(&args.id, client), args),
-        NamespaceCommand::Export(args) => return export::run(&session(&args.id, client), args),
+        NamespaceCommand::Download(args) => return download::run(&session(&args.id, client), args),
         NamespaceCommand::Networks(args) => {
             return networks::run(&session(&args.id, client), args, on_risk);
         }

@@ -271,7 +271,7 @@ fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -
     let outdated = match workspace.outdated {
         None => "",
         Some(OutdatedReason::RepeatedFiles) => {
-            "If this is a revert and not a rerun, add --revision with a new ID.\n"
+            "If this is a rollback and not a rerun, add --revision with a new ID.\n"
         }
         Some(_) => {
             "Apply a commit that contains the last applied one; undo changes with git revert.\n"

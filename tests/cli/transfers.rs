@@ -53,7 +53,7 @@ fn an_export_can_be_imported_and_replaces_no_file() {
     let (_server, cli) = start();
     cli.put_config("rules --type json --description 限流", "[1]");
 
-    cli.ok("namespace export public all.zip");
+    cli.ok("namespace download public all.zip");
     cli.fails(2, "namespace export public all.zip", "exists");
     cli.ok("import all.zip --namespace copy");
 

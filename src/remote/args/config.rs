@@ -32,7 +32,7 @@ pub enum ConfigCommand {
     /// List the configs of a namespace
     #[command(visible_alias = "ls")]
     List(ListFilter),
-    /// List the changes of a config. An entry stores the content that was created, replaced or
+    /// List the history of a config. An entry stores the content that was created, replaced or
     /// deleted
     History(HistoryArgs),
     /// Publish an earlier content again, restore a deleted config, or return all configs to an
@@ -209,7 +209,7 @@ pub struct DiffArgs {
     /// Skip the checks of names and formats
     #[arg(long)]
     pub no_validate: bool,
-    /// ID of the directory's version, which tells a revert from a rerun [default: its Git commit]
+    /// ID of the directory's version, which tells a rollback from a rerun [default: its Git commit]
     #[arg(long, value_name = "ID", value_parser = parse_revision)]
     pub revision: Option<String>,
 }

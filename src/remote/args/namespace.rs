@@ -28,7 +28,8 @@ pub enum NamespaceCommand {
     /// Copy all configs to another namespace, which is created if necessary
     Copy(Box<CopyArgs>),
     /// Save all configs as a zip file that Nacos and nacre can import
-    Export(ExportArgs),
+    #[command(visible_alias = "export")]
+    Download(DownloadArgs),
     /// Show or set the networks from which a namespace accepts registrations
     Networks(NetworksArgs),
     /// Delete a namespace that has no configs and no services
@@ -47,7 +48,7 @@ pub enum NamespaceCommand {
 impl NamespaceCommand {
     pub(super) fn is_write(&self) -> bool {
         match self {
-            Self::List | Self::Export(_) => false,
+            Self::List | Self::Download(_) => false,
             Self::Networks(args) => args.is_write(),
             _ => true,
         }
@@ -89,7 +90,7 @@ pub struct CopyArgs {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ExportArgs {
+pub struct DownloadArgs {
     /// ID of the namespace
     pub id: String,
     /// The zip file, which must not exist

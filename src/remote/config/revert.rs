@@ -40,10 +40,10 @@ pub fn offer(session: &Session, key: &Key, md5: &str) -> Result<Option<String>, 
     let id = change.id;
     let others = match change.items.len() - 1 {
         0 => String::new(),
-        count => format!(", and also reverts {}", pluralize(count, "other config")),
+        count => format!(", and also rolls back {}", pluralize(count, "other config")),
     };
     Ok(Some(format!(
-        "The revert of change {id} restores this version without approval{others}:\n  \
+        "The rollback of change {id} returns to this version without approval{others}:\n  \
          nacre change rollback {id} -n {namespace}"
     )))
 }

@@ -241,7 +241,7 @@ impl Rollback<'_> {
         }
         if is_finished && self.changes.iter().any(|change| change.state == "completed") {
             let namespace = &self.session.namespace;
-            note(&format!("to revert a change: nacre change rollback ID -n {namespace}"));
+            note(&format!("to roll back a change: nacre change rollback ID -n {namespace}"));
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
-//! `nacre namespace export`: saves the archive that the consoles of Nacos and nacre import.
+//! `nacre namespace download`: saves the archive that the consoles of Nacos and nacre import.
 
-use crate::args::ExportArgs;
+use crate::args::DownloadArgs;
 use crate::client::Session;
 use crate::config::api;
 use crate::error::Error;
@@ -14,11 +14,11 @@ use std::path::Path;
 
 const PATH: &str = "/v3/console/cs/config/export2";
 
-pub fn run(session: &Session, args: &ExportArgs) -> Result<(), Error> {
+pub fn run(session: &Session, args: &DownloadArgs) -> Result<(), Error> {
     super::check_session_namespace(session)?;
     let count = api::list_configs(session, args.group.as_deref())?.len();
     if count == 0 {
-        return Err(Error::NotFound(format!("namespace {} has no configs to export", args.id)));
+        return Err(Error::NotFound(format!("namespace {} has no configs to download", args.id)));
     }
 
     let pairs =
@@ -28,7 +28,7 @@ pub fn run(session: &Session, args: &ExportArgs) -> Result<(), Error> {
 
     let file = args.file.to_string_lossy();
     let json = json!({ "id": args.id, "file": file, "configs": count });
-    session.output.print(&json, || format!("export {} to {file}\n", pluralize(count, "config")))
+    session.output.print(&json, || format!("download {} to {file}\n", pluralize(count, "config")))
 }
 
 /// Only the owner may read the file, because configs contain passwords.
