@@ -12,6 +12,7 @@ mod problems;
 mod proxied;
 pub mod published;
 pub mod setup;
+pub mod start;
 pub mod table;
 pub mod users;
 

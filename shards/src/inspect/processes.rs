@@ -1,7 +1,6 @@
 //! Lists a core's clients and instances, from which the processes of applications are derived.
 
 use super::rollout::instances_of;
-use super::visible_clients::watched_keys;
 use crate::application::{name_in_dubbo_instance, names_all_connections, reported_name};
 use crate::home::HomeState;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
@@ -87,8 +86,8 @@ impl PageBuilder<'_> {
         let Some(connection) = conns.at(slot) else { return };
         let Some(profile) = conns.try_profile(connection) else { return };
         let name = reported_name(&profile.app);
-        let subscribed = || watched_keys(&home.subscriptions, connection);
-        let listened = || watched_keys(home.listeners.subscriptions(), connection);
+        let subscribed = || home.subscriptions.watched_keys(connection);
+        let listened = || home.listeners.subscriptions().watched_keys(connection);
 
         let scope = self.scope;
         let mut is_selected = (name.is_none() || !names_all_connections(&profile.client_version))
@@ -103,8 +102,6 @@ impl PageBuilder<'_> {
             return;
         }
 
-        // The time in an ID runs ahead while many clients connect, and the age wraps around.
-        let age_ms = (now.tick_ms as u32).wrapping_sub(connection.accepted_ms);
         let row = ConnectionUsage {
             conn: conns.table().key_of(slot, connection),
             id: connection.id(),
@@ -113,11 +110,8 @@ impl PageBuilder<'_> {
             sdk: profile.client_version.to_string(),
             reported_name: name.map(str::to_owned),
             user: conns.client_at(slot).map(|it| it.user.to_owned()).unwrap_or_default(),
-            connected_ms: connection.id_ms.min(now.unix_ms.saturating_sub(age_ms.into())),
-            has_started: connection
-                .resources
-                .as_ref()
-                .is_some_and(|it| it.has_started == Some(true)),
+            connected_ms: connection.connected_ms(now),
+            has_started: connection.has_started(),
             subscribes: subscribed().cloned().collect(),
             listens: listened().cloned().collect(),
         };

@@ -6,7 +6,6 @@ use crate::auth::{Action, Resource, ResourceKind, UserPermissions};
 use crate::home::HomeState;
 use crate::home::conns::connection::Connection;
 use crate::home::fuzzy::{Configs, Services};
-use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
 use crate::limits::INSPECTION_VISITS_MAX;
 use crate::message::inspection::{ClientRow, InspectionReply, RowFilter, Viewer};
@@ -52,9 +51,9 @@ impl HomeState {
     ) -> Option<ClientRow> {
         let links = connection.resources.iter();
         let published = links.flat_map(|it| it.published.slice(0, it.published.len()));
-        let subscribed = watched_keys(&self.subscriptions, connection).map(Services::resource);
+        let subscribed = self.subscriptions.watched_keys(connection).map(Services::resource);
         let listened =
-            watched_keys(self.listeners.subscriptions(), connection).map(Configs::resource);
+            self.listeners.subscriptions().watched_keys(connection).map(Configs::resource);
 
         let mut first_namespace = None;
         row.publishes = access.count(published.map(for_service), &mut first_namespace);
@@ -72,16 +71,6 @@ impl HomeState {
         }
         Some(row)
     }
-}
-
-pub(super) fn watched_keys<'a, M: PushModule>(
-    all: &'a Subscriptions<M>,
-    connection: &Connection,
-) -> impl Iterator<Item = &'a M::Name> + use<'a, M> {
-    let records = all.records();
-    let first = records.get(M::subscription_list(connection).first);
-    std::iter::successors(first, move |record| records.get(record.next))
-        .map(move |record| &all.topics()[record.topic].key)
 }
 
 struct Access<'a> {

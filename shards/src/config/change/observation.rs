@@ -24,7 +24,7 @@ pub struct Listeners {
     pub updated: u32,
     /// The Unix time of their newest connection, in milliseconds. `None` for long polls.
     pub connected_ms: Option<u64>,
-    /// Whether that connection has read no config, so that its client had them already.
+    /// Whether the process was already running before that connection.
     pub is_resumed: bool,
     /// Whether their SDK takes long to register its instances again after a reconnect.
     pub is_slow_sdk: bool,

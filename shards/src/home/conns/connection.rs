@@ -3,8 +3,10 @@
 use crate::config::change::selection::ClientId;
 use crate::containers::slab::END;
 use crate::home::conns::published::PublishedServices;
+use crate::home::conns::start::StartEvidence;
 use crate::home::fuzzy::delivery::ConnWatches;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
+use crate::time::Now;
 use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
@@ -89,10 +91,7 @@ pub struct ConnectionResources {
     pub published: PublishedServices,
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
-    /// A client that starts reads its configs, whereas one that reconnects only listens again.
-    pub has_read_config: bool,
-    /// Whether the client had no configs when it connected. Its first listen request shows that.
-    pub has_started: Option<bool>,
+    pub start: StartEvidence,
     /// Whether the client has ended its stream, and so is not about to crash but to close.
     pub has_ended_stream: bool,
     /// When the client last deregistered an instance, in wrapping milliseconds.
@@ -105,6 +104,18 @@ pub struct ConnectionResources {
 }
 
 impl Connection {
+    /// Whether its process has started with this connection, as far as its config requests show.
+    pub fn has_started(&self) -> bool {
+        self.resources.as_ref().is_some_and(|it| it.start == StartEvidence::Started)
+    }
+
+    /// The Unix time of its creation, or an earlier one. The time in its ID runs ahead while many
+    /// clients connect, and its age wraps around.
+    pub fn connected_ms(&self, now: Now) -> u64 {
+        let age_ms = (now.tick_ms as u32).wrapping_sub(self.accepted_ms);
+        self.id_ms.min(now.unix_ms.saturating_sub(age_ms.into()))
+    }
+
     pub fn is_being_redirected(&self) -> bool {
         matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }

@@ -3,6 +3,7 @@
 use crate::budget::usage::{Amount, Ledger};
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::{END, Slab};
+use crate::home::conns::connection::Connection;
 use crate::home::conns::connection::SubscriptionList;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
@@ -130,6 +131,16 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub fn topics(&self) -> &Slab<SubscribedTopic<M>> {
         &self.topics
+    }
+
+    /// The services that a connection subscribes to, or the configs that it listens to.
+    pub(crate) fn watched_keys<'a>(
+        &'a self,
+        connection: &Connection,
+    ) -> impl Iterator<Item = &'a M::Name> + use<'a, M> {
+        let first = self.records.get(M::subscription_list(connection).first);
+        std::iter::successors(first, move |record| self.records.get(record.next))
+            .map(move |record| &self.topics[record.topic].key)
     }
 
     pub fn filters(&self) -> &M::Filters {

@@ -76,12 +76,10 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
         }
         if let Some(resources) = home.cx.conns.resources_mut(waiter) {
             resources.listen_tag = tag.map(Into::into);
-            if resources.has_started.is_none() {
-                let has_no_copy =
-                    contexts.iter().all(|it| it.md5.as_deref().is_none_or(str::is_empty));
-                resources.has_started =
-                    Some(resources.has_read_config || has_no_copy && !differences.is_empty());
-            }
+            resources.start.record_listen(|| {
+                !differences.is_empty()
+                    && contexts.iter().all(|it| it.md5.as_deref().is_none_or(str::is_empty))
+            });
         }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
         if has_unverified

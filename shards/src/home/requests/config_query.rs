@@ -24,9 +24,9 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        if let Some(connection) = home.cx.conns.get_mut(call.waiter.conn) {
-            connection.resources.get_or_insert_default().has_read_config = true;
-        }
+        let connection = home.cx.conns.get_mut(call.waiter.conn);
+        let is_starting =
+            connection.is_some_and(|it| it.resources.get_or_insert_default().start.record_read());
 
         let waiter = call.waiter;
         let op = validate::config::validate_query(self, &home.cx.env.settings.config)?;
@@ -45,7 +45,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         let gray = entry
             .filter(|entry| !entry.grays.is_empty())
             .and_then(|entry| Some(&entry.grays[find_gray(entry)?]));
-        if !listens
+        if is_starting
             && gray.is_some_and(|gray| gray.rule().kind == RuleKind::Rollout)
             && let Some(connection) = home.cx.conns.get(waiter.conn)
         {

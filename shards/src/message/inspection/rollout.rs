@@ -48,7 +48,7 @@ pub struct Listener {
     pub md5: Option<Md5>,
     /// The Unix time at which the client connected, in milliseconds. `None` for a long poll.
     pub connected_ms: Option<u64>,
-    /// Whether the connection has read no config.
+    /// Whether its process was already running before this connection.
     pub is_resumed: bool,
     /// Whether its SDK takes long to register its instances again after a reconnect.
     pub is_slow_sdk: bool,
