@@ -22,6 +22,7 @@ pub mod context;
 pub mod drain;
 pub mod enforcement;
 pub mod failover;
+mod fairness;
 pub mod health;
 pub mod history_limits;
 pub mod history_report;

@@ -12,7 +12,8 @@ mod text;
 
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::processes::names;
+use crate::fairness::interleave;
+use crate::processes::names::{self, ApplicationNames};
 use crate::query::gather;
 use crate::timeline::outages::state::OutageState;
 pub use addresses::AddressesQuery;
@@ -37,12 +38,28 @@ const LOGIN_GAP_MS_MAX: u64 = 30_000;
 /// Maximum near matches of one problem.
 const MATCHES_MAX: usize = 3;
 
-/// Collects the problems of all nodes that the caller may see and that `is_wanted` selects, and the
-/// failed logins that may be their cause.
+/// Selects problems.
+#[derive(Clone, Copy)]
+pub struct Selection<'a> {
+    /// Applied first. It cannot rely on `app_name`, because only the candidates are named.
+    pub is_candidate: &'a dyn Fn(&ClientProblem) -> bool,
+    pub is_wanted: &'a dyn Fn(&ClientProblem) -> bool,
+    /// The names of the clients, if a survey has been made already.
+    pub names: Option<&'a ApplicationNames>,
+}
+
+impl Selection<'_> {
+    fn contains(self, problem: &ClientProblem) -> bool {
+        (self.is_candidate)(problem) && (self.is_wanted)(problem)
+    }
+}
+
+/// Collects the selected problems of all nodes that the caller may see, and the failed logins that
+/// may be their cause.
 pub async fn collect(
     cx: &Context,
     caller: &dyn Caller,
-    is_wanted: impl Fn(&ClientProblem) -> bool,
+    selection: Selection<'_>,
 ) -> Result<ClientProblems, CallError> {
     let (mut replies, silent) = gather(cx, &ProblemsQuery).await?.into_parts();
     if silent.is_empty() {
@@ -51,10 +68,8 @@ pub async fn collect(
 
     replies.extend(addresses::find(cx).await?);
 
-    name_applications(cx, caller, &mut replies).await;
-
     let outages = cx.state::<OutageState>().table();
-    let mut merged = BTreeMap::new();
+    let mut candidates = Vec::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
 
     for (node, rows) in replies {
@@ -67,39 +82,39 @@ pub async fn collect(
             }
 
             problem.nodes.extend((!node.is_empty()).then(|| node.clone()));
-            let kind = Kind::from_name(&problem.kind);
-            if matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
-            {
-                failed_logins.entry(problem.address.clone()).or_default().push(problem);
-            } else if let Some(problem) = restrict(caller, problem).filter(&is_wanted) {
-                merge(&mut merged, problem);
+            if is_failed_login(&problem) {
+                failed_logins.entry(problem.address.clone()).or_default().push(problem.clone());
             }
+
+            let is_kept = |it: &ClientProblem| is_failed_login(it) || (selection.is_candidate)(it);
+            candidates.extend(restrict(caller, problem).filter(is_kept));
         })
         .await;
     }
 
-    let listed = merged.values().filter_map(outages::missing_service).map(ResourceName::from);
-    let listed = BTreeSet::from_iter(listed);
-    for_each(outages.services.iter().filter(|it| !listed.contains(&it.service)), |outage| {
-        let problem = outages::to_problem(outage, cx.now().unix_ms);
-        if let Some(problem) = restrict(caller, problem).filter(&is_wanted) {
+    name_applications(cx, caller, selection.names, &mut candidates).await;
+    let (visible_logins, others): (Vec<_>, Vec<_>) =
+        candidates.into_iter().partition(is_failed_login);
+
+    let mut merged = BTreeMap::new();
+    for_each(others, |problem| {
+        if (selection.is_wanted)(&problem) {
             merge(&mut merged, problem);
         }
     })
     .await;
 
-    let mut explained = HashMap::<String, Vec<ClientProblem>>::new();
-    for problem in merged.values_mut().filter(|it| it.kind == Kind::NoCredentials.name()) {
-        let mut logins = failed_logins.get(&problem.address).into_iter().flatten();
-        problem.after_failed_login = logins.any(|login| are_concurrent(login, problem));
-        explained.entry(problem.address.clone()).or_default().push(problem.clone());
-    }
-    for login in failed_logins.into_values().flatten().filter_map(|it| restrict(caller, it)) {
-        let mut effects = explained.get(&login.address).into_iter().flatten();
-        if is_wanted(&login) || effects.any(|effect| are_concurrent(&login, effect)) {
-            merge(&mut merged, login);
+    let listed = merged.values().filter_map(outages::missing_service).map(ResourceName::from);
+    let listed = BTreeSet::from_iter(listed);
+    for_each(outages.services.iter().filter(|it| !listed.contains(&it.service)), |outage| {
+        let problem = outages::to_problem(outage, cx.now().unix_ms);
+        if let Some(problem) = restrict(caller, problem).filter(|it| selection.contains(it)) {
+            merge(&mut merged, problem);
         }
-    }
+    })
+    .await;
+
+    add_failed_logins(&mut merged, &failed_logins, visible_logins, selection);
 
     let total = merged.len();
     let mut rows = interleave_kinds(merged.into_values().collect());
@@ -109,17 +124,51 @@ pub async fn collect(
     Ok(ClientProblems { total, rows, silent })
 }
 
+fn is_failed_login(problem: &ClientProblem) -> bool {
+    let kind = Kind::from_name(&problem.kind);
+    matches!(kind, Some(Kind::WrongPassword | Kind::UnknownUser | Kind::LoginThrottled))
+}
+
+/// Marks the requests that a failed login explains, and adds those logins and the selected ones.
+fn add_failed_logins(
+    merged: &mut BTreeMap<[String; 8], ClientProblem>,
+    by_address: &HashMap<String, Vec<ClientProblem>>,
+    visible: Vec<ClientProblem>,
+    selection: Selection<'_>,
+) {
+    let mut explained = HashMap::<String, Vec<ClientProblem>>::new();
+    for problem in merged.values_mut().filter(|it| it.kind == Kind::NoCredentials.name()) {
+        let mut logins = by_address.get(&problem.address).into_iter().flatten();
+        problem.after_failed_login = logins.any(|login| are_concurrent(login, problem));
+        explained.entry(problem.address.clone()).or_default().push(problem.clone());
+    }
+
+    for login in visible {
+        let mut effects = explained.get(&login.address).into_iter().flatten();
+        if selection.contains(&login) || effects.any(|effect| are_concurrent(&login, effect)) {
+            merge(merged, login);
+        }
+    }
+}
+
+/// A lookup covers a limited number of hosts, so the namespaces take turns.
 async fn name_applications(
     cx: &Context,
     caller: &dyn Caller,
-    replies: &mut [(String, Vec<ClientProblem>)],
+    known: Option<&ApplicationNames>,
+    problems: &mut [ClientProblem],
 ) {
-    let clients = replies.iter_mut().flat_map(|(_, rows)| rows).map(|it| {
+    let namespace = |it: &&mut ClientProblem| Some(it.resource.as_ref()?.namespace_id.clone());
+    let clients = interleave(problems.iter_mut().collect(), namespace).into_iter().map(|it| {
         let address =
             if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
         (it.client_ids.last().map_or("", String::as_str), address.as_str(), &mut it.app_name)
     });
-    names::complete(cx, caller, clients.collect()).await;
+
+    match known {
+        Some(names) => names.fill_in(clients.collect()).await,
+        None => names::complete(cx, caller, clients.collect()).await,
+    }
 }
 
 fn are_concurrent(login: &ClientProblem, requests: &ClientProblem) -> bool {
@@ -234,24 +283,9 @@ fn merge(merged: &mut BTreeMap<[String; 8], ClientProblem>, problem: ClientProbl
 
 /// Keeps [`ROWS_MAX`] problems, taken from all kinds and addresses in turn, and sorts them by kind.
 fn interleave_kinds(mut all: Vec<ClientProblem>) -> Vec<ClientProblem> {
-    fn rank_within<K: std::hash::Hash + Eq>(
-        all: &mut Vec<ClientProblem>,
-        key: impl Fn(&ClientProblem) -> K,
-    ) {
-        let mut counts = HashMap::<K, usize>::new();
-        let rank = |problem: ClientProblem| {
-            let count = counts.entry(key(&problem)).or_default();
-            *count += 1;
-            (*count, problem)
-        };
-        let mut ranked: Vec<_> = all.drain(..).map(rank).collect();
-        ranked.sort_by_key(|(rank, _)| *rank);
-        all.extend(ranked.into_iter().map(|(_, problem)| problem));
-    }
-
     all.sort_by_key(|problem| Reverse(problem.last_time));
-    rank_within(&mut all, |problem| (problem.kind.clone(), problem.address.clone()));
-    rank_within(&mut all, |problem| problem.kind.clone());
+    all = interleave(all, |problem| (problem.kind.clone(), problem.address.clone()));
+    all = interleave(all, |problem| problem.kind.clone());
     all.truncate(ROWS_MAX);
 
     all.sort_by_key(|problem| Kind::from_name(&problem.kind).map(|kind| kind as u8));

@@ -76,6 +76,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "src/control",
         &[
+            "fairness",
             "caller",
             "site_replication",
             "history_report",

@@ -4,7 +4,7 @@ use crate::controllers::{RequestCaller, control};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
-use nacre_control::problems::{collect, concerns_client};
+use nacre_control::problems::{Selection, collect, concerns_client};
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_shards::message::result::CallError;
 
@@ -13,11 +13,12 @@ pub async fn list_problems(
     input: &Input<'_>,
 ) -> Result<Json<ClientProblems>, CallError> {
     let (namespace, client) = (input.get("namespaceId"), input.get("client").map(str::trim));
-    let is_wanted = |problem: &ClientProblem| {
-        namespace.is_none_or(|namespace| concerns_namespace(problem, namespace))
-            && client.is_none_or(|client| concerns_client(problem, client))
+    let selection = Selection {
+        is_candidate: &|problem| namespace.is_none_or(|it| concerns_namespace(problem, it)),
+        is_wanted: &|problem| client.is_none_or(|it| concerns_client(problem, it)),
+        names: None,
     };
-    Ok(Json::new(&collect(control(api), &RequestCaller { api, input }, is_wanted).await?))
+    Ok(Json::new(&collect(control(api), &RequestCaller { api, input }, selection).await?))
 }
 
 fn concerns_namespace(problem: &ClientProblem, namespace: &str) -> bool {

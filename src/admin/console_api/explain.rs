@@ -152,18 +152,19 @@ impl Subject<'_> {
                 other[0] == namespace && (is_about_namespace || other[1..] == [group, name])
             })
         };
-        let is_wanted = |problem: &ClientProblem| match client {
-            // It explains to every client why an instance is missing.
-            _ if problem.kind == Kind::FailedCheck.name() => concerns_name(problem),
-            Some(client) => {
-                concerns_client(problem, client)
-                    && (problem.resource.is_none()
-                        || problem.kind == Kind::InvalidRequest.name()
-                        || concerns_name(problem))
-            }
-            None => concerns_name(problem),
+        let is_candidate = |problem: &ClientProblem| {
+            let concerns_any_name =
+                problem.resource.is_none() || problem.kind == Kind::InvalidRequest.name();
+            concerns_name(problem) || client.is_some() && concerns_any_name
         };
-        let problems = problems::collect(control(self.api), &caller, is_wanted).await?;
+        // A failed check explains to every client why an instance is missing.
+        let is_wanted = |problem: &ClientProblem| {
+            problem.kind == Kind::FailedCheck.name()
+                || client.is_none_or(|client| concerns_client(problem, client))
+        };
+        let selection =
+            problems::Selection { is_candidate: &is_candidate, is_wanted: &is_wanted, names: None };
+        let problems = problems::collect(control(self.api), &caller, selection).await?;
 
         let connected = match client.and_then(|text| text.parse().ok()) {
             Some(address) => {

@@ -7,7 +7,7 @@ use super::view::{View, Visibility};
 use crate::caller::Caller;
 use crate::context::Context;
 use ahash::AHashMap;
-use nacre_runtime::executor::{for_each, with_timeout};
+use nacre_runtime::executor::{for_each, run_blocking, with_timeout};
 use nacre_shards::application::reported_name;
 use nacre_shards::auth::Resource;
 use nacre_types::ResourceName;
@@ -26,18 +26,20 @@ pub struct ApplicationNames {
 }
 
 impl ApplicationNames {
-    /// Surveys the addresses that clients report. If that fails, no name is found.
+    /// Surveys the first [`HOSTS_MAX`] addresses that clients report. If that fails, no name is
+    /// found.
     pub async fn look_up(cx: &Context, may_see: Visibility<'_>, addresses: Vec<&str>) -> Self {
-        let hosts = BTreeSet::from_iter(addresses.into_iter().filter_map(|it| it.parse().ok()));
+        let mut hosts = BTreeSet::new();
+        for address in addresses.into_iter().filter_map(|it| it.parse().ok()) {
+            if hosts.len() < HOSTS_MAX {
+                hosts.insert(address);
+            }
+        }
         if hosts.is_empty() {
             return Self::default();
         }
 
-        let query = ProcessesQuery {
-            hosts: hosts.into_iter().take(HOSTS_MAX).collect(),
-            ..Default::default()
-        };
-        Self::survey(cx, may_see, query).await
+        Self::survey(cx, may_see, ProcessesQuery { hosts, ..Default::default() }).await
     }
 
     /// Like [`Self::look_up`], for all clients of a namespace.
@@ -53,14 +55,41 @@ impl ApplicationNames {
             _ => return Self::default(),
         };
 
+        run_blocking(move || Self::index(view, |_| true)).await
+    }
+
+    /// Takes the names at some hosts from a survey that has already been made.
+    pub(crate) fn at_hosts(view: View, hosts: &BTreeSet<&str>) -> Self {
+        Self::index(view, |process| hosts.contains(&*process.address))
+    }
+
+    fn index(view: View, is_selected: impl Fn(&Process) -> bool) -> Self {
         let mut processes = AHashMap::<_, Vec<_>>::new();
-        for_each(view.survey.processes.iter().enumerate(), |(at, process)| {
-            for key in view.clients(process).map(|it| &it.id).chain([&process.address]) {
-                processes.entry(key.clone()).or_default().push(at);
+        for (at, process) in view.survey.processes.iter().enumerate() {
+            if is_selected(process) {
+                for key in view.clients(process).map(|it| &it.id).chain([&process.address]) {
+                    processes.entry(key.clone()).or_default().push(at);
+                }
+            }
+        }
+        Self { view, processes }
+    }
+
+    /// Returns the same names as another user may see them.
+    pub async fn with_visibility(self, may_see: Visibility<'_>) -> Self {
+        Self { view: View::new(self.view.survey, may_see).await, processes: self.processes }
+    }
+
+    /// Fills in the names that the clients have not reported.
+    pub async fn fill_in(&self, rows: Vec<ClientFields<'_>>) {
+        for_each(rows, |(id, address, name)| {
+            if reported_name(name).is_none()
+                && let Some(found) = self.of_client(id, address)
+            {
+                found.clone_into(name);
             }
         })
         .await;
-        Self { view, processes }
     }
 
     /// Returns the name of each process that has a selected client; `None` for one without a name.
@@ -131,12 +160,5 @@ pub async fn complete_within(
 async fn complete_with(cx: &Context, may_see: Visibility<'_>, mut rows: Vec<ClientFields<'_>>) {
     rows.retain(|(_, _, name)| reported_name(name).is_none());
     let addresses = rows.iter().map(|(_, address, _)| *address).collect();
-    let names = ApplicationNames::look_up(cx, may_see, addresses).await;
-
-    for_each(rows, |(id, address, name)| {
-        if let Some(found) = names.of_client(id, address) {
-            found.clone_into(name);
-        }
-    })
-    .await;
+    ApplicationNames::look_up(cx, may_see, addresses).await.fill_in(rows).await;
 }

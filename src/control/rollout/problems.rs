@@ -2,7 +2,7 @@
 
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::problems::{ProblemsQuery, collect};
+use crate::problems::{ProblemsQuery, Selection, collect};
 use crate::query::gather;
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_runtime::executor::for_each;
@@ -71,5 +71,7 @@ pub async fn list_new(
             || (observed.clients.contains_key(&position) && change.selects(&client))
     };
 
-    collect(cx, caller, |problem| is_new(problem) && is_selected(client_of(problem))).await
+    let is_candidate = |problem: &ClientProblem| is_new(problem) && is_selected(client_of(problem));
+    let selection = Selection { is_candidate: &is_candidate, is_wanted: &|_| true, names: None };
+    collect(cx, caller, selection).await
 }
