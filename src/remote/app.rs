@@ -97,16 +97,36 @@ fn describe(app: &Application) -> String {
         [it.namespace_id.clone(), it.name.clone(), it.processes.to_string()]
     });
 
-    text += if app.problems.is_empty() { "\nProblems: none\n" } else { "\nProblems\n" };
+    text + &describe_problems(app) + &describe_events(app)
+}
+
+fn describe_problems(app: &Application) -> String {
+    let mut text = match (app.problem_count, &app.coverage.silent[..]) {
+        (0, []) => "\nProblems: none\n".to_owned(),
+        (0, _) => "\nProblems: unknown; the nodes that responded report none\n".to_owned(),
+        _ => "\nProblems\n".to_owned(),
+    };
     text.extend(app.problems.iter().map(format_problem));
 
+    if let more @ 1.. = app.problem_count.saturating_sub(app.problems.len()) {
+        text += &format!("and {more} more; see `nacre problems --client ADDRESS`\n");
+    }
+    text
+}
+
+fn describe_events(app: &Application) -> String {
     let Some(events) = &app.events else {
-        return text + "\nRecent events: unknown, because the timeline cannot be read\n";
+        return "\nTimeline: unknown, because it cannot be read\n".to_owned();
     };
-    text + &section("Recent events", ["TIME (UTC)", "EVENT"], events, |it| {
+
+    let mut text = section("Timeline", ["TIME (UTC)", "EVENT"], events, |it| {
         let event = timeline::text::describe(it, false);
         [format_time(it.time), Vec::from_iter(event.split_whitespace()).join(" ")]
-    })
+    });
+    for node in &app.silent_timelines {
+        text += &format!("the events of node {} are missing\n", one_line(node));
+    }
+    text
 }
 
 fn process_row(process: &ApplicationProcess) -> [String; 5] {

@@ -23,7 +23,7 @@ pub struct Filter {
     pub user: String,
     /// Selects the config changes that one of these sorted, hashed hosts may have received.
     pub listeners: Option<Vec<u32>>,
-    /// Selects only these services or configs.
+    /// Selects only these sorted services or configs.
     pub names: Vec<ResourceName>,
     /// The user who reads. One who is on call may read their own actions, whatever their scope.
     #[serde(skip)]
@@ -127,9 +127,9 @@ impl Filter {
 
         // What happens to the cluster affects every namespace.
         let is_global = namespace.is_empty() && record.scope != Scope::Administrator;
+        let compare = |it: &ResourceName| it.parts().map(str::as_bytes).cmp(&record.name);
         has_name
-            && (self.names.is_empty()
-                || self.names.iter().any(|it| it.parts().map(str::as_bytes) == record.name))
+            && (self.names.is_empty() || self.names.binary_search_by(compare).is_ok())
             && (self.group.is_empty() || self.group.as_bytes() == group)
             && (self.namespaces.is_empty()
                 || is_global

@@ -2,25 +2,29 @@
 
 use super::dependencies::{callers, namespaces_of, used_services, with_links};
 use super::list::{JOB, Member, limit, load_view, name_source, unattributed};
-use super::restarts::{examined_services, load_history, modify_time};
+use super::restarts::{examined_services, load_history};
 use super::starts::{InstanceHistory, count_starts};
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::problems;
+use crate::problems::{self, Selection};
 use crate::processes::fleet::ConfigId;
+use crate::processes::names::ApplicationNames;
 use crate::processes::view::View;
 use crate::timeline::outages::state::OutageState;
 use crate::timeline::queries::fetch_recent;
 use crate::timeline::reader::Reader;
 use nacre_messages::applications::{
-    Application, ApplicationConfig, ApplicationProcess, StartCounts,
+    Application, ApplicationConfig, ApplicationProcess, StartCounts, UsedService,
 };
-use nacre_messages::problems::ClientProblem;
+use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_node::jobs;
 use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
+use nacre_shards::config::table::linked::config_name;
 use nacre_shards::message::result::{CallError, ErrorKind};
+use nacre_shards::problems::Kind;
 use nacre_timeline::outages::Outages;
+use nacre_timeline::record::host_of;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,18 +66,27 @@ pub async fn describe(
     }
     let history = load_history(cx, needs.examined_services, needs.oldest_change_ms).await;
     let outages = cx.state::<OutageState>().table();
-    let build = move || subject.to_message(&needs.called_names, &history, &outages);
-    let application = jobs::run(JOB, build).await?;
+    let build = move || {
+        let application = subject.to_message(&needs.called_names, &history, &outages);
+        let hosts = application.processes.iter().map(|it| &*it.address).collect();
+        (ApplicationNames::at_hosts(subject.view, &hosts), application)
+    };
+    let (names, mut application) = jobs::run(JOB, build).await?;
+
+    let problems = Box::pin(find_problems(cx, caller, &application, &names)).await?;
+    application.problems = problems.rows;
+    application.problem_count = problems.total;
+    application.coverage.add_silent(problems.silent);
 
     let since = cx.now().unix_ms.saturating_sub(EVENTS_MS);
-    Ok(Application {
-        problems: Box::pin(find_problems(cx, caller, &application)).await?,
-        events: fetch_recent(cx, reader, resources_of(&application), since).await.ok(),
-        ..application
-    })
+    if let Ok(page) = fetch_recent(cx, reader, resources_of(&application), since).await {
+        application.events = Some(page.rows);
+        application.silent_timelines = page.silent;
+    }
+    Ok(application)
 }
 
-fn resources_of(application: &Application) -> Vec<ResourceName> {
+fn resources_of(application: &Application) -> BTreeSet<ResourceName> {
     let configs = application.configs.iter().map(|it| (&it.group_name, &it.data_id));
     let services = application.services.iter().map(|it| (&it.group_name, &it.service_name));
     configs
@@ -86,9 +99,11 @@ async fn find_problems(
     cx: &Context,
     caller: &dyn Caller,
     application: &Application,
-) -> Result<Vec<ClientProblem>, CallError> {
-    let ids = BTreeSet::from_iter(application.processes.iter().flat_map(|it| &it.client_ids));
-    let hosts = BTreeSet::from_iter(application.processes.iter().map(|it| &it.address));
+    names: &ApplicationNames,
+) -> Result<ClientProblems, CallError> {
+    let processes = &application.processes;
+    let ids = BTreeSet::from_iter(processes.iter().flat_map(|it| &it.client_ids));
+    let hosts = BTreeSet::from_iter(processes.iter().map(|it| &it.address));
 
     // Other namespaces have applications of the same name.
     let is_wanted = |problem: &ClientProblem| {
@@ -98,8 +113,23 @@ async fn find_problems(
         };
         problem.client_ids.iter().any(|id| ids.contains(id))
             || is_nearby && problem.app_name == application.name
+            || is_nearby && concerns_own_instance(application, problem)
     };
-    Ok(problems::collect(cx, caller, is_wanted).await?.rows)
+    let selection =
+        Selection { is_candidate: &|_| true, is_wanted: &is_wanted, names: Some(names) };
+    problems::collect(cx, caller, selection).await
+}
+
+/// A failed check has no client. It names the instance's host and service instead.
+fn concerns_own_instance(application: &Application, problem: &ClientProblem) -> bool {
+    let Some(resource) = &problem.resource else { return false };
+    let is_service =
+        |it: &UsedService| it.group_name == resource.group_name && it.service_name == resource.name;
+    let mut instances = application.processes.iter().flat_map(|it| &it.instances);
+
+    problem.kind == Kind::FailedCheck.name()
+        && application.services.iter().any(is_service)
+        && instances.any(|it| host_of(it.as_bytes()) == problem.address.as_bytes())
 }
 
 impl Subject {
@@ -113,7 +143,7 @@ impl Subject {
     }
 
     fn modify_time(&self, config: ConfigId) -> Option<u64> {
-        modify_time(&self.tables, self.view.config(config).parts())
+        self.tables.modify_time(config_name(self.view.config(config).parts()))
     }
 
     fn needs(&self) -> Result<Needs, CallError> {
@@ -186,7 +216,9 @@ impl Subject {
             callers: limit(callers(view, called_names), &mut coverage),
             unattributed: limit(shared, &mut coverage),
             problems: Vec::new(),
+            problem_count: 0,
             events: None,
+            silent_timelines: Vec::new(),
             coverage,
         }
     }

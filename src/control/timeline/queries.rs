@@ -7,8 +7,8 @@ use super::state::Timeline;
 use crate::context::Context;
 use crate::query::{NodeQuery, gather, local_address};
 use nacre_messages::timeline::{
-    AvailabilityHistory, ClockOffset, RelatedChanges, TimelineEvent, TimelineHistogram,
-    TimelinePage, TimelineRequest,
+    AvailabilityHistory, ClockOffset, RelatedChanges, TimelineHistogram, TimelinePage,
+    TimelineRequest,
 };
 use nacre_node::reactor::scan;
 use nacre_proto::code::Code;
@@ -32,9 +32,6 @@ use std::ops::Range;
 
 const RELATED_ROWS_MAX: usize = 100;
 const RECENT_ROWS_MAX: usize = 20;
-
-/// Each record is compared with every name in a filter.
-const FILTER_NAMES_MAX: usize = 128;
 
 /// A larger difference between two clocks can put an effect before its cause.
 const CLOCK_OFFSET_MS_MAX: u64 = 1_000;
@@ -194,14 +191,14 @@ async fn fetch_filtered(
     Ok(TimelinePage { rows, next, recorded_since, silent, clock_offsets })
 }
 
-/// Returns the latest events of the first [`FILTER_NAMES_MAX`] services and configs.
+/// Returns the latest events of some services and configs of one namespace.
 pub(crate) async fn fetch_recent(
     cx: &Context,
     reader: &Reader,
-    mut names: Vec<ResourceName>,
+    names: BTreeSet<ResourceName>,
     since: u64,
-) -> Result<Vec<TimelineEvent>, CallError> {
-    let Some(first) = names.first() else { return Ok(Vec::new()) };
+) -> Result<TimelinePage, CallError> {
+    let Some(first) = names.first() else { return Ok(TimelinePage::default()) };
     let request = TimelineRequest {
         since,
         namespaces: vec![first.namespace.clone()],
@@ -209,9 +206,9 @@ pub(crate) async fn fetch_recent(
         ..TimelineRequest::default()
     };
 
-    names.truncate(FILTER_NAMES_MAX);
+    let names = Vec::from_iter(names);
     let filter = Filter { names, ..Filter::from_request(&request).map_err(CallError::invalid)? };
-    Ok(fetch_filtered(cx, reader, &request, filter).await?.rows)
+    fetch_filtered(cx, reader, &request, filter).await
 }
 
 /// Returns the registrations and removals of the services' instances, and the time from which
@@ -228,11 +225,7 @@ pub(crate) async fn fetch_registrations(
         until: u64::MAX,
         kinds: KindSet::of(&[Kind::Registered, Kind::Removed, Kind::Gap]),
         namespaces: Vec::from_iter(namespaces),
-        names: if services.len() <= FILTER_NAMES_MAX {
-            Vec::from_iter(services)
-        } else {
-            Vec::new()
-        },
+        names: Vec::from_iter(services),
         ..Filter::default()
     };
 
