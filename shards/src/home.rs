@@ -65,6 +65,7 @@ use crate::message::{CoreReply, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
 use crate::settings::{PlantedBug, Settings};
+use crate::time::Now;
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
 use std::sync::Arc;
@@ -425,7 +426,7 @@ impl HomeState {
     /// Handles a closed transport: withdraws the connection's publications and subscriptions.
     /// During shutdown the server caused the disconnect, so service lists are left unchanged.
     pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        self.record_exit(conn, None, turn.now.tick_ms);
+        self.record_exit(conn, None, turn.now);
         self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
         self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
         self.release_connection(conn, turn);
@@ -436,14 +437,15 @@ impl HomeState {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
         }
-        self.record_exit(conn, Some(reason), turn.now.tick_ms);
+        self.record_exit(conn, Some(reason), turn.now);
         self.release_connection(conn, turn);
         turn.effects.push(Effect::Close { conn, reason });
     }
 
     /// Notes who a client was, while its connection still has its publications and subscriptions.
     /// `reason` is set if this node closes the connection.
-    fn record_exit(&mut self, conn: ConnKey, reason: Option<CloseReason>, now_ms: u64) {
+    fn record_exit(&mut self, conn: ConnKey, reason: Option<CloseReason>, now: Now) {
+        let now_ms = now.tick_ms;
         let has_timed_out = reason == Some(CloseReason::Ejected);
         self.history.record_departure(&self.cx, conn, has_timed_out);
 
@@ -454,6 +456,23 @@ impl HomeState {
 
         let is_unresponsive = has_timed_out || reason == Some(CloseReason::TooSlow);
         self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
+        self.record_departed_listeners(conn, now);
+    }
+
+    /// Notes the configs of which a client may still use older content.
+    fn record_departed_listeners(&self, conn: ConnKey, now: Now) {
+        let Some(connection) = self.cx.conns.get(conn) else { return };
+        let tables = &self.cx.env.tables;
+
+        for key in self.listeners.subscriptions().watched_keys(connection) {
+            let has_started_since_change = connection.has_started()
+                && tables
+                    .modify_time(key.name())
+                    .is_some_and(|it| it <= connection.connected_ms(now));
+            if !has_started_since_change {
+                tables.listener_departures().record(key.name(), now.unix_ms);
+            }
+        }
     }
 
     /// Withdraws the connection's publications and subscriptions; a redirected client's instances

@@ -8,7 +8,8 @@ use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
-use nacre_control::applications::{dependencies, details, list, restarts};
+use nacre_control::applications::restarts::{self, UnusedConfigs};
+use nacre_control::applications::{dependencies, details, list};
 use nacre_control::caller::Caller;
 use nacre_messages::applications::{
     Application, ApplicationList, RestartReport, ServiceDependencies,
@@ -48,7 +49,7 @@ pub static OPERATIONS: &[Operation] = &[
     config!(get_change_restarts)
         .authenticated()
         .exceeds_target()
-        .takes(&["namespaceId id!:i"])
+        .takes(&["namespaceId id!:i ignoreUnused:b"])
         .route(Get, "/v3/console/cs/change/restarts", READ_CONSOLE),
 ];
 
@@ -110,9 +111,8 @@ async fn get_config_restarts(
 
     let missing =
         || CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the config does not exist");
-    let since =
-        restarts::modify_time(&api.tables, [namespace, group, data_id]).ok_or_else(missing)?;
-    let report = report_restarts(api, input, vec![key], since).await?;
+    let since = api.tables.modify_time(key.name()).ok_or_else(missing)?;
+    let report = report_restarts(api, input, vec![key], since, UnusedConfigs::Unknown).await?;
     Ok(run_blocking(move || Json::new(&report)).await)
 }
 
@@ -126,10 +126,14 @@ async fn get_change_restarts(
         .ok_or_else(|| CallError::invalid(format!("change {} is not completed", change.id)))?;
 
     let configs = change.configs().map(ConfigKey::new).collect::<Result<_, _>>()?;
-    let mut report = report_restarts(api, input, configs, since).await?;
+    let ignores_unused = input.flag("ignoreUnused")?.unwrap_or(false);
+    let unused = if ignores_unused { UnusedConfigs::Ignored } else { UnusedConfigs::Unknown };
+
+    let mut report = report_restarts(api, input, configs, since, unused).await?;
     report.reverted_by = api.tables.changes().reverted_by(change);
     if report.reverted_by.is_some() {
         report.verdict = Verdict::No;
+        report.retry_after_ms = None;
     }
     Ok(run_blocking(move || Json::new(&report)).await)
 }
@@ -146,7 +150,8 @@ async fn report_restarts(
     input: &Input<'_>,
     configs: Vec<ConfigKey>,
     since: u64,
+    unused: UnusedConfigs,
 ) -> Result<RestartReport, CallError> {
     let _permit = api.searches.acquire()?;
-    restarts::report(control(api), &RequestCaller { api, input }, configs, since).await
+    restarts::report(control(api), &RequestCaller { api, input }, configs, since, unused).await
 }

@@ -1,5 +1,6 @@
 //! Describes applications, from the [processes](crate::processes) of a namespace.
 
+pub mod departures;
 pub mod dependencies;
 pub mod details;
 pub mod list;

@@ -1,6 +1,7 @@
 //! Registers the queries of the controllers.
 
 use crate::admin_channel::AdminQuery;
+use crate::applications::departures::DeparturesQuery;
 use crate::audience::counts::ListenerCountsQuery;
 use crate::audience::gray::AudienceQuery;
 use crate::context::Context;
@@ -25,6 +26,7 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<AdminQuery>(),
     QueryHandler::new::<AudienceQuery>(),
     QueryHandler::new::<DeliveryQuery>(),
+    QueryHandler::new::<DeparturesQuery>(),
     QueryHandler::new::<EvidenceQuery>(),
     QueryHandler::new::<ListenerCountsQuery>(),
     QueryHandler::new::<LoginsQuery>(),

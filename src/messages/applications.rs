@@ -19,6 +19,13 @@ pub struct ProcessCoverage {
 }
 
 impl ProcessCoverage {
+    /// Adds the nodes that did not respond to a further query.
+    pub fn add_silent(&mut self, nodes: Vec<String>) {
+        self.silent.extend(nodes);
+        self.silent.sort();
+        self.silent.dedup();
+    }
+
     /// Says in English what may be missing.
     pub fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::from_iter(
@@ -91,9 +98,13 @@ pub struct Application {
     pub calls: Vec<UsedService>,
     pub callers: Vec<CallingApplication>,
     pub unattributed: Vec<UnattributedClients>,
+    /// The first of `problem_count`.
     pub problems: Vec<ClientProblem>,
+    pub problem_count: usize,
     /// The latest events of its services and configs; null if the timeline cannot be read.
     pub events: Option<Vec<TimelineEvent>>,
+    /// The nodes whose events are missing, because they did not respond or have no timeline.
+    pub silent_timelines: Vec<String>,
     pub coverage: ProcessCoverage,
 }
 
@@ -200,10 +211,13 @@ impl StartCounts {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RestartReport {
-    /// Whether all have. It is unknown if there are none.
+    /// Whether all have. It is unknown if one of the configs has no listener.
     pub verdict: Verdict,
+    /// Set if the verdict is unknown only because a listener has just left: the time after which
+    /// it has either returned or stopped.
+    pub retry_after_ms: Option<u64>,
     pub since: u64,
-    /// The change that undoes this one. The verdict is then no.
+    /// The change that rolls this one back. The verdict is then no.
     pub reverted_by: Option<u64>,
     /// These also count the processes that are not listed.
     pub counts: StartCounts,

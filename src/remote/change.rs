@@ -14,7 +14,7 @@ use crate::error::Error;
 use crate::http::Method;
 use crate::output::{format_time, note, table, to_cell};
 use crate::{key_text, restarts};
-use args::{ChangeCommand, ChangeTarget, WaitArgs};
+use args::{ChangeCommand, ChangeTarget, RestartArgs, WaitArgs};
 use check::Runner;
 use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
 use nacre_messages::to_json;
@@ -27,8 +27,8 @@ pub const LIST_PATH: &str = "/v3/console/cs/change/list";
 pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
         ChangeCommand::List { all } => return list_changes(session, *all),
-        ChangeCommand::Show { id, show_secrets, require_restart } => {
-            return show_change(session, *id, *show_secrets, *require_restart);
+        ChangeCommand::Show { id, show_secrets, restart } => {
+            return show_change(session, *id, *show_secrets, *restart);
         }
         ChangeCommand::Rollback(target) => return roll_back(session, target),
         ChangeCommand::Publish { target, bypass, wait } => {
@@ -100,8 +100,8 @@ fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
         return Ok(());
     }
     Err(Error::Conflict(format!(
-        "nothing was reverted yet: draft {} needs a review, because it undoes a revert or its \
-         configs have changed since",
+        "nothing was rolled back yet: draft {} needs a review, because the change is itself a \
+         rollback or its configs have changed since",
         change.id
     )))
 }
@@ -174,7 +174,7 @@ fn show_change(
     session: &Session,
     id: u64,
     show_secrets: bool,
-    require_restart: bool,
+    restart: RestartArgs,
 ) -> Result<(), Error> {
     let mut change = get_change(session, id)?;
     let contents = change.items.iter().map(|item| fetch_item(session, &change, item));
@@ -183,10 +183,7 @@ fn show_change(
         change.clients = Some(report::fetch_clients(session, &change));
     }
 
-    let mut starts = restarts::of_change(session, &change);
-    if require_restart {
-        starts = starts.and_then(|report| restarts::confirm(session, &change, report));
-    }
+    let starts = restarts::of_change(session, &change, restart);
 
     let mut json = to_json(&change);
     json["restarts"] = to_json(&starts);
@@ -236,7 +233,7 @@ fn show_change(
         format!("{text}\n{summary}\n{}\n{diffs}{starts}", table(header, events))
     })?;
 
-    if require_restart { restarts::require(&change, starts.as_ref()) } else { Ok(()) }
+    restarts::require(&change, starts.as_ref(), restart)
 }
 
 fn event_row(event: ChangeEvent) -> [String; 5] {

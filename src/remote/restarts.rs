@@ -1,5 +1,6 @@
 //! Shows which processes have started since a config or a change was published.
 
+use crate::change::args::RestartArgs;
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::Pair;
@@ -11,9 +12,6 @@ use nacre_runtime::escape::one_line;
 use std::time::Duration;
 
 const LISTED_MAX: usize = 50;
-
-/// No node sees a process between two connections. SDKs listen again within this time.
-const RECONNECT_TIME: Duration = Duration::from_secs(8);
 
 /// The report is an addition to another command's output, so a failure is only noted.
 fn fetch(session: &Session, path: &str, pairs: &[Pair<'_>]) -> Option<RestartReport> {
@@ -27,52 +25,69 @@ pub fn of_config(session: &Session, name: &[Pair<'_>]) -> Option<RestartReport> 
     fetch(session, "/v3/console/cs/config/restarts", name)
 }
 
-/// Returns `None` unless the change is completed, and the server can tell.
-pub fn of_change(session: &Session, change: &Change) -> Option<RestartReport> {
+/// Returns `None` unless the change is completed, and the server can tell. If a restart is
+/// required, waits once for a listener that has just left.
+pub fn of_change(session: &Session, change: &Change, args: RestartArgs) -> Option<RestartReport> {
     if change.state != "completed" {
         return None;
     }
 
     let id = change.id.to_string();
-    fetch(
-        session,
-        "/v3/console/cs/change/restarts",
-        &[("namespaceId", &session.namespace), ("id", &id)],
-    )
+    let ignore_unused = args.ignore_unused.to_string();
+    let pairs =
+        [("namespaceId", &*session.namespace), ("id", &id), ("ignoreUnused", &ignore_unused)];
+    let read = || fetch(session, "/v3/console/cs/change/restarts", &pairs);
+
+    let report = read()?;
+    match report.retry_after_ms {
+        Some(ms) if args.require_restart => {
+            let seconds = ms.div_ceil(1_000);
+            note(&format!("waiting {seconds} s for a process that may be reconnecting"));
+            std::thread::sleep(Duration::from_secs(seconds));
+            read()
+        }
+        _ => Some(report),
+    }
 }
 
-/// Repeats a report that all processes have started, in case an old one was only reconnecting.
-pub fn confirm(session: &Session, change: &Change, report: RestartReport) -> Option<RestartReport> {
-    if report.verdict != Verdict::Yes {
-        return Some(report);
+/// If a restart is required, fails with exit code 1 unless all processes are known to have started.
+pub fn require(
+    change: &Change,
+    report: Option<&RestartReport>,
+    args: RestartArgs,
+) -> Result<(), Error> {
+    if !args.require_restart {
+        return Ok(());
     }
 
-    note(&format!("waiting {} s for processes that may be reconnecting", RECONNECT_TIME.as_secs()));
-    std::thread::sleep(RECONNECT_TIME);
-    of_change(session, change)
-}
-
-/// Fails with exit code 1 unless all processes are known to have started since the change.
-pub fn require(change: &Change, report: Option<&RestartReport>) -> Result<(), Error> {
     let id = change.id;
     let reason = match report {
         _ if change.state != "completed" => format!("change {id} is not completed"),
         None => "the server has not reported which processes have started".to_owned(),
         Some(RestartReport { reverted_by: Some(other), .. }) => {
-            format!("change {other} reverts change {id}")
+            format!("change {other} rolls back change {id}")
         }
         Some(report) => match report.verdict {
             Verdict::Yes => return Ok(()),
             Verdict::No => format!("not all processes have started since change {id}"),
-            Verdict::Unknown => {
-                format!(
-                    "it is unknown whether all processes have started since change {id}; \
-                     restart those that stay unknown"
-                )
-            }
+            Verdict::Unknown => format!(
+                "it is unknown whether all processes have started since change {id}; {}",
+                remedy(report, args)
+            ),
         },
     };
     Err(Error::Unmet(reason))
+}
+
+fn remedy(report: &RestartReport, args: RestartArgs) -> &'static str {
+    match report.counts {
+        StartCounts { unknown: 1.., .. } => "restart those that stay unknown",
+        _ if !report.coverage.gaps().is_empty() => "some may be missing, so try again",
+        StartCounts { started: 1.., .. } if !args.ignore_unused => {
+            "if no application reads the configs that have no listener, add --ignore-unused"
+        }
+        _ => "no process listens to its configs",
+    }
 }
 
 pub fn describe_status(status: StartStatus) -> &'static str {

@@ -4,6 +4,7 @@ use super::support::{Cli, assert_contains, start};
 use crate::wire::auth::AuthServer;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::grpc::{call_json, client_as};
+use nacre_testkit::http::send_ok;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::rollout::{GROUP, Rollout, plan, publish_old_content};
 use nacre_testkit::server::Server;
@@ -159,6 +160,10 @@ fn only_a_restart_of_every_listener_meets_require_restart() {
     second.reconnect_config(&server);
     let _third = Process::start(&server, 3, "orders");
     expect("2 started, 0 not started, 0 unknown");
+    let path = format!("/nacos/v3/console/cs/change/restarts?id={id}");
+    let report = send_ok(&server, "GET", &path).data();
+    assert_eq!(report["verdict"], "unknown", "the API also waits for the listener that has left");
+
     let confirming = cli.spawn(&require, "");
     until("the wait", || confirming.output().stderr.contains("may be reconnecting"));
     second.reconnect_config(&server);
@@ -170,7 +175,35 @@ fn only_a_restart_of_every_listener_meets_require_restart() {
     cli.ok(&require);
 
     cli.ok(&format!("change rollback {id}"));
-    cli.fails(1, &require, "reverts");
+    cli.fails(1, &require, "rolls back");
+}
+
+#[test]
+fn a_changed_config_without_listeners_leaves_a_required_restart_unknown() {
+    let (server, cli) = start();
+    for name in ["a", "read-once"] {
+        cli.put_config(&format!("{name} -g {GROUP} --type properties"), "redis=old-host");
+    }
+    cli.ok("config replace old-host new-host --yes");
+    let _started = Process::start(&server, 1, "orders");
+
+    cli.fails(1, "change show 1 --require-restart", "add --ignore-unused");
+    let output = cli.exits(0, "change show 1 --require-restart --ignore-unused");
+    assert!(!output.stderr.contains("waiting"), "no listener has left: {}", output.stderr);
+}
+
+#[test]
+fn the_timeline_of_an_application_covers_all_its_services() {
+    let (server, cli) = start();
+    publish_old_content(&server);
+    let process = Process::start(&server, 1, "orders");
+    for number in 100..300 {
+        let service = ServiceName::public(&format!("orders-{number}"));
+        process.naming.register(&service, &instance(&process.ip, 80, &[])).unwrap();
+    }
+
+    cli.ok("instance disable orders-299 127.0.1.1:80 --force");
+    until("the event of the last service", || cli.ok("app show orders").contains("disabled"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Which listeners of some configs have started since those changed.
 
+use super::departures;
 use super::dependencies::namespaces_of;
 use super::list::{JOB, ROWS_MAX, load_view};
 use super::starts::{InstanceHistory, LOOKBACK_MS, count_starts, examined_instances};
@@ -13,17 +14,10 @@ use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, Sta
 use nacre_messages::verdict::Verdict;
 use nacre_node::jobs;
 use nacre_runtime::executor::run_blocking;
-use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::result::CallError;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// When the content that a name serves was written; `None` if it has none.
-pub fn modify_time(tables: &Tables, [namespace, group, data_id]: [&str; 3]) -> Option<u64> {
-    let entry = tables.config_for_default_client(ConfigName { namespace, group, data_id })?;
-    entry.formal.as_ref().map(|it| it.modified_ms)
-}
 
 /// Without a readable timeline, the history is empty and proves nothing.
 pub(super) async fn load_history(
@@ -51,6 +45,13 @@ pub(super) fn examined_services<'a>(
         .collect()
 }
 
+/// What a config without listeners means for the verdict. Processes may have read it only once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnusedConfigs {
+    Unknown,
+    Ignored,
+}
+
 /// Reports on the listeners of the configs, also through links. The caller must be permitted to
 /// read the configs; listeners that it may not see are only counted.
 pub async fn report(
@@ -58,6 +59,7 @@ pub async fn report(
     caller: &dyn Caller,
     configs: Vec<ConfigKey>,
     since: u64,
+    unused: UnusedConfigs,
 ) -> Result<RestartReport, CallError> {
     let mut labels = BTreeMap::new();
     for config in configs {
@@ -67,7 +69,11 @@ pub async fn report(
             labels.insert(ResourceName::new(namespace, group, data_id), label.clone());
         }
     }
-    let view = load_view(cx, caller, namespaces_of(&labels.keys().cloned().collect())).await?;
+    let names = BTreeSet::from_iter(labels.keys().cloned());
+    let view = load_view(cx, caller, namespaces_of(&names)).await?;
+
+    // After the survey, so that a connection that closes during it is not missed.
+    let (returning_ms, silent) = departures::remaining_ms(cx, Vec::from_iter(names)).await?;
 
     let select = move || {
         let audience = Audience::new(view, &labels);
@@ -78,7 +84,28 @@ pub async fn report(
     let (services, audience) = jobs::run(JOB, select).await?;
 
     let history = load_history(cx, services, since).await;
-    Ok(jobs::run(JOB, move || audience.to_report(&history, since)).await?)
+    let mut report = jobs::run(JOB, move || audience.to_report(&history, since)).await?;
+
+    report.coverage.add_silent(silent);
+    decide(&mut report, unused, returning_ms);
+    Ok(report)
+}
+
+/// `returning_ms` is the time for which a listener that has just left may still return.
+fn decide(report: &mut RestartReport, unused: UnusedConfigs, returning_ms: u64) {
+    let is_complete = report.coverage.gaps().is_empty()
+        && (report.unused_configs.is_empty() || unused == UnusedConfigs::Ignored);
+    report.verdict = match report.counts {
+        StartCounts { not_started: 1.., .. } => Verdict::No,
+        StartCounts { started: 1.., unknown: 0, .. } if is_complete => Verdict::Yes,
+        _ => Verdict::Unknown,
+    };
+
+    if report.verdict == Verdict::Yes && returning_ms > 0 {
+        report.verdict = Verdict::Unknown;
+        report.coverage.reconnecting = true;
+        report.retry_after_ms = Some(returning_ms);
+    }
 }
 
 struct Audience {
@@ -150,6 +177,7 @@ impl Audience {
         found
     }
 
+    /// The verdict is left unknown.
     fn to_report(&self, history: &InstanceHistory, since: u64) -> RestartReport {
         let mut counts = StartCounts::default();
         let mut visible = BTreeMap::<_, usize>::new();
@@ -165,13 +193,6 @@ impl Audience {
 
         let mut coverage = self.view.survey.coverage.clone();
         coverage.reconnecting |= self.view.survey.node_started_ms > Some(since);
-        let verdict = match counts {
-            StartCounts { not_started: 1.., .. } => Verdict::No,
-            StartCounts { started: 1.., unknown: 0, .. } if coverage.gaps().is_empty() => {
-                Verdict::Yes
-            }
-            _ => Verdict::Unknown,
-        };
 
         let rows = visible.into_iter().take(ROWS_MAX).map(
             |((status, namespace, application, address), count)| ProcessStart {
@@ -183,7 +204,8 @@ impl Audience {
             },
         );
         RestartReport {
-            verdict,
+            verdict: Verdict::Unknown,
+            retry_after_ms: None,
             since,
             reverted_by: None,
             counts,

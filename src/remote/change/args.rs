@@ -19,9 +19,8 @@ pub enum ChangeCommand {
         /// Print secrets instead of masks. The diff in --json is never masked
         #[arg(long)]
         show_secrets: bool,
-        /// Exit with 1 until every process that listens to its configs has started since the change
-        #[arg(long)]
-        require_restart: bool,
+        #[command(flatten)]
+        restart: RestartArgs,
     },
     /// Approve the version of a change that has this digest
     #[command(mut_arg("digest", |digest| digest.required(true)))]
@@ -49,7 +48,7 @@ pub enum ChangeCommand {
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Roll back a rollout, or revert a completed change
+    /// Roll back a rollout or a completed change
     #[command(visible_alias = "revert")]
     Rollback(ChangeTarget),
     /// Pause a rollout; it is still rolled back if its instances fail
@@ -68,6 +67,16 @@ pub enum ChangeCommand {
     Withdraw(ChangeTarget),
     /// Delete a closed change, which frees its storage; administrators only
     Delete(ChangeTarget),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Args)]
+pub struct RestartArgs {
+    /// Exit with 1 until every process that listens to its configs has started since the change
+    #[arg(long)]
+    pub require_restart: bool,
+    /// Assume that no process has read those of its configs that have no listener
+    #[arg(long, requires = "require_restart")]
+    pub ignore_unused: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]

@@ -80,6 +80,11 @@ impl Tables {
         Some(self.resolve(name, |_| false)?.entry().clone())
     }
 
+    /// When the content that a name serves by default was written; `None` if it has none.
+    pub fn modify_time(&self, name: ConfigName<'_>) -> Option<u64> {
+        Some(self.resolve(name, |_| false)?.entry().formal.as_ref()?.modified_ms)
+    }
+
     /// The configs that may be served for `name`, depending on the client's labels, by precedence.
     pub fn candidate_configs(&self, name: ConfigName<'_>) -> Vec<Arc<Entry>> {
         let (sharing, parts) = (self.sharing.load(), [name.namespace, name.group, name.data_id]);
