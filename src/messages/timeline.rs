@@ -103,7 +103,10 @@ pub struct TimelineEvent {
     pub object: String,
     /// A gray release's name, a weight, a node's version, or the parameters of an action.
     pub detail: String,
-    /// Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+    /// The request that an `operator-action` is, or that has caused this row and therefore has no
+    /// row of its own.
+    pub action: Option<TimelineAction>,
+    /// Whether `action` has come from an SDK or a stop hook, and not from a person.
     #[serde(default)]
     pub by_application: bool,
     /// The only namespace that a granted or revoked permission covers.
@@ -113,6 +116,30 @@ pub struct TimelineEvent {
     /// The numbers of instances that a deployment has added and removed.
     pub added: usize,
     pub removed: usize,
+}
+
+/// The values of a request. Those that do not apply to its operation, that the reader may not see,
+/// or that an earlier release has not stored are empty.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct TimelineAction {
+    /// The audit log's name of the action.
+    pub operation: String,
+    pub user: String,
+    /// The name or ID of what was changed, unless that is a service or config.
+    pub name: String,
+    /// A service's cluster, a role's user, a permission's resource, a log level, a replaced member,
+    /// or the author that a publish has claimed.
+    pub value: String,
+    /// What a permission allows: `r`, `w` or `rw`.
+    pub access: String,
+    /// Up to 16 of `address_count` instances or hosts.
+    pub addresses: Vec<String>,
+    pub address_count: usize,
+    pub enabled: Option<bool>,
+    pub healthy: Option<bool>,
+    pub weight: Option<f64>,
 }
 
 /// A service, or a config with its data ID as the name.

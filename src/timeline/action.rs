@@ -5,6 +5,11 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
+/// The operation of a record that links a change without stages to the events of its configs, which
+/// have the same time. It is no row.
+pub const CHANGE_COMPLETED: &str = "change.complete";
+
+/// The fields from `name` on are described at `TimelineAction`.
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ActionFields {
@@ -26,6 +31,28 @@ pub struct ActionFields {
     /// Whether an SDK or a stop hook has requested it.
     #[prost(bool, tag = "5")]
     pub by_application: bool,
+    #[prost(string, tag = "6")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    #[prost(string, tag = "7")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub value: String,
+    #[prost(string, tag = "8")]
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub access: String,
+    /// The number of instances, if `addresses` may have only some of them.
+    #[prost(uint64, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address_count: Option<u64>,
+    #[prost(bool, optional, tag = "10")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    #[prost(bool, optional, tag = "11")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub healthy: Option<bool>,
+    #[prost(double, optional, tag = "12")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<f64>,
 }
 
 impl ActionFields {
@@ -49,7 +76,8 @@ impl ActionFields {
     fn from_texts(details: &Details) -> Self {
         // A word that is no address matches no filter.
         let addresses = details.text.split([' ', '=', ',']).map(str::to_owned).collect();
-        Self { addresses, ..Self::from_operation_text(details).unwrap_or_default() }
+        let name = name_in(&details.object).unwrap_or_default().to_owned();
+        Self { addresses, name, ..Self::from_operation_text(details).unwrap_or_default() }
     }
 
     fn from_operation_text(details: &Details) -> Option<Self> {
@@ -68,6 +96,17 @@ impl ActionFields {
             }
             _ => None,
         }
+    }
+}
+
+/// Returns the name in an object of the audit log, such as `user/ann` or `change/prod/2`.
+fn name_in(object: &str) -> Option<&str> {
+    let (kind, path) = object.split_once('/')?;
+    match kind {
+        "change" | "policy" | "export" | "link" => Some(path.split_once('/')?.1),
+        "namespace" | "group" | "site" | "mirror" | "user" | "role" | "token" | "member"
+        | "switch" | "log" | "webhook" => Some(path),
+        _ => None,
     }
 }
 
@@ -112,6 +151,10 @@ mod tests {
         assert_eq!(granted("action=r resource=console/on-call"), None);
 
         assert!(old_record("service.retire", "").action().ends_outages);
+        assert_eq!(
+            ["change/prod/2", "user/a/b", "prod:*:naming/*"].map(name_in),
+            [Some("2"), Some("a/b"), None]
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Groups records into rows: first a process's services, then a service's processes, and then the
-//! steps of a deployment.
+//! steps of a deployment. Finally, a request joins the rows of its effects.
+
+mod requests;
 
 use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record};
 use ahash::{AHashMap, AHashSet};
@@ -34,11 +36,13 @@ pub struct Group<'a> {
     pub is_deployment: bool,
     /// Whether the steps did not happen together, but were too many for rows of their own.
     pub is_flood: bool,
+    /// The action that has caused the steps, and has no row of its own.
+    pub request: Option<&'a Record>,
 }
 
 impl<'a> Group<'a> {
     fn new(step: Step<'a>) -> Self {
-        Self { steps: vec![step], is_deployment: false, is_flood: false }
+        Self { steps: vec![step], is_deployment: false, is_flood: false, request: None }
     }
 
     pub fn first(&self) -> &'a Record {
@@ -77,7 +81,7 @@ pub fn group(records: &[Record]) -> Vec<Group<'_>> {
     for steps in split_by_application(instances) {
         groups.extend(fold_floods(find_deployments(steps)));
     }
-    absorb_drains(groups)
+    requests::absorb(absorb_drains(groups))
 }
 
 /// Returns the rows of one application.
@@ -95,7 +99,7 @@ fn find_deployments(steps: Vec<Step<'_>>) -> Vec<Group<'_>> {
 
         if is_deployment(&round) {
             let steps = round.into_iter().flat_map(|burst| burst.steps).collect();
-            rows.push(Group { steps, is_deployment: true, is_flood: false });
+            rows.push(Group { steps, is_deployment: true, is_flood: false, request: None });
         } else {
             rows.extend(round);
         }

@@ -2,8 +2,8 @@
 
 use crate::filter::DEPLOYMENT;
 use crate::grouping::{Group, Step};
-use crate::record::{Category, Kind, Scope};
-use nacre_messages::timeline::{DeploymentStep, TimelineEvent, TimelineName};
+use crate::record::{Category, Kind, Record, Scope};
+use nacre_messages::timeline::{DeploymentStep, TimelineAction, TimelineEvent, TimelineName};
 use nacre_types::ResourceName;
 use std::collections::BTreeSet;
 
@@ -36,6 +36,7 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         BTreeSet::from_iter(instances.map(|it| &it.address).filter(|it| !it.is_empty()));
     let total = group.records().filter_map(|it| it.details.total).max();
     let has_one_source = group.records().all(|it| it.source == first.source);
+    let request = group.request.or((first.kind == Kind::OperatorAction).then_some(first));
 
     let mut row = TimelineEvent {
         id: format!("{:x}-{:x}", first.time, first.id),
@@ -55,14 +56,15 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         count: group.records().filter_map(|it| it.details.count).max(),
         subscribers: first_subscribers(group.records().flat_map(|it| &it.details.subscribers)),
         duration_ms: details.duration_ms,
-        change_id: details.change_id,
+        change_id: details.change_id.or(request.and_then(|it| it.details.change_id)),
         stage: details.stage,
         user: first.user.clone(),
         source: if has_one_source { first.source.clone() } else { String::new() },
         node: node_of(group).to_owned(),
         object: details.object,
         detail: details.text,
-        by_application: first.action().by_application,
+        action: request.map(to_action),
+        by_application: request.is_some_and(|it| it.action().by_application),
         permission_namespace_id: first.action().permission_namespace.clone(),
         ..TimelineEvent::default()
     };
@@ -77,6 +79,25 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
         row.end_time = row.end_time.saturating_add(row.duration_ms.take().unwrap_or(0));
     }
     if group.is_deployment { to_deployment(row, &group.steps) } else { row }
+}
+
+fn to_action(record: &Record) -> TimelineAction {
+    let fields = record.action().into_owned();
+    // Those of a record without fields are all the words of its text.
+    let addresses = if record.details.action.is_some() { fields.addresses } else { Vec::new() };
+
+    TimelineAction {
+        operation: record.details.operation.clone(),
+        user: record.user.clone(),
+        name: fields.name,
+        value: fields.value,
+        access: fields.access,
+        address_count: fields.address_count.map_or(addresses.len(), |count| count as usize),
+        addresses,
+        enabled: fields.enabled,
+        healthy: fields.healthy,
+        weight: fields.weight,
+    }
 }
 
 fn node_of<'a>(group: &Group<'a>) -> &'a str {

@@ -141,8 +141,9 @@ fn approval_readers(action: &ApprovalAction, object: &Object) -> Option<Readers>
     match action {
         ApprovalAction::SetPolicy(_)
         | ApprovalAction::DeletePolicy
-        | ApprovalAction::CreateChange { .. }
         | ApprovalAction::EditChange { .. } => Readers::from_object(object),
+        // It is recorded with its transition, which has the ID of the new change.
+        ApprovalAction::CreateChange { .. } => None,
         ApprovalAction::Act { action, .. } => match action {
             ChangeAction::Approve
             | ChangeAction::Publish

@@ -6,12 +6,12 @@ use super::state::Timeline;
 use crate::context::SharedStates;
 use nacre_node::audit::action::{
     AccessAction, Action, AuditEntry, ConfigAction, InstanceAction, InstanceAddress,
-    NamespaceAction, ServerAction, ServiceAction, SharingAction,
+    NamespaceAction, Object, ServerAction, ServiceAction, SharingAction,
 };
 use nacre_node::audit::observer::{self, Actor, Observer};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::change::{Change, ChangeEvent, EventKind};
-use nacre_timeline::action::ActionFields;
+use nacre_timeline::action::{ActionFields, CHANGE_COMPLETED};
 use nacre_timeline::record::{Kind, Record, Scope, TEXT_BYTES_MAX, format_address};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -64,12 +64,17 @@ impl Observer for ActionRecorder {
             Record::new(time, Kind::OperatorAction, readers.scope, readers.name.parts());
         record.user = truncate(actor.user);
         record.source = truncate(actor.from);
-        let fields = ActionFields {
+        let mut fields = ActionFields {
             addresses: named_addresses(action),
             by_application: actor.is_application,
+            name: truncate(&name_of(object)),
             ..to_fields(action)
         };
+        add_parameters(&mut fields, action);
         record.details.action = Some(Box::new(fields));
+        if let Object::Change { id, .. } = object {
+            record.details.change_id = Some(*id);
+        }
 
         let text = action.render();
         record.details.operation = text.operation.to_owned();
@@ -95,6 +100,10 @@ impl Observer for ActionRecorder {
         use EventKind::{
             AdvanceRequested, Completed, Paused, Resumed, RolledBack, StageStarted, Started,
         };
+        if let Some(record) = to_change_record(change, event) {
+            self.timeline.publish(record);
+        }
+
         let steps =
             [Started, StageStarted, Paused, Resumed, AdvanceRequested, Completed, RolledBack];
         if change.stages().is_empty() || !steps.contains(&event.kind) {
@@ -116,6 +125,96 @@ impl Observer for ActionRecorder {
 
 fn truncate(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
+}
+
+/// Returns the record of a change's creation, or of its completion without a rollout.
+fn to_change_record(change: &Change, event: &ChangeEvent) -> Option<Record> {
+    let is_new = change.events.first().is_some_and(|created| created.at_ms == event.at_ms);
+    let (operation, id, source) = match event.kind {
+        EventKind::Created if change.reverts.is_none() => {
+            ("change.create", change.id, change.author_ip.as_str())
+        }
+        // The request for a revert that needs no approval names the original change.
+        EventKind::Completed if change.stages().is_empty() => {
+            (CHANGE_COMPLETED, change.reverts.filter(|_| is_new).unwrap_or(change.id), "")
+        }
+        _ => return None,
+    };
+
+    let name = [change.namespace.as_str(), "", ""];
+    let mut record = Record::new(event.at_ms, Kind::OperatorAction, Scope::Namespace, name);
+    record.user = truncate(&event.user);
+    record.source = truncate(source);
+    record.details.operation = operation.to_owned();
+    record.details.object = Object::Change { namespace: change.namespace.clone(), id }.to_string();
+    record.details.change_id = Some(id);
+    record.details.action =
+        Some(Box::new(ActionFields { name: id.to_string(), ..ActionFields::default() }));
+    Some(record)
+}
+
+fn name_of(object: &Object) -> String {
+    match object {
+        Object::Change { id, .. } => id.to_string(),
+        Object::Namespace(name)
+        | Object::Group(name)
+        | Object::Policy { name, .. }
+        | Object::Sharing { name, .. }
+        | Object::Site(name)
+        | Object::Mirror { namespace: name }
+        | Object::User(name)
+        | Object::Role(name)
+        | Object::Token(name)
+        | Object::Member(name)
+        | Object::Switch(name)
+        | Object::Logger(name) => name.clone(),
+        Object::Webhook(number) => number.as_deref().unwrap_or("*").to_owned(),
+        Object::None
+        | Object::Named(_)
+        | Object::Item { .. }
+        | Object::Services { .. }
+        | Object::Locks
+        | Object::Histograms => String::new(),
+    }
+}
+
+/// Adds only what the record's text shows too; see [`Readers::may_see_detail`].
+fn add_parameters(fields: &mut ActionFields, action: &Action) {
+    match action {
+        Action::Instance(InstanceAction::Update { instances, enabled, weight }) => {
+            fields.address_count = Some(instances.count as u64);
+            fields.enabled = *enabled;
+            fields.weight = *weight;
+        }
+        Action::Instance(
+            InstanceAction::Reset(instances)
+            | InstanceAction::Drain { instances, .. }
+            | InstanceAction::Undrain(instances),
+        ) => fields.address_count = Some(instances.count as u64),
+        Action::Instance(InstanceAction::SetHealth { is_healthy, others, .. }) => {
+            fields.address_count = Some(*others as u64 + 1);
+            fields.healthy = Some(*is_healthy);
+        }
+        Action::Access(
+            AccessAction::GrantPermission { actions, resource }
+            | AccessAction::RevokePermission { actions, resource },
+        ) => {
+            fields.access = actions.text().to_owned();
+            fields.value = truncate(resource);
+        }
+        Action::Access(AccessAction::RevokeRole { user: None }) => fields.value = "*".to_owned(),
+        Action::Access(
+            AccessAction::GrantRole { user: value }
+            | AccessAction::RevokeRole { user: Some(value) },
+        )
+        | Action::Config(ConfigAction::Publish { author: value, .. })
+        | Action::Service(ServiceAction::UpdateCluster { cluster: value })
+        | Action::Server(
+            ServerAction::AddMember { replaces: Some(value) }
+            | ServerAction::SetLogLevel { level: value },
+        ) => fields.value = truncate(value),
+        _ => {}
+    }
 }
 
 fn to_fields(action: &Action) -> ActionFields {

@@ -1,5 +1,7 @@
 //! Describes a row of the timeline in one line.
 
+mod action;
+
 use crate::output::pluralize;
 use nacre_messages::timeline::{TimelineEvent, TimelineName};
 use nacre_shards::key::DEFAULT_GROUP;
@@ -10,7 +12,7 @@ const LISTED_MAX: usize = 3;
 /// Returns the text after the time. The caller escapes it.
 pub fn describe(row: &TimelineEvent, with_namespace: bool) -> String {
     let label = match row.kind.replace('-', " ") {
-        _ if row.by_application => "client action".to_owned(),
+        _ if row.by_application && row.kind == "operator-action" => "client action".to_owned(),
         label if row.address_count > 1 => label.replace("instance", "instances"),
         label => label,
     };
@@ -25,6 +27,8 @@ fn details(row: &TimelineEvent) -> String {
     let addresses = list(row.addresses.iter().cloned(), row.address_count);
     let cause = prefixed(", ", &row.cause.replace('-', " "));
     let user = prefixed(" by ", &row.user);
+    let requester = row.action.as_ref().filter(|it| !row.by_application && it.user != row.user);
+    let requester = requester.map_or("", |it| it.user.as_str());
     let length = duration(row.duration_ms.unwrap_or(row.end_time.saturating_sub(row.time)));
     let count = |noun| row.count.map(|it| pluralize(it as usize, noun)).unwrap_or_default();
     let TimelineEvent { operation, detail, node, added, removed, .. } = row;
@@ -42,7 +46,10 @@ fn details(row: &TimelineEvent) -> String {
         "service-retired" => format!("{subject}: no longer needed, down for {length}"),
         "config-published" | "config-removed" => {
             let gray = prefixed(", gray release ", detail);
-            format!("{subject}{gray}{user}{}", prefixed("; ", &count("listener")))
+            let change = row.action.as_ref().map(action::describe_change).unwrap_or_default();
+            let publisher = prefixed(", published by ", requester);
+            let listeners = prefixed("; ", &count("listener"));
+            format!("{subject}{gray}{user}{change}{publisher}{listeners}")
         }
         "rollout-step" => {
             let [change, stage] = [row.change_id, row.stage].map(Option::unwrap_or_default);
@@ -53,7 +60,8 @@ fn details(row: &TimelineEvent) -> String {
                 operation.replace('-', " ")
             )
         }
-        "operator-action" => format!("{operation} {subject}{user}{}", prefixed("; ", detail)),
+        "operator-action" => action::describe(row, &subject)
+            .unwrap_or_else(|| format!("{operation} {subject}{user}{}", prefixed("; ", detail))),
         "node-started" => {
             let crash = if row.cause.is_empty() { "" } else { ", after a crash" };
             format!("{node} version {detail}{crash}").trim_start().to_owned()
@@ -68,6 +76,11 @@ fn details(row: &TimelineEvent) -> String {
             let share = match row.total {
                 Some(total) => format!("{} of {total}", row.address_count),
                 None => format!("{} in {length}", row.address_count),
+            };
+            let cause = match requester {
+                "" => cause,
+                name if row.cause == "operator" => format!(", by {name}"),
+                name => format!("{cause} by {name}"),
             };
             format!("{subject}: {share}{}{cause}; {addresses}", prefixed(" to ", detail))
         }

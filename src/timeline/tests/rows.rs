@@ -1,5 +1,5 @@
 use super::*;
-use crate::action::ActionFields;
+use crate::action::{ActionFields, CHANGE_COMPLETED};
 use crate::charts::{Buckets, Levels};
 use crate::page::to_rows;
 use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, host_of};
@@ -189,6 +189,89 @@ fn a_deployment_includes_its_drains_and_a_new_interface() {
     assert_eq!(
         Vec::from_iter(rows.iter().map(|it| (it.added, it.removed, it.steps.len()))),
         [(2, 2, 6)]
+    );
+}
+
+fn disabling(time: u64, user: &str, host: u64) -> [Record; 2] {
+    let mut effect = instance(time, Kind::Disabled, "orders", host);
+    effect.details.cause = "operator".to_owned();
+
+    let mut request =
+        Record::new(time + 1, Kind::OperatorAction, Scope::Service, ["prod", "G", "orders"]);
+    request.user = user.to_owned();
+    request.details.operation = "instance.update".to_owned();
+    request.details.action = Some(Box::new(ActionFields {
+        addresses: vec![effect.address.clone()],
+        enabled: Some(false),
+        ..ActionFields::default()
+    }));
+    [effect, request]
+}
+
+fn on_change(time: u64, user: &str, operation: &str) -> Record {
+    let mut record = Record::new(time, Kind::OperatorAction, Scope::Namespace, ["prod", "", ""]);
+    record.user = user.to_owned();
+    record.details.operation = operation.to_owned();
+    record.details.change_id = Some(2);
+    record
+}
+
+fn requests_of(records: Vec<Record>) -> Vec<String> {
+    let describe = |row: TimelineEvent| match row.action {
+        Some(action) => format!("{} {} {}", row.kind, action.operation, action.user),
+        None => row.kind,
+    };
+    to_rows(records).into_iter().map(describe).collect()
+}
+
+#[test]
+fn a_request_and_its_effect_are_one_row() {
+    let [effect, request] = disabling(10, "ann", 1);
+    assert_eq!(
+        requests_of(vec![effect, request.clone()]),
+        ["instance-disabled instance.update ann"]
+    );
+
+    let [of_other_host, _] = disabling(10, "ann", 2);
+    assert_eq!(
+        requests_of(vec![of_other_host, request]),
+        ["instance-disabled", "operator-action instance.update ann"]
+    );
+}
+
+#[test]
+fn a_row_that_two_users_have_caused_names_neither() {
+    assert_eq!(
+        requests_of([disabling(10, "ann", 1), disabling(20, "bob", 2)].concat()),
+        [
+            "instance-disabled",
+            "operator-action instance.update ann",
+            "operator-action instance.update bob"
+        ]
+    );
+}
+
+#[test]
+fn a_published_change_is_the_row_of_its_configs() {
+    let published_by = |user| {
+        requests_of(vec![
+            on_change(10, "lead", "change.create"),
+            config(20, "a.yml"),
+            config(20, "b.yml"),
+            on_change(20, user, CHANGE_COMPLETED),
+            on_change(21, user, "change.publish"),
+            config(22, "unrelated.yml"),
+        ])
+    };
+
+    assert_eq!(published_by("lead"), ["config-published change.publish lead", "config-published"]);
+    assert_eq!(
+        published_by("ann"),
+        [
+            "operator-action change.create lead",
+            "config-published change.publish ann",
+            "config-published"
+        ]
     );
 }
 
