@@ -245,7 +245,9 @@ pub struct WaitingChanges {
 pub struct WaitingChange {
     #[serde(flatten)]
     pub change: Change,
-    #[cfg_attr(test, schemars(extend("enum" = ["approval", "publish", "paused", "rolled-back"])))]
+    #[cfg_attr(test, schemars(extend("enum" = [
+        "approval", "publish", "paused", "rolled-back", "rejected",
+    ])))]
     pub needs: String,
     pub last_event: Option<ChangeEvent>,
 }

@@ -1,4 +1,4 @@
-//! The changes of all namespaces that need a person: reviews, and rollouts that have stopped.
+//! The changes of all namespaces that need a person: reviews, rejections and stopped rollouts.
 
 use super::{json, new_session};
 use nacre_api::changes::ChangeSession;
@@ -18,25 +18,39 @@ const ROWS_MAX: usize = 100;
 /// For how long a rolled-back change is listed.
 const ROLLED_BACK_MS: u64 = 24 * 3_600_000;
 
+/// For how long a rejected change is listed for its authors.
+const REJECTED_MS: u64 = 7 * 24 * 3_600_000;
+
 /// What a change needs from the caller, if anything.
 fn need(session: &ChangeSession<'_>, change: &Change, now_ms: u64) -> Option<&'static str> {
-    let is_recent = change.events.last().is_some_and(|it| now_ms < it.at_ms + ROLLED_BACK_MS);
-    // A pipeline rolls back each rollout that a later commit replaces.
-    let is_superseded = || {
+    let is_within =
+        |period_ms| change.events.last().is_some_and(|it| now_ms < it.at_ms + period_ms);
+    let is_own = |it: &Change| it.editors.iter().any(|editor| editor == session.user());
+    let has_successor = |is_eligible: &dyn Fn(&Change) -> bool| {
         let changes = session.tables.changes();
         let mut all = changes.in_namespace(&change.namespace).map(|stored| &stored.change);
+        all.any(|other| other.id > change.id && is_eligible(other) && other.overlaps(change))
+    };
+
+    // A pipeline rolls back each rollout that a later commit replaces.
+    let is_superseded = || {
         change.events.last().is_some_and(|event| event.reason == Reason::User)
-            && all.any(|other| other.id > change.id && other.overlaps(change))
+            && has_successor(&|_| true)
     };
 
     match change.state {
         ChangeState::Paused => Some("paused"),
-        ChangeState::RolledBack if is_recent && !is_superseded() => Some("rolled-back"),
+        ChangeState::RolledBack if is_within(ROLLED_BACK_MS) && !is_superseded() => {
+            Some("rolled-back")
+        }
+        ChangeState::Rejected => {
+            let is_listed = is_within(REJECTED_MS) && is_own(change) && !has_successor(&is_own);
+            is_listed.then_some("rejected")
+        }
         ChangeState::Draft => {
             let actions = session.permitted_actions(change);
             let lacks_approvals = session.tables.changes().review(change).approvals_missing() > 0;
-            let is_involved = change.editors.iter().any(|editor| editor == session.user())
-                || !change.approvals.is_empty();
+            let is_involved = is_own(change) || !change.approvals.is_empty();
 
             let approval = (lacks_approvals && actions.contains(&"approve")).then_some("approval");
             approval.or((is_involved && actions.contains(&"publish")).then_some("publish"))
