@@ -39,7 +39,7 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(list_events)
         .authenticated()
         .exceeds_target()
-        .takes(&["since:i until:i", FILTER, "oldestFirst:b pageSize:i cursor"])
+        .takes(&["since:i until:i", FILTER, "oldestFirst:b mergeRequests:b pageSize:i cursor"])
         .route(Get, "/v3/console/nacre/timeline", READ_CONSOLE),
     handler!(get_histogram)
         .authenticated()
@@ -132,6 +132,7 @@ pub(crate) fn permitted_service(
 async fn list_events(api: &Api, input: &Input<'_>) -> Result<Json<TimelinePage>, CallError> {
     let request = TimelineRequest {
         oldest_first: input.flag("oldestFirst")?.unwrap_or(false),
+        merge_requests: input.flag("mergeRequests")?.unwrap_or(false),
         limit: number(input, "pageSize")?.map(|size| size as usize),
         cursor: input.string("cursor"),
         ..read_request(input)?

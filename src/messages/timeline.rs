@@ -22,6 +22,8 @@ pub struct TimelineRequest {
     /// Kinds and categories.
     pub kinds: Vec<String>,
     pub oldest_first: bool,
+    /// Whether a request is a part of the rows of its effects, instead of a row of its own.
+    pub merge_requests: bool,
     pub limit: Option<usize>,
     pub cursor: String,
 }
@@ -103,8 +105,8 @@ pub struct TimelineEvent {
     pub object: String,
     /// A gray release's name, a weight, a node's version, or the parameters of an action.
     pub detail: String,
-    /// The request that an `operator-action` is, or that has caused this row and therefore has no
-    /// row of its own.
+    /// The request that an `operator-action` is, or, with `mergeRequests`, that has caused this
+    /// row.
     pub action: Option<TimelineAction>,
     /// Whether `action` has come from an SDK or a stop hook, and not from a person.
     #[serde(default)]

@@ -1,8 +1,9 @@
 //! Groups records into rows: first a process's services, then a service's processes, and then the
-//! steps of a deployment. Finally, a request joins the rows of its effects.
+//! steps of a deployment. Finally, a request can join the rows of its effects.
 
 mod requests;
 
+use crate::action::CHANGE_COMPLETED;
 use crate::record::{CONNECTION_CLOSED, Category, DEREGISTERED, Kind, Record};
 use ahash::{AHashMap, AHashSet};
 use nacre_types::ResourceName;
@@ -72,7 +73,7 @@ impl<'a> Group<'a> {
 }
 
 /// Groups records that are sorted by position. The result has no order.
-pub fn group(records: &[Record]) -> Vec<Group<'_>> {
+pub fn group(records: &[Record], merge_requests: bool) -> Vec<Group<'_>> {
     let (instances, others): (Vec<_>, Vec<_>) = join_names(without_duplicates(records))
         .into_iter()
         .partition(|step| step[0].kind.category() == Category::Instance);
@@ -81,7 +82,13 @@ pub fn group(records: &[Record]) -> Vec<Group<'_>> {
     for steps in split_by_application(instances) {
         groups.extend(fold_floods(find_deployments(steps)));
     }
-    requests::absorb(absorb_drains(groups))
+
+    groups = absorb_drains(groups);
+    if merge_requests {
+        return requests::absorb(groups);
+    }
+    groups.retain(|it| it.first().details.operation != CHANGE_COMPLETED);
+    groups
 }
 
 /// Returns the rows of one application.

@@ -42,7 +42,7 @@ pub fn merge(nodes: NodeRecords, window: Window) -> Vec<Record> {
 /// Groups records into rows, oldest first.
 pub fn to_rows(mut records: Vec<Record>) -> Vec<TimelineEvent> {
     records.sort_by_key(Record::position);
-    let mut groups = group(&records);
+    let mut groups = group(&records, true);
     groups.sort_by_key(|it| it.first().position());
     groups.iter().map(to_row).collect()
 }
@@ -58,6 +58,7 @@ pub struct PageRequest {
     rows_max: usize,
     /// The kinds that were requested for themselves, and not only as the steps of deployments.
     kinds: KindSet,
+    merge_requests: bool,
 }
 
 impl PageRequest {
@@ -72,8 +73,14 @@ impl PageRequest {
         let gap = (!request.kinds.is_empty()).then_some(Kind::Gap.name());
         let kinds = KindSet::parse(&Vec::from_iter(names.chain(gap)))?;
         let window = Window::all(request.oldest_first);
-        let first =
-            Self { window, first_row: window.from, has_next_window: false, rows_max, kinds };
+        let first = Self {
+            window,
+            first_row: window.from,
+            has_next_window: false,
+            rows_max,
+            kinds,
+            merge_requests: request.merge_requests,
+        };
 
         match request.cursor.as_str() {
             "" => Ok(first),
@@ -114,8 +121,12 @@ impl PageRequest {
         let to = records.last().map_or(self.window.to, rank);
         records.sort_by_key(Record::position);
 
-        let mut groups = group(&records);
-        let is_wanted = |it: &Group<'_>| it.is_deployment || self.kinds.contains(it.first().kind);
+        let mut groups = group(&records, self.merge_requests);
+        let is_wanted = |it: &Group<'_>| {
+            it.is_deployment
+                || self.kinds.contains(it.first().kind)
+                || it.request.is_some_and(|request| self.kinds.contains(request.kind))
+        };
         groups.retain(|it| is_wanted(it) && rank(it.first()) >= self.first_row);
         groups.sort_by_key(|it| rank(it.first()));
 

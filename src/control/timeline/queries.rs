@@ -202,6 +202,7 @@ pub(crate) async fn fetch_recent(
     let request = TimelineRequest {
         since,
         namespaces: vec![first.namespace.clone()],
+        merge_requests: true,
         limit: Some(RECENT_ROWS_MAX),
         ..TimelineRequest::default()
     };
