@@ -7,10 +7,10 @@ use std::fs;
 /// The pages outside `guides` that have a translation.
 const OTHER_TRANSLATED_PAGES: [&str; 6] = [
     "authentication.md",
+    "changes.md",
     "client-problems.md",
     "differences.md",
     "glossary.md",
-    "rollout-gate.md",
     "troubleshooting.md",
 ];
 
