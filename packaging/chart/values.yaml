@@ -65,7 +65,7 @@ storage:
   # The cluster's default class if empty.
   className: ""
 
-# Scheduled backups (docs/backup.md).
+# Scheduled backups (docs/disaster-recovery.md).
 backup:
   # An existing ReadWriteMany PersistentVolumeClaim that all nodes write to. Off if empty.
   claimName: ""

@@ -1,4 +1,4 @@
-//! Scheduled backups of a running node, and the runbooks of `docs/backup.md`.
+//! Scheduled backups of a running node, and the runbooks of `docs/disaster-recovery.md`.
 
 use crate::wire::support::*;
 use nacre_testkit::http::{send, send_ok};
@@ -155,15 +155,15 @@ fn backup_does_not_consume_the_reserved_disk_space() {
     assert_eq!(list_backups(backups.path()), [] as [PathBuf; 0]);
 }
 
-/// The shell blocks in a section of `docs/backup.md`.
+/// The shell blocks in a section of `docs/disaster-recovery.md`.
 fn runbook_blocks(heading: &str) -> Vec<&'static str> {
-    let page = include_str!("../../docs/backup.md");
+    let page = include_str!("../../docs/disaster-recovery.md");
     let section = page.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
     let blocks = section.split("```sh\n").skip(1);
     blocks.map(|block| block.split_once("```").expect("a closing fence").0).collect()
 }
 
-/// Runs a shell block from `docs/backup.md` with these environment variables. Returns its output.
+/// Runs a shell block from `docs/disaster-recovery.md` with these environment variables. Returns its output.
 fn run_shell_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
     run_ok(Command::new("sh").args(["-euc", &script]).envs(variables.iter().copied()))
