@@ -5,10 +5,9 @@ use sha2::{Digest, Sha256};
 use std::fs;
 
 /// The pages outside `guides` that have a translation.
-const OTHER_TRANSLATED_PAGES: [&str; 6] = [
+const OTHER_TRANSLATED_PAGES: [&str; 5] = [
     "authentication.md",
     "changes.md",
-    "client-problems.md",
     "differences.md",
     "glossary.md",
     "troubleshooting.md",

@@ -163,7 +163,7 @@ fn runbook_blocks(heading: &str) -> Vec<&'static str> {
     blocks.map(|block| block.split_once("```").expect("a closing fence").0).collect()
 }
 
-/// Runs a shell block from `docs/disaster-recovery.md` with these environment variables. Returns its output.
+/// Runs a shell block of a runbook with these environment variables. Returns its output.
 fn run_shell_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
     run_ok(Command::new("sh").args(["-euc", &script]).envs(variables.iter().copied()))
