@@ -219,7 +219,7 @@ def ceilings_tables(scale: float) -> dict[str, Table]:
         "HTTP heartbeats on three nodes",
         f"heartbeats --clients {3 * clients}",
         heartbeats,
-        Row("… heartbeats per second", "heartbeats_per_s"),
+        Row("… heartbeats per second", "heartbeats_per_s", has_ratio=False),
     )
     subscriptions = workload(
         f"subscribing to a changing list of {count(3000):,}",

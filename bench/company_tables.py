@@ -1,7 +1,7 @@
 """The tables of bench/figures that use the load generator's scenario `company`."""
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import applications
 import company
@@ -13,7 +13,7 @@ from tables import JVM_WARMUP_SECONDS, MIB, SENT, Row, Table, Workload, Workload
 NACOS_SCALE = float(os.environ.get("NACOS_SCALE", "0.25"))
 
 ONLY_DUBBO = "--spring-applications 0 --configs 0"
-INSTANCES = Row("instances", "instances")
+INSTANCES = Row("instances", "instances", has_ratio=False)
 RESIDENT = Row("resident memory, MiB", "server_resident_bytes", MIB)
 REJECTIONS = Row("rejected requests", "rejections")
 
@@ -112,6 +112,9 @@ class CompanyWorkloads(Workloads):
             Row("peak use of the share for data, %", "budget_share", 0.01),
             REJECTIONS,
         ]
+
+        # Each column is another fleet.
+        rows = [replace(row, has_ratio=False) for row in rows]
         return Workload(arguments, rows, needs_new_server=True, measure=company.budget_use)
 
 

@@ -20,6 +20,8 @@ class Row:
     figure: str
     # Converts the figure to the unit in the label.
     divisor: float = 1
+    # False if the columns are not comparable, as for the size of the load.
+    has_ratio: bool = True
 
 
 @dataclass(frozen=True)
