@@ -20,10 +20,11 @@ const EXPECTED_PAGES = {
     保护阈值: "/zh/glossary",
     开启鉴权: "/zh/authentication",
     "Client not connected": "/zh/troubleshooting",
+    验证脚本: "/zh/changes",
     // These pages are not translated.
     分布式锁: "/zh/locks",
     扩容: "/zh/clustering",
-    "nacre.config.linearizable-reads": "/zh/consistency",
+    "nacre.config.linearizable-reads": "/zh/clustering",
   },
 };
 
