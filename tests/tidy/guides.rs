@@ -5,13 +5,8 @@ use sha2::{Digest, Sha256};
 use std::fs;
 
 /// The pages outside `guides` that have a translation.
-const OTHER_TRANSLATED_PAGES: [&str; 5] = [
-    "authentication.md",
-    "changes.md",
-    "differences.md",
-    "glossary.md",
-    "troubleshooting.md",
-];
+const OTHER_TRANSLATED_PAGES: [&str; 5] =
+    ["authentication.md", "changes.md", "differences.md", "glossary.md", "troubleshooting.md"];
 
 /// The blocks in which a line that starts with `# ` is a comment, and may be translated.
 const LANGUAGES_WITH_COMMENTS: [&str; 4] = ["sh", "shell", "properties", "yaml"];

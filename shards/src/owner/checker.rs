@@ -336,14 +336,26 @@ impl Scheduler {
         self.records.len() < CHECKED_PER_CORE_MAX && ip.parse().is_ok_and(|ip| policy.allows(ip))
     }
 
-    /// Continues the count of failures of an ephemeral instance that already has this status.
-    pub fn resume_failures(&mut self, key: (&ServiceKey, &str, i32), status: CheckStatus) {
-        let Some(at) = self.find_record(key) else { return };
-        self.records[at].streak = match status {
-            CheckStatus::Healthy => 0,
+    /// Continues the count of failures of an ephemeral instance that already has this status. Its
+    /// next check is soon, because a repaired application may have registered it.
+    pub fn resume_failures(
+        &mut self,
+        instance: &CheckedInstance<'_>,
+        status: CheckStatus,
+        context: &mut CheckContext<'_>,
+    ) {
+        let streak = match status {
+            CheckStatus::Healthy => return,
             CheckStatus::Unhealthy => 1,
             CheckStatus::Hidden => HIDE_AFTER_FAILURES,
         };
+        let Some(at) = self.find_record((instance.service, instance.ip, instance.port)) else {
+            return;
+        };
+
+        self.records[at].streak = streak;
+        let due_ms = self.records[at].due_ms.min(context.now_ms + FIRST_RETRY_MS);
+        self.arm_timer(at, due_ms, context.wheel);
     }
 
     fn update_skip_reason(&mut self, at: u32, policy: &Policy) {
@@ -403,6 +415,7 @@ impl Scheduler {
             Some(FailedCheck {
                 service: it.service.clone(),
                 instance: Address { ip: it.ip.clone(), port: it.port },
+                conn: None,
                 check_port: it.check_port,
                 probe: self.probes.get(it.probe).clone()?,
                 outcome: it.last?,

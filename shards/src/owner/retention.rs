@@ -394,7 +394,7 @@ impl Retention {
         let Some(id) = cx.services.find(key) else { return has_started };
         let Some(service) = cx.services.get_ref(id) else { return has_started };
         let is_listed =
-            || service.publishers.hosts().any(|host| publishes_address(publication, host));
+            || service.registered_hosts().any(|host| publishes_address(publication, host));
         let rejects =
             self.client_moved(service, client, publication) || has_started && !is_listed();
         if rejects {

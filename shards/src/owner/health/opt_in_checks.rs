@@ -2,14 +2,13 @@
 //!
 //! The client's node runs the checks, and replicates the results with the publication. A failing
 //! instance is hidden instead of removed, because its client would not register it again.
-//! It keeps that status when its client moves to another node.
+//! A repeated registration, on any node, keeps that status until a check passes.
 
 use crate::key::{ClientKey, ServiceKey};
 use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::event::Cause;
 use crate::naming::host::{CheckStatus, Host, Publication};
 use crate::naming::services::{Service, ServiceId, Services};
-use crate::naming::version::Flags;
 use crate::owner::checker::{CheckedInstance, EPHEMERAL_REVISION, EphemeralCheckResult};
 use crate::owner::environment::OwnerEnv;
 use crate::owner::health::HealthChecks;
@@ -43,25 +42,23 @@ fn is_address_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
 }
 
-/// The failing instances whose clients may be moving here: those of other nodes, and retained ones.
-fn failing_instances_elsewhere(service: &Service) -> impl Iterator<Item = &Host> {
-    let publications = service.publishers.versioned().take(REPLACEMENT_SCAN_MAX);
+fn failing_instances(service: &Service) -> impl Iterator<Item = &Host> {
+    let publications = service.publishers.iter_from(0).take(REPLACEMENT_SCAN_MAX);
     publications
-        .filter(|(client, version, _)| !is_local(*client) || Flags::RETAINED.are_set_in(*version))
         .flat_map(|(.., publication)| publication.hosts())
         .filter(|host| host.check_status() != CheckStatus::Healthy)
 }
 
 impl HealthChecks {
-    /// Gives the instances of a new publication the failures that they had before their client
-    /// moved. One that this node does not check has none, because nothing would ever clear them.
+    /// Gives the instances of a new publication the failures that their addresses already have.
+    /// One that this node does not check has none, because nothing would ever clear them.
     pub fn inherit_failures(
         &self,
         env: &OwnerEnv,
         service: &Service,
         publication: &mut Publication,
     ) {
-        for old in failing_instances_elsewhere(service) {
+        for old in failing_instances(service) {
             let is_same = |new: &Host| {
                 new.has_addr(old.ip(), old.port()) && new.requested_check() == old.requested_check()
             };
@@ -115,9 +112,9 @@ impl HealthChecks {
             };
             // Instances above the limit are not health-checked.
             self.with_scheduler(now, env, wheel, |checks, context| {
-                checks.upsert(&instance, context)
+                checks.upsert(&instance, context);
+                checks.resume_failures(&instance, host.check_status(), context);
             });
-            self.checks.resume_failures((&key, host.ip(), host.port()), host.check_status());
         }
     }
 }
@@ -131,7 +128,7 @@ pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &Epheme
     }
 }
 
-fn local_publishers_at(
+pub(crate) fn local_publishers_at(
     services: &Services,
     key: &ServiceKey,
     ip: &str,

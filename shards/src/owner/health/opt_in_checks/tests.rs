@@ -163,20 +163,16 @@ fn health_checks_stop_when_no_client_opts_in() {
     fixture.publish(client(1), &opted_in);
     (0..3).for_each(|_| _ = fixture.complete_next_check(ProbeOutcome::Refused));
     assert_eq!(fixture.visible(), []);
+    fixture.publish(client(1), &opted_in);
+    assert_eq!(fixture.visible(), [], "the Go SDK registers again on the same connection");
+
     // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
-    assert_eq!(
-        fixture.visible(),
-        expected_instances(&[("1", true)]),
-        "registering restores health"
-    );
     fixture.withdraw(client(1));
-    fixture.complete_next_check(ProbeOutcome::Refused);
-    assert_eq!(
-        fixture.visible(),
-        expected_instances(&[("1", false)]),
-        "the failure count was reset"
-    );
+    assert_eq!(fixture.visible(), []);
+    assert!(fixture.complete_next_check(ProbeOutcome::Passed) < 3_000);
+    assert_eq!(fixture.visible(), expected_instances(&[("1", true)]));
+
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
     assert_eq!(fixture.wait_for_checks(100_000), [], "the client has opted out");
     fixture.publish(client(2), &opted_in);
