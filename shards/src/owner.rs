@@ -62,6 +62,7 @@ use crate::key::{Core, CoreMap, ServiceKey};
 use crate::limits::TIMERS_PER_TURN_MAX;
 use crate::message::checked_call::CheckedCall;
 use crate::message::effect::{Effect, Effects};
+use crate::message::inspection::diagnosis::FailedCheck;
 use crate::message::inspection::history::{CoreChanges, Origin};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
@@ -607,6 +608,15 @@ impl OwnerState {
     ) -> Option<HeartbeatRow<'_>> {
         let id = self.services.find(key)?;
         self.heartbeats().inspection_row(self.heartbeats().find(id, host.ip(), host.port())?)
+    }
+
+    /// Lists the ephemeral instances that fail their check, in a page that starts at `from`.
+    pub(crate) fn list_failed_checks(&self, from: u32) -> (Vec<FailedCheck>, Option<u32>) {
+        let (mut rows, next) = self.check_scheduler().list_failed(from);
+        for row in &mut rows {
+            row.conn = health::opt_in_checks::find_connection(self.services(), row);
+        }
+        (rows, next)
     }
 
     pub(crate) fn check_scheduler(&self) -> &Scheduler {

@@ -75,7 +75,7 @@ pub(crate) fn respond(
         }
         DiagnosisQuery::Registrations { filter, from } => registrations::list(owner, filter, *from),
         DiagnosisQuery::FailedChecks { from } => {
-            let (rows, next) = owner.check_scheduler().list_failed(*from);
+            let (rows, next) = owner.list_failed_checks(*from);
             DiagnosisReply::FailedChecks { rows, next }
         }
         DiagnosisQuery::Clients { conns } => {

@@ -14,7 +14,7 @@ use crate::timeline::outages::state::OutageState;
 use crate::timeline::queries::fetch_recent;
 use crate::timeline::reader::Reader;
 use nacre_messages::applications::{
-    Application, ApplicationConfig, ApplicationProcess, StartCounts, UsedService,
+    Application, ApplicationConfig, ApplicationProcess, StartCounts,
 };
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_node::jobs;
@@ -22,9 +22,7 @@ use nacre_proto::code::Code;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::message::result::{CallError, ErrorKind};
-use nacre_shards::problems::Kind;
 use nacre_timeline::outages::Outages;
-use nacre_timeline::record::host_of;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,23 +111,10 @@ async fn find_problems(
         };
         problem.client_ids.iter().any(|id| ids.contains(id))
             || is_nearby && problem.app_name == application.name
-            || is_nearby && concerns_own_instance(application, problem)
     };
     let selection =
         Selection { is_candidate: &|_| true, is_wanted: &is_wanted, names: Some(names) };
     problems::collect(cx, caller, selection).await
-}
-
-/// A failed check has no client. It names the instance's host and service instead.
-fn concerns_own_instance(application: &Application, problem: &ClientProblem) -> bool {
-    let Some(resource) = &problem.resource else { return false };
-    let is_service =
-        |it: &UsedService| it.group_name == resource.group_name && it.service_name == resource.name;
-    let mut instances = application.processes.iter().flat_map(|it| &it.instances);
-
-    problem.kind == Kind::FailedCheck.name()
-        && application.services.iter().any(is_service)
-        && instances.any(|it| host_of(it.as_bytes()) == problem.address.as_bytes())
 }
 
 impl Subject {

@@ -14,7 +14,7 @@ pub fn to_message(problem: &Problem, matches: Vec<NearMatch>, ongoing: bool) -> 
 
     let (address, reported_address) = match kind {
         // The instance's address may be a host name.
-        Kind::ForbiddenTarget | Kind::FailedCheck | Kind::Drained => {
+        Kind::ForbiddenTarget | Kind::Drained => {
             (client.reported_address.to_string(), String::new())
         }
         _ => (client.address.to_string(), client.reported_address.to_string()),

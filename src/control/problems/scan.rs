@@ -359,13 +359,19 @@ impl<'a> Scan<'a> {
     async fn failed_checks(&mut self) -> Result<(), CallError> {
         let mut pages = self.cx.core_query.scan(scan::FailedChecks {});
         while let Some(rows) = pages.next_page().await? {
+            let conns = Vec::from_iter(rows.iter().filter_map(|it| it.conn));
+            let clients = self.cx.core_query.look_up(&conns, |conns| scan::Identities { conns });
+            let clients = HashMap::<_, _>::from_iter(clients.await?);
+
             for row in rows {
-                self.add_instance(
-                    Kind::FailedCheck,
-                    &row.service,
-                    &row.instance.ip,
-                    describe_check(&row),
-                );
+                let detail = describe_check(&row);
+                if let Some(client) = row.conn.and_then(|conn| clients.get(&conn)?.clone()) {
+                    let problem =
+                        self.ongoing(Kind::FailedCheck, client, for_service(&row.service));
+                    self.add(Problem { detail: detail.into(), ..problem }, Vec::new(), true);
+                } else {
+                    self.add_instance(Kind::FailedCheck, &row.service, &row.instance.ip, detail);
+                }
             }
         }
         Ok(())

@@ -143,7 +143,7 @@ fn failing_instance_is_not_served_again_when_its_client_moves() {
     let old_connection = nodes.client(0);
     old_connection.register(&service, &dead).unwrap();
 
-    wait_for_problem(&cli, "connection refused");
+    assert_contains(&wait_for_problem(&cli, "connection refused"), "application orders");
     assert_eq!(cli.json("app show orders")["problems"][0]["kind"], "failed-check");
 
     let health = |node: &Server| {

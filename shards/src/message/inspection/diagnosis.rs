@@ -61,6 +61,8 @@ pub struct RegistrationCursor {
 pub struct FailedCheck {
     pub service: ServiceKey,
     pub instance: Address,
+    /// The connection that has registered it; `None` for an HTTP client.
+    pub conn: Option<ConnKey>,
     pub check_port: u16,
     pub probe: Probe,
     pub outcome: ProbeOutcome,

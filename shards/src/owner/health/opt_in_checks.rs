@@ -4,9 +4,10 @@
 //! instance is hidden instead of removed, because its client would not register it again.
 //! A repeated registration, on any node, keeps that status until a check passes.
 
-use crate::key::{ClientKey, ServiceKey};
+use crate::key::{ClientKey, ConnKey, ServiceKey};
 use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::event::Cause;
+use crate::message::inspection::diagnosis::FailedCheck;
 use crate::naming::host::{CheckStatus, Host, Publication};
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::owner::checker::{CheckedInstance, EPHEMERAL_REVISION, EphemeralCheckResult};
@@ -128,7 +129,19 @@ pub fn apply_check_result(services: &mut ServiceTable, now: Now, result: &Epheme
     }
 }
 
-pub(crate) fn local_publishers_at(
+/// Returns a connection that has registered the instance.
+pub fn find_connection(services: &Services, check: &FailedCheck) -> Option<ConnKey> {
+    let FailedCheck { service, instance, .. } = check;
+    let publishers = local_publishers_at(services, service, &instance.ip, instance.port);
+    publishers.into_iter().find_map(|(_, client)| match client {
+        ClientKey::Connection { home, slot, generation } => {
+            Some(ConnKey { home, slot, generation })
+        }
+        _ => None,
+    })
+}
+
+fn local_publishers_at(
     services: &Services,
     key: &ServiceKey,
     ip: &str,

@@ -2,7 +2,7 @@ use super::*;
 use crate::distro::item::{Origin, ReplicatedChange, decode, encode_put};
 use crate::health::check::{ProbeOutcome, ProbeRequest, ProbeTarget};
 use crate::health::probe::Probe;
-use crate::key::{ConnKey, Core, CoreMap, Home, PeerId};
+use crate::key::{Core, CoreMap, Home, PeerId};
 use crate::limits::OPT_IN_CHECKS_IN_FLIGHT_MAX;
 use crate::message::CoreRequest;
 use crate::message::effect::{Effect, Effects};
