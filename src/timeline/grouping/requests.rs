@@ -152,9 +152,12 @@ fn may_cause(request: &Record, effect: &Record) -> bool {
         }
         ("instance.reset", Kind::Enabled | Kind::Disabled | Kind::Weight)
         | ("service.retire", Kind::ServiceRetired) => is_by_operator,
-        ("instance.drain" | "host.drain", Kind::Disabled) => effect.details.cause == "drain",
+        // Maintenance disables and enables instances as an operator's edit does.
+        ("instance.drain" | "host.drain", Kind::Disabled) => {
+            is_by_operator || effect.details.cause == "drain"
+        }
         ("instance.undrain" | "host.undrain", Kind::Enabled) => {
-            effect.details.cause == "drain-ended"
+            is_by_operator || effect.details.cause == "drain-ended"
         }
         ("change.create" | "change.publish" | "change.bypass" | "change.revert", _) => {
             [CHANGE_COMPLETED, "started"].contains(&effect.details.operation.as_str())

@@ -240,6 +240,19 @@ fn a_request_and_its_effect_are_one_row() {
 }
 
 #[test]
+fn the_requests_of_a_maintenance_and_their_effect_are_one_row() {
+    let [effect, mut of_instance] = disabling(10, "ann", 1);
+    of_instance.details.operation = "instance.drain".to_owned();
+    let [_, mut of_host] = disabling(12, "ann", 1);
+    of_host.details.operation = "host.drain".to_owned();
+
+    assert_eq!(
+        requests_of(vec![effect, of_instance, of_host]),
+        ["instance-disabled host.drain ann"]
+    );
+}
+
+#[test]
 fn a_row_that_two_users_have_caused_names_neither() {
     assert_eq!(
         requests_of([disabling(10, "ann", 1), disabling(20, "bob", 2)].concat()),
