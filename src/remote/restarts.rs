@@ -81,7 +81,9 @@ pub fn require(
 
 fn remedy(report: &RestartReport, args: RestartArgs) -> &'static str {
     match report.counts {
-        StartCounts { unknown: 1.., .. } => "restart those that stay unknown",
+        StartCounts { unknown: 1.., .. } => {
+            "restart those that stay unknown; a 1.x client without an instance always does"
+        }
         _ if !report.coverage.gaps().is_empty() => "some may be missing, so try again",
         StartCounts { started: 1.., .. } if !args.ignore_unused => {
             "if no application reads the configs that have no listener, add --ignore-unused"
