@@ -41,6 +41,8 @@ const MATCHES_MAX: usize = 3;
 /// Selects problems.
 #[derive(Clone, Copy)]
 pub struct Selection<'a> {
+    /// The only namespace whose registered addresses are examined.
+    pub namespace: Option<&'a str>,
     /// Applied first. It cannot rely on `app_name`, because only the candidates are named.
     pub is_candidate: &'a dyn Fn(&ClientProblem) -> bool,
     pub is_wanted: &'a dyn Fn(&ClientProblem) -> bool,
@@ -66,7 +68,7 @@ pub async fn collect(
         replies.extend(presence::unconnected_logins(cx).await?);
     }
 
-    replies.extend(addresses::find(cx).await?);
+    replies.extend(addresses::find(cx, selection.namespace).await?);
 
     let outages = cx.state::<OutageState>().table();
     let mut candidates = Vec::new();

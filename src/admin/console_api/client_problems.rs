@@ -14,6 +14,7 @@ pub async fn list_problems(
 ) -> Result<Json<ClientProblems>, CallError> {
     let (namespace, client) = (input.get("namespaceId"), input.get("client").map(str::trim));
     let selection = Selection {
+        namespace,
         is_candidate: &|problem| namespace.is_none_or(|it| concerns_namespace(problem, it)),
         is_wanted: &|problem| client.is_none_or(|it| concerns_client(problem, it)),
         names: None,

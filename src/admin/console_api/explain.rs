@@ -162,8 +162,12 @@ impl Subject<'_> {
             problem.kind == Kind::FailedCheck.name()
                 || client.is_none_or(|client| concerns_client(problem, client))
         };
-        let selection =
-            problems::Selection { is_candidate: &is_candidate, is_wanted: &is_wanted, names: None };
+        let selection = problems::Selection {
+            namespace: Some(namespace),
+            is_candidate: &is_candidate,
+            is_wanted: &is_wanted,
+            names: None,
+        };
         let problems = problems::collect(control(self.api), &caller, selection).await?;
 
         let connected = match client.and_then(|text| text.parse().ok()) {

@@ -112,8 +112,12 @@ async fn find_problems(
         problem.client_ids.iter().any(|id| ids.contains(id))
             || is_nearby && problem.app_name == application.name
     };
-    let selection =
-        Selection { is_candidate: &|_| true, is_wanted: &is_wanted, names: Some(names) };
+    let selection = Selection {
+        namespace: Some(&application.namespace_id),
+        is_candidate: &|_| true,
+        is_wanted: &is_wanted,
+        names: Some(names),
+    };
     problems::collect(cx, caller, selection).await
 }
 

@@ -28,7 +28,7 @@ use std::sync::Arc;
 /// Maximum rows of a node. Each namespace gets at most [`PER_KIND_MAX`] of each kind.
 const ROWS_MAX: usize = 16 * PER_KIND_MAX;
 
-/// The latest scan, shared by all cores.
+/// The latest scan of all namespaces, shared by all cores.
 struct CachedScan {
     expiry_us: u64,
     rows: Vec<ClientProblem>,
@@ -36,7 +36,10 @@ struct CachedScan {
 
 /// Lists the node's problems `local-address`, and its candidates for `duplicate-address`.
 #[derive(Serialize, Deserialize)]
-pub struct AddressesQuery;
+pub struct AddressesQuery {
+    /// Without it, every instance is examined, which takes a second in a large fleet.
+    namespace: Option<Box<str>>,
+}
 
 impl NodeQuery for AddressesQuery {
     const NAME: &str = "SuspectAddresses";
@@ -45,12 +48,16 @@ impl NodeQuery for AddressesQuery {
     type Reply = Vec<ClientProblem>;
 
     async fn run_locally(&self, cx: &Context) -> Result<Self::Reply, CallError> {
+        if self.namespace.is_some() {
+            return AddressScan::new(cx).run(self.namespace.clone()).await;
+        }
+
         let cache = cx.state::<ArcSwapOption<CachedScan>>();
         if let Some(last) = cache.load_full().filter(|it| cx.epoch.elapsed_us() < it.expiry_us) {
             return Ok(last.rows.clone());
         }
 
-        let rows = AddressScan::new(cx).run().await?;
+        let rows = AddressScan::new(cx).run(None).await?;
         let expiry_us = cx.epoch.elapsed_us() + CACHE_TTL_US;
         cache.store(Some(Arc::new(CachedScan { expiry_us, rows: rows.clone() })));
         Ok(rows)
@@ -58,8 +65,12 @@ impl NodeQuery for AddressesQuery {
 }
 
 /// Returns the problems of each node that responds.
-pub async fn find(cx: &Context) -> Result<Vec<(String, Vec<ClientProblem>)>, CallError> {
-    let (mut replies, _) = gather(cx, &AddressesQuery).await?.into_parts();
+pub async fn find(
+    cx: &Context,
+    namespace: Option<&str>,
+) -> Result<Vec<(String, Vec<ClientProblem>)>, CallError> {
+    let query = AddressesQuery { namespace: namespace.map(Into::into) };
+    let (mut replies, _) = gather(cx, &query).await?.into_parts();
     let is_candidate = |row: &ClientProblem| row.kind == Kind::DuplicateAddress.name();
     let instance = |row: &ClientProblem| {
         let service = row.resource.clone().unwrap_or_default();
@@ -119,8 +130,8 @@ impl<'a> AddressScan<'a> {
         }
     }
 
-    async fn run(mut self) -> Result<Vec<ClientProblem>, CallError> {
-        let filter = RegistrationFilter::SuspectAddresses;
+    async fn run(mut self, namespace: Option<Box<str>>) -> Result<Vec<ClientProblem>, CallError> {
+        let filter = RegistrationFilter::SuspectAddresses { namespace };
         let mut pages = self.cx.core_query.scan(scan::Registrations { filter });
 
         while self.rows.len() < ROWS_MAX

@@ -72,6 +72,11 @@ pub async fn list_new(
     };
 
     let is_candidate = |problem: &ClientProblem| is_new(problem) && is_selected(client_of(problem));
-    let selection = Selection { is_candidate: &is_candidate, is_wanted: &|_| true, names: None };
+    let selection = Selection {
+        namespace: None,
+        is_candidate: &is_candidate,
+        is_wanted: &|_| true,
+        names: None,
+    };
     collect(cx, caller, selection).await
 }

@@ -18,7 +18,9 @@ pub(super) fn list(
 ) -> DiagnosisReply {
     let is_wanted = |service: &&Service| match filter {
         RegistrationFilter::Namespace(id) => service.key.namespace() == &**id,
-        RegistrationFilter::SuspectAddresses => true,
+        RegistrationFilter::SuspectAddresses { namespace } => {
+            namespace.as_deref().is_none_or(|id| service.key.namespace() == id)
+        }
     };
     let end = owner.services().slot_count();
     let mut rows = Vec::new();
@@ -32,7 +34,8 @@ pub(super) fn list(
         if let Some(service) = owner.services().at_slot(at.slot).filter(is_wanted) {
             rest = read_hosts(service, at, &mut hosts);
             let is_whole = rest.is_none() && at.publisher == 0 && at.persistent == 0;
-            let may_skip = is_whole && *filter == RegistrationFilter::SuspectAddresses;
+            let may_skip =
+                is_whole && matches!(filter, RegistrationFilter::SuspectAddresses { .. });
             if !may_skip || has_suspect_address(&mut hosts) {
                 // No client registers an instance of Kubernetes.
                 let own = hosts.iter().filter(|(host, _)| !host.is_from_kubernetes());

@@ -46,7 +46,9 @@ pub enum DiagnosisQuery {
 pub enum RegistrationFilter {
     Namespace(Box<str>),
     /// At least the services that have a loopback or wildcard address, or one address twice.
-    SuspectAddresses,
+    SuspectAddresses {
+        namespace: Option<Box<str>>,
+    },
 }
 
 /// A service's slot, and the positions among its publishers and its persistent instances.
