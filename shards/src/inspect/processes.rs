@@ -15,6 +15,7 @@ use crate::naming::host::Host;
 use crate::naming::services::Service;
 use crate::owner::OwnerState;
 use crate::time::Now;
+use ahash::AHashSet;
 use std::collections::BTreeSet;
 
 /// The work of copying a row, in visits.
@@ -38,6 +39,9 @@ struct PageBuilder<'a> {
     scope: &'a Scope,
     page: ProcessPage,
     visits: usize,
+    /// The registrations whose Dubbo application is already in the page. Reading it from the
+    /// metadata is most of the cost of a row, and a process may have a hundred instances.
+    named: AHashSet<(Option<ConnKey>, &'a str, i32)>,
 }
 
 pub(crate) fn respond(
@@ -46,7 +50,12 @@ pub(crate) fn respond(
     now: Now,
     query: &ProcessQuery,
 ) -> InspectionReply {
-    let mut builder = PageBuilder { scope: &query.scope, page: ProcessPage::default(), visits: 0 };
+    let mut builder = PageBuilder {
+        scope: &query.scope,
+        page: ProcessPage::default(),
+        visits: 0,
+        named: AHashSet::new(),
+    };
     let (mut slot, mut index) = query.from;
     let end = match query.table {
         Table::Connections => home.cx.conns.table().slot_count(),
@@ -80,7 +89,7 @@ pub(crate) fn respond(
     })
 }
 
-impl PageBuilder<'_> {
+impl<'a> PageBuilder<'a> {
     fn add_connection(&mut self, home: &HomeState, slot: u32, now: Now) {
         let conns = &home.cx.conns;
         let Some(connection) = conns.at(slot) else { return };
@@ -142,7 +151,7 @@ impl PageBuilder<'_> {
     /// Returns the index of the next instance if the page is full.
     fn add_instances(
         &mut self,
-        service: &Service,
+        service: &'a Service,
         from: u32,
         conns: &BTreeSet<ConnKey>,
         with_others: bool,
@@ -164,21 +173,29 @@ impl PageBuilder<'_> {
             };
             if is_selected && host.ephemeral() {
                 self.visits += ROW_VISITS;
-                self.page.instances.push(describe_instance(service, host, publisher));
+                self.add_instance(service, host, publisher);
             }
         }
         None
     }
-}
 
-fn describe_instance(service: &Service, host: &Host, publisher: Publisher) -> RegisteredInstance {
-    let metadata = host.metadata();
-    RegisteredInstance {
-        service: service.key.clone(),
-        address: Address { ip: host.ip().into(), port: host.port() },
-        publisher,
-        is_available: service.apply_override(host).is_available(),
-        dubbo_application: name_in_dubbo_instance(service.key.service(), &metadata)
-            .map(str::to_owned),
+    fn add_instance(&mut self, service: &Service, host: &'a Host, publisher: Publisher) {
+        let conn = if let Publisher::Connection(conn) = publisher { Some(conn) } else { None };
+        let registration = (conn, host.ip(), host.port());
+        let mut dubbo_application = None;
+        if !self.named.contains(&registration)
+            && let Some(name) = name_in_dubbo_instance(service.key.service(), &host.metadata())
+        {
+            dubbo_application = Some(name.to_owned());
+            self.named.insert(registration);
+        }
+
+        self.page.instances.push(RegisteredInstance {
+            service: service.key.clone(),
+            address: Address { ip: host.ip().into(), port: host.port() },
+            publisher,
+            is_available: service.apply_override(host).is_available(),
+            dubbo_application,
+        });
     }
 }

@@ -68,5 +68,6 @@ pub struct RegisteredInstance {
     pub address: Address,
     pub publisher: Publisher,
     pub is_available: bool,
+    /// Only on the first instance of each client and address in a page.
     pub dubbo_application: Option<String>,
 }
