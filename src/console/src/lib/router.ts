@@ -28,10 +28,16 @@ export type Section =
   | "users"
   | "roles"
   | "enforcement"
-  | "tokens";
+  | "tokens"
+  | "search";
+
+/** The selection of all readable namespaces. No namespace can have this ID. */
+export const ALL_NAMESPACES = "*";
 
 export interface PageProps {
-  /** From the path, or else the namespace selected last. */
+  /** What the top bar selects: a namespace's ID, or `ALL_NAMESPACES`. */
+  scope: string;
+  /** Always a real namespace: `scope`, or else the one selected last. */
   namespace: string;
   params: Record<string, string | undefined>;
   query: URLSearchParams;
@@ -41,8 +47,10 @@ export interface Route {
   /** Segments: `literal`, `:name`, `:optional?` or `:rest*`. */
   path: string;
   page: ComponentType<PageProps>;
-  /** The entry of the side navigation to highlight. */
-  section?: Section;
+  /** The tab that the page belongs to. */
+  section: Section;
+  /** The page of one thing. It has a breadcrumb instead of tabs, and needs one namespace. */
+  isDetail?: boolean;
 }
 
 export interface ResourceKey {
@@ -57,6 +65,8 @@ addEventListener("hashchange", () => currentHash.set(location.hash));
 const encode = encodeURIComponent;
 
 export const listUrl = (namespace: string, kind: string) => `#/ns/${encode(namespace)}/${kind}`;
+/** A scope as a filter of the API, which omits the namespace to mean all. */
+export const namespaceFilter = (scope: string) => (scope === ALL_NAMESPACES ? undefined : scope);
 export const configUrl = ({ namespace, group, name }: ResourceKey) =>
   `${listUrl(namespace, "configs")}/${encode(group)}/${encode(name)}`;
 export const serviceUrl = ({ namespace, group, name }: ResourceKey) =>

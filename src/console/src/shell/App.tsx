@@ -5,42 +5,45 @@ import { loadAlerts } from "@/lib/alerts";
 import { denials, unreachableSince } from "@/lib/api";
 import { toError } from "@/lib/errors";
 import { useQuery } from "@/lib/query";
-import { type Route, currentHash, matchPath, navigate, parseHash } from "@/lib/router";
+import {
+  ALL_NAMESPACES,
+  type PageProps,
+  type Route,
+  currentHash,
+  matchPath,
+  navigate,
+  parseHash,
+} from "@/lib/router";
 import { loadServerState } from "@/lib/server";
-import { type Me, currentUser, reloadMe } from "@/lib/session";
+import { type Me, currentUser, reloadMe, useMe } from "@/lib/session";
 import { useStore } from "@/lib/store";
-import { Dialogs, ErrorState, LoadFailure, Toasts } from "@/ui";
+import { Dialogs, ErrorState, LoadFailure, Tabs, Toasts } from "@/ui";
 import { classes } from "@/ui/classes";
 import { loginRequired, startError } from "./auth";
 import { Banners } from "./Banners";
 import { bookmarkTarget } from "./bookmarks";
+import { ChooseNamespace } from "./ChooseNamespace";
 import { Login } from "./Login";
 import { ScopeNotice, sectionDenial } from "./permissions";
-import { SECTIONS, isEnabled, sectionUrl } from "./sections";
+import { type Match, selectScope, useScope } from "./scope";
+import { SECTIONS, isEnabled, listedEntries, sectionUrl } from "./sections";
 import { Sidebar } from "./Sidebar";
+import { t } from "./texts";
 import { Topbar } from "./Topbar";
 import "./shell.css";
 
-const NAMESPACE_KEY = "nacre.namespace";
 const HEARTBEAT_MS = 3000;
 
 const ROUTES = Object.values(
   import.meta.glob<Route[]>("../areas/*/routes.{ts,tsx}", { eager: true, import: "routes" }),
 ).flat();
 
-function findRoute(path: string, me: Me) {
+function findRoute(path: string, me: Me): Match | null {
   for (const route of ROUTES) {
     const params = matchPath(route.path, path);
     if (params && isEnabled(route.section, me)) return { route, params };
   }
   return null;
-}
-
-/** The namespace selected last, if it is still readable. */
-function selectedNamespace({ namespaces }: Me): string {
-  const last = sessionStorage.getItem(NAMESPACE_KEY) ?? "public";
-  const isReadable = namespaces.some(({ namespace }) => namespace === last);
-  return isReadable ? last : (namespaces[0]?.namespace ?? last);
 }
 
 /** Detects outages and alerts, and their end, also on pages that do not poll. */
@@ -67,23 +70,37 @@ function ErrorBoundary({ children }: { children: ComponentChildren }) {
   return error ? <LoadFailure detail={toError(error).message} /> : <>{children}</>;
 }
 
+function Content({ route, params, ...props }: Match & Omit<PageProps, "params">) {
+  const { section, isDetail } = route;
+  const denial = sectionDenial(section, props.scope, useMe());
+  if (denial) return <ErrorState error={denial} />;
+  if (params.namespace === ALL_NAMESPACES && (isDetail || SECTIONS[section].needsNamespace))
+    return <ChooseNamespace section={section} />;
+
+  return (
+    <>
+      {!params.name && <ScopeNotice section={section} scope={props.scope} />}
+      <route.page params={params} {...props} />
+    </>
+  );
+}
+
 function Console({ me }: { me: Me }) {
   const hash = useStore(currentHash);
   const isOffline = useStore(unreachableSince) !== null;
   const [menuOpen, setMenuOpen] = useState(false);
-  const [, setSelected] = useState("");
   const main = useRef<HTMLElement>(null);
   const { path, query } = parseHash(hash);
   const match = findRoute(path, me);
-  const namespace = match?.params.namespace ?? selectedNamespace(me);
+  const { scope, namespace, named, isClusterWide } = useScope(match, query, me);
   const section = match?.route.section;
   const redirect = match ? null : (bookmarkTarget(path, query, namespace) ?? "#/");
-  const denial = sectionDenial(section, namespace, me);
+  const entry = listedEntries(me).find(({ tabs }) => section && tabs.includes(section));
+  const hasTabs = entry !== undefined && entry.tabs.length > 1 && !match?.route.isDetail;
   useHeartbeat();
   // Namespaces and permissions change while the console is open.
   const denialCount = useStore(denials);
   useQuery(() => reloadMe(), [path, denialCount]);
-  useLayoutEffect(() => sessionStorage.setItem(NAMESPACE_KEY, namespace), [namespace]);
   useEffect(() => {
     if (redirect) navigate(redirect, { replace: true });
   }, [redirect]);
@@ -95,31 +112,39 @@ function Console({ me }: { me: Me }) {
       preventScroll: true,
     });
   }, [path]);
-  const selectNamespace = (next: string) => {
-    if (section && !SECTIONS[section].url) return navigate(sectionUrl(section, next));
-    sessionStorage.setItem(NAMESPACE_KEY, next);
-    setSelected(next);
-  };
   return (
     <div class={classes("shell", menuOpen && "shell-menu-open", isOffline && "shell-offline")}>
-      <Sidebar current={section} namespace={namespace} onNavigate={() => setMenuOpen(false)} />
+      <Sidebar current={section} scope={scope} onNavigate={() => setMenuOpen(false)} />
       <div class="shell-scrim" onClick={() => setMenuOpen(false)} />
       <div class="shell-content">
         <Topbar
-          namespace={namespace}
-          onNamespace={selectNamespace}
+          scope={scope}
+          isClusterWide={isClusterWide}
+          onScope={(next) => match && selectScope(match.route, query, next)}
           onMenu={() => setMenuOpen(!menuOpen)}
         />
         <OutageBanner namespace={namespace} />
-        <Banners namespace={match?.params.namespace} section={section} />
-        <main ref={main} tabIndex={-1} data-url={match ? hash : undefined}>
-          {denial && <ErrorState error={denial} />}
-          {section && !denial && !match.params.name && (
-            <ScopeNotice section={section} namespace={namespace} />
+        <Banners namespace={named} section={section} />
+        <main
+          ref={main}
+          class={classes(hasTabs && "with-tabs")}
+          tabIndex={-1}
+          data-url={match ? hash : undefined}
+        >
+          {hasTabs && (
+            <Tabs
+              label={t.tabsOf(entry.title)}
+              items={entry.tabs.map((tab) => ({
+                label: t.sections[tab],
+                href: sectionUrl(tab, scope),
+                active: tab === section,
+              }))}
+            />
           )}
-          {match && !denial && (
-            <ErrorBoundary key={`${path} ${namespace}`}>
-              <match.route.page namespace={namespace} params={match.params} query={query} />
+          {match && (
+            // A form keeps its input when the scope changes. The home page starts again.
+            <ErrorBoundary key={path || scope}>
+              <Content {...match} scope={scope} namespace={namespace} query={query} />
             </ErrorBoundary>
           )}
         </main>

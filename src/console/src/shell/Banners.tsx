@@ -7,6 +7,7 @@ import { serverState } from "@/lib/server";
 import { reloadMe, useMe, viewingAs } from "@/lib/session";
 import { useStore } from "@/lib/store";
 import { Alert, Button } from "@/ui";
+import { sectionUrl } from "./sections";
 import { t } from "./texts";
 
 const isLoopback = /^(localhost|127(\.\d+){3}|\[::1\])$/.test(location.hostname);
@@ -41,7 +42,13 @@ export function Banners({ namespace, section }: { namespace?: string; section?: 
           ))}
         </Alert>
       )}
-      {namespace && <UnknownNamespace namespace={namespace} section={section} />}
+      {namespace && section && (
+        <UnknownNamespace
+          namespace={namespace}
+          section={section}
+          urlIn={(id) => sectionUrl(section, id)}
+        />
+      )}
       {origin && <Alert action={openSites}>{t.mirror(origin)}</Alert>}
       {isOpen && <Alert tone="warning">{t.authOff}</Alert>}
       {unenforced && (

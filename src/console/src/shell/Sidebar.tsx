@@ -3,8 +3,9 @@ import SunMoon from "~icons/sun-moon";
 import type { Section } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Button } from "@/ui";
+import { classes } from "@/ui/classes";
 import { Brand, LanguageButton } from "./Brand";
-import { GROUPS, SECTIONS, isListed, sectionUrl } from "./sections";
+import { listedEntries, sectionUrl } from "./sections";
 import { openShortcuts } from "./Shortcuts";
 import { t } from "./texts";
 
@@ -29,45 +30,32 @@ function switchTheme() {
 
 export function Sidebar({
   current,
-  namespace,
+  scope,
   onNavigate,
 }: {
   current?: Section;
-  namespace: string;
+  scope: string;
   onNavigate: () => void;
 }) {
   const me = useMe();
-  const link = (section: Section) => {
-    const Icon = SECTIONS[section].icon;
-    return (
-      <a
-        key={section}
-        href={sectionUrl(section, namespace)}
-        aria-current={section === current ? "page" : undefined}
-        onClick={onNavigate}
-      >
-        <Icon size={17} />
-        {t.sections[section]}
-      </a>
-    );
-  };
   return (
     <aside class="sidebar">
       <a class="sidebar-home" href="#/" onClick={onNavigate}>
         <Brand />
       </a>
       <nav aria-label={t.navigation}>
-        {GROUPS.map(({ title, sections }) => {
-          const listed = sections.filter((section) => isListed(section, me));
-          return (
-            listed.length > 0 && (
-              <div key={title}>
-                {title && <p class="sidebar-group">{title}</p>}
-                {listed.map(link)}
-              </div>
-            )
-          );
-        })}
+        {listedEntries(me).map(({ title, icon: Icon, startsGroup, tabs, first }) => (
+          <a
+            key={first}
+            class={classes(startsGroup && "sidebar-gap")}
+            href={sectionUrl(first, scope)}
+            aria-current={current && tabs.includes(current) ? "page" : undefined}
+            onClick={onNavigate}
+          >
+            <Icon size={17} />
+            {title}
+          </a>
+        ))}
       </nav>
       <div class="sidebar-footer">
         <Button small variant="ghost" icon={SunMoon} label={t.switchTheme} onClick={switchTheme} />

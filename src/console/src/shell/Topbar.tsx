@@ -11,6 +11,7 @@ import { openPalette } from "@/areas/search/Palette";
 import { unreachableSince } from "@/lib/api";
 import { formatClock } from "@/lib/format";
 import { liveQueries, pausedSince } from "@/lib/query";
+import { ALL_NAMESPACES } from "@/lib/router";
 import { MODULES, hasLocalPassword, useMe } from "@/lib/session";
 import { useShortcut } from "@/lib/shortcuts";
 import { useStore } from "@/lib/store";
@@ -71,25 +72,34 @@ function Account() {
 }
 
 interface TopbarProps {
-  namespace: string;
-  onNamespace: (namespace: string) => void;
+  scope: string;
+  /** The page does not depend on the scope, so the selector is disabled. */
+  isClusterWide: boolean;
+  onScope: (scope: string) => void;
   onMenu: () => void;
 }
 
-export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
+export function Topbar({ scope, isClusterWide, onScope, onMenu }: TopbarProps) {
   const me = useMe();
-  const search = () => openPalette(namespace);
+  const search = () => openPalette(scope);
   useShortcut("mod+k", search);
   useShortcut("/", search);
   useShortcut("?", openShortcuts);
+
+  function labelOf(id: string) {
+    if (id === ALL_NAMESPACES) return common.allNamespaces;
+    return me.isMissingNamespace(id) ? common.missingNamespace(id) : me.namespaceName(id);
+  }
   // A namespace in the URL is listed even if it does not exist or is not readable.
-  const ids = new Set([...me.namespaces.map((each) => each.namespace), namespace]);
-  const options = [...ids].map((id) => ({
-    value: id,
-    label: me.isMissingNamespace(id) ? common.missingNamespace(id) : me.namespaceName(id),
-  }));
-  const isReadOnly = !MODULES.some((module) => me.canWriteIn(namespace, module));
-  const isProtected = me.isProtected(namespace);
+  const ids = new Set([ALL_NAMESPACES, ...me.namespaceIds, scope]);
+  const options = isClusterWide
+    ? [{ value: scope, label: t.clusterWide }]
+    : [...ids].map((id) => ({ value: id, label: labelOf(id) }));
+
+  const selected = scope === ALL_NAMESPACES ? me.namespaceIds : [scope];
+  const canWrite = (id: string) => MODULES.some((module) => me.canWriteIn(id, module));
+  const isReadOnly = !isClusterWide && !selected.some(canWrite);
+  const isProtected = !isClusterWide && me.isProtected(scope);
   return (
     <header class={classes("topbar", isProtected && "topbar-protected")}>
       <span class="topbar-menu">
@@ -100,9 +110,10 @@ export function Topbar({ namespace, onNamespace, onMenu }: TopbarProps) {
         <SelectField
           inline
           label={common.namespace}
-          value={namespace}
+          value={scope}
           options={options}
-          onChange={onNamespace}
+          disabled={isClusterWide}
+          onChange={onScope}
         />
       </div>
       {isProtected && <strong class="topbar-protection">{common.protected}</strong>}

@@ -2,7 +2,7 @@ import { type ComponentChildren, Fragment } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import X from "~icons/x";
 import { toError } from "@/lib/errors";
-import { currentHash, matchPath, parseHash } from "@/lib/router";
+import { ALL_NAMESPACES, currentHash, matchPath, parseHash } from "@/lib/router";
 import { Store, useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Button } from "./Button";
@@ -120,7 +120,7 @@ export interface FormDialogProps extends DialogProps {
 
 function pageNamespaces(): string[] {
   const namespace = matchPath("ns/:namespace/:rest*", parseHash(location.hash).path)?.namespace;
-  return namespace ? [namespace] : [];
+  return namespace && namespace !== ALL_NAMESPACES ? [namespace] : [];
 }
 
 const reveal = (element: Element | null) => element?.scrollIntoView({ block: "nearest" });

@@ -4,6 +4,7 @@ export * from "./fields";
 export * from "./layout";
 export * from "./lazy";
 export * from "./Menu";
+export * from "./NamespaceChoice";
 export * from "./Pagination";
 export * from "./secrets";
 export * from "./states";

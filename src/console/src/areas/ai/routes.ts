@@ -8,5 +8,5 @@ const DetailPage = lazy<PageProps>(() => import("./DetailPage").then((it) => it.
 
 export const routes: Route[] = [
   { path: "ns/:namespace/ai/:kind?", page: ListPage, section: "ai" },
-  { path: "ns/:namespace/ai/:kind/:name*", page: DetailPage, section: "ai" },
+  { path: "ns/:namespace/ai/:kind/:name*", page: DetailPage, section: "ai", isDetail: true },
 ];

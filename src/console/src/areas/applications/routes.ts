@@ -10,5 +10,10 @@ const ApplicationPage = lazy(() =>
 
 export const routes: Route[] = [
   { path: "ns/:namespace/applications", page: ApplicationsPage, section: "applications" },
-  { path: "ns/:namespace/applications/:name", page: ApplicationPage, section: "applications" },
+  {
+    path: "ns/:namespace/applications/:name",
+    page: ApplicationPage,
+    section: "applications",
+    isDetail: true,
+  },
 ];

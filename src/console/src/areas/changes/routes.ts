@@ -6,6 +6,6 @@ import "./changes.css";
 
 export const routes: Route[] = [
   { path: "ns/:namespace/changes", page: ChangesPage, section: "changes" },
-  { path: "ns/:namespace/changes/:id", page: ChangePage, section: "changes" },
+  { path: "ns/:namespace/changes/:id", page: ChangePage, section: "changes", isDetail: true },
   { path: "ns/:namespace/policies", page: PoliciesPage, section: "policies" },
 ];

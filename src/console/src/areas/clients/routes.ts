@@ -6,5 +6,5 @@ const ClientsPage = lazy(() => import("./ClientsPage").then((module) => module.C
 
 export const routes: Route[] = [
   { path: "clients", page: ClientsPage, section: "clients" },
-  { path: "clients/:id*", page: ClientPage, section: "clients" },
+  { path: "clients/:id*", page: ClientPage, section: "clients", isDetail: true },
 ];

@@ -150,7 +150,7 @@ function Filters({ query }: { query: URLSearchParams }) {
   );
 }
 
-function NoMatches({ namespace, query }: Omit<PageProps, "params">) {
+function NoMatches({ namespace, query }: Pick<PageProps, "namespace" | "query">) {
   const text = query.get("name");
   return (
     <>

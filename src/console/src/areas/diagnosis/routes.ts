@@ -9,10 +9,12 @@ export const routes: Route[] = [
     path: "ns/:namespace/configs/:group/:name/explain",
     page: ExplainConfigPage,
     section: "configs",
+    isDetail: true,
   },
   {
     path: "ns/:namespace/services/:group/:name/explain",
     page: ExplainServicePage,
     section: "services",
+    isDetail: true,
   },
 ];

@@ -12,5 +12,6 @@ export const routes: Route[] = [
     path: "ns/:namespace/configs/:group/:name/compare",
     page: page("PairPage"),
     section: "compare",
+    isDetail: true,
   },
 ];

@@ -1,10 +1,17 @@
-import { listUrl } from "@/lib/router";
+import type { Section } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Button } from "@/ui";
 import { t } from "./texts";
 
+interface UnknownNamespaceProps {
+  namespace: string;
+  section?: Section;
+  /** The URL of the section in another namespace. */
+  urlIn?: (namespace: string) => string;
+}
+
 /** A warning only: the server also serves data under IDs that were never created. */
-export function UnknownNamespace({ namespace, section }: { namespace: string; section?: string }) {
+export function UnknownNamespace({ namespace, section, urlIn }: UnknownNamespaceProps) {
   const me = useMe();
   if (me.namespaces.some((each) => each.namespace === namespace)) return null;
 
@@ -13,8 +20,8 @@ export function UnknownNamespace({ namespace, section }: { namespace: string; se
   const isReported = section && (section !== "ai" || me.namespaceIds.includes(namespace));
   if (isReported && !named && !me.administrator) return null;
 
-  const open = section && named && (
-    <Button small href={listUrl(named.namespace, section)}>
+  const open = urlIn && named && (
+    <Button small href={urlIn(named.namespace)}>
       {t.open}
     </Button>
   );

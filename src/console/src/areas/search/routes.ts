@@ -1,4 +1,4 @@
 import type { Route } from "@/lib/router";
 import { SearchPage } from "./SearchPage";
 
-export const routes: Route[] = [{ path: "find", page: SearchPage }];
+export const routes: Route[] = [{ path: "find", page: SearchPage, section: "search" }];
