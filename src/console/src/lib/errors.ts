@@ -1,5 +1,6 @@
 import { language } from "./i18n";
 import type { Reason } from "./messages";
+import { describeResource } from "./resources";
 
 type Translation = readonly [en: string, zh: string];
 
@@ -9,8 +10,8 @@ const GRAY_RULE: Translation = ["The gray release rule is invalid.", "灰度规�
 const FAILED: Translation = ["The server could not complete the request.", "服务器处理请求失败。"];
 const UNREACHABLE: Translation = ["The server is not responding.", "服务器无响应。"];
 const UNKNOWN_OUTCOME: Translation = [
-  "The server is not responding. The change may not have been applied: check before you retry.",
-  "服务器无响应。变更可能未生效，请确认后再重试。",
+  "The server is not responding. The request may not have been applied: check before you retry.",
+  "服务器无响应。操作可能未生效，请确认后再重试。",
 ];
 
 /** By Nacos' error code. Generic codes are left to the HTTP status. */
@@ -119,9 +120,11 @@ function missingPermission(detail: string): string | undefined {
       "缺少权限：值班。请联系管理员授权。",
     ]);
   if (!action || !resource) return undefined;
+
+  const target = describeResource(resource);
   return translate([
-    `Missing permission: ${action} on ${resource}. An administrator can grant it.`,
-    `缺少权限：${resource} 的${action === "read" ? "读" : "写"}权限。请联系管理员授权。`,
+    `Missing permission: ${action} on ${target}. An administrator can grant it.`,
+    `缺少${action === "read" ? "读" : "写"}权限：${target}。请联系管理员授权。`,
   ]);
 }
 

@@ -94,8 +94,32 @@ export function setQuery(
     if (value) query.set(name, String(value));
     else query.delete(name);
   }
-  const search = query.toString();
-  navigate(`#/${path}${search && `?${search}`}`, options);
+  navigate(withQuery(`#/${path}`, query), options);
+}
+
+const withQuery = (url: string, query: URLSearchParams) =>
+  query.size > 0 ? `${url}?${query}` : url;
+
+/** `url` with those parameters that have a value. */
+export function urlWith(url: string, values: Record<string, string | undefined>): string {
+  const query = new URLSearchParams();
+  for (const [name, value] of Object.entries(values)) if (value) query.set(name, value);
+  return withQuery(url, query);
+}
+
+/** The current page, whose path names a namespace, in another one and with the same filters. */
+export function urlInNamespace(namespace: string): string {
+  const { path, query } = parseHash(location.hash);
+  for (const name of ["page", "from"]) query.delete(name);
+  return withQuery(listUrl(namespace, path.split("/").slice(2).join("/")), query);
+}
+
+export function urlInAllNamespaces(): string {
+  const { path, query } = parseHash(location.hash);
+  if (path.startsWith("ns/")) return urlInNamespace(ALL_NAMESPACES);
+
+  for (const name of ["namespace", "namespaceId", "page", "from"]) query.delete(name);
+  return withQuery(`#/${path}`, query);
 }
 
 export const PAGE_SIZES = [20, 50, 100, 500];

@@ -4,7 +4,8 @@
 import { ApiError, ME_URL, api, orIfForbidden, send } from "./api";
 import type * as messages from "./messages";
 import { matchesPattern } from "./pattern";
-import type { ResourceKey } from "./router";
+import { setNamespaceNames } from "./resources";
+import { ALL_NAMESPACES, type ResourceKey } from "./router";
 import { Store, useStore } from "./store";
 import { common } from "./texts";
 
@@ -90,6 +91,7 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
     namespaceIds: [...me.namespaces.map(({ namespace }) => namespace), ...otherNames.keys()],
     /** The name with the ID, which is what clients must use. */
     namespaceTitle(id: string): string {
+      if (id === ALL_NAMESPACES) return common.allNamespaces;
       if (isMissing(id)) return common.missingNamespace(id);
       const name = namespaceName(id);
       return name === id ? id : common.namespaceWithId(name, id);
@@ -120,6 +122,8 @@ export type Me = ReturnType<typeof withHelpers>;
 
 /** `null` until the first response; no page is rendered before it. */
 export const currentUser = new Store<Me | null>(null);
+
+setNamespaceNames((id) => currentUser.get()?.namespaceName(id) ?? id);
 
 /** The user whose view an administrator is previewing. */
 export const viewingAs = new Store<string | null>(null);

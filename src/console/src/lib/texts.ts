@@ -21,6 +21,10 @@ export const common = defineTexts(
     allNamespaces: "All namespaces",
     inAllNamespaces: "In all namespaces",
     chooseNamespace: "Choose a namespace",
+    oneNamespaceOnly:
+      "Select one namespace to sort the list, count listeners or act on several rows.",
+    omittedNamespaces: (shown: number, omitted: number) =>
+      `This list covers the first ${shown} of ${shown + omitted} namespaces. Select another one in the top bar to see it.`,
     namespaceWithId: (name: string, id: string) => `${name} (ID: ${id})`,
     missingNamespace: (id: string) => `${id} (not created)`,
     noPermission: "No permission",
@@ -75,6 +79,9 @@ export const common = defineTexts(
     allNamespaces: "全部命名空间",
     inAllNamespaces: "在全部命名空间中查找",
     chooseNamespace: "选择命名空间",
+    oneNamespaceOnly: "选择一个命名空间后，可以排序、查看监听者数量和批量操作。",
+    omittedNamespaces: (shown, omitted) =>
+      `共 ${shown + omitted} 个命名空间，此列表只包含前 ${shown} 个。其余的请在顶栏中选择后查看。`,
     namespaceWithId: (name, id) => `${name}（ID：${id}）`,
     missingNamespace: (id) => `${id}（未创建）`,
     noPermission: "无权限",

@@ -120,7 +120,7 @@ function Console({ me }: { me: Me }) {
         <Topbar
           scope={scope}
           isClusterWide={isClusterWide}
-          onScope={(next) => match && selectScope(match.route, query, next)}
+          onScope={(next) => match && selectScope(match.route, next)}
           onMenu={() => setMenuOpen(!menuOpen)}
         />
         <OutageBanner namespace={namespace} />

@@ -1,5 +1,5 @@
 import Layers from "~icons/layers";
-import { type Section, listUrl, navigate } from "@/lib/router";
+import { type Section, navigate, urlInNamespace } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Card, Empty, NamespaceChoice, Page } from "@/ui";
@@ -8,7 +8,7 @@ import { t } from "./texts";
 /** Stands in for a page that needs one namespace while all are selected. */
 export function ChooseNamespace({ section }: { section: Section }) {
   const namespaces = useMe().namespaces.map(({ namespace }) => namespace);
-  const open = (id: string) => navigate(listUrl(id, location.hash.split("/").slice(3).join("/")));
+  const open = (id: string) => navigate(urlInNamespace(id));
   return (
     <Page title={t.sections[section]}>
       <Card>

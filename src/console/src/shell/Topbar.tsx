@@ -20,6 +20,7 @@ import { Badge, Button, Menu, SelectField, openDialog } from "@/ui";
 import { classes } from "@/ui/classes";
 import { lastUsername, logOut } from "./auth";
 import { ChangePassword } from "./ChangePassword";
+import { destinations } from "./destinations";
 import { MOD, openShortcuts } from "./Shortcuts";
 import { t } from "./texts";
 
@@ -81,7 +82,7 @@ interface TopbarProps {
 
 export function Topbar({ scope, isClusterWide, onScope, onMenu }: TopbarProps) {
   const me = useMe();
-  const search = () => openPalette(scope);
+  const search = () => openPalette({ scope, pages: destinations(me, scope) });
   useShortcut("mod+k", search);
   useShortcut("/", search);
   useShortcut("?", openShortcuts);

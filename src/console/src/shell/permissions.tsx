@@ -1,6 +1,7 @@
 // Tells users what their permissions hide, so that no list looks empty or complete when it is not.
 
 import { readDenial } from "@/lib/errors";
+import { describeResource } from "@/lib/resources";
 import { ALL_NAMESPACES, type Section } from "@/lib/router";
 import { type Me, type Module, RESOURCE_KINDS, useMe } from "@/lib/session";
 import { SECTIONS } from "./sections";
@@ -38,11 +39,12 @@ function scopeText(section: Section, namespace: string, me: Me): string | null {
   const modules: Module[] = module ? [module] : ["configs", "services"];
   if (modules.every((each) => !me.isEnabled(each) || me.readsAll(namespace, each))) return null;
   const parts = [...new Set(modules.flatMap((each) => me.readableParts(namespace, each)))];
-  if (parts.length === 0)
-    return module ? null : t.nothingVisible(me.namespaceName(namespace), `${namespace}:*:*`);
+  if (parts.length === 0) return module ? null : t.nothingVisible(me.namespaceName(namespace));
 
   const rest = parts.length > SHOWN_RESOURCES ? ["…"] : [];
-  return t.visibleParts([...parts.slice(0, SHOWN_RESOURCES), ...rest].join(", "));
+  return t.visibleParts(
+    [...parts.slice(0, SHOWN_RESOURCES).map(describeResource), ...rest].join("; "),
+  );
 }
 
 export function ScopeNotice({ section, scope }: { section: Section; scope: string }) {

@@ -2,7 +2,7 @@
 // for the pages whose URL has none.
 
 import { useLayoutEffect } from "preact/hooks";
-import { ALL_NAMESPACES, type Route, navigate, setQuery } from "@/lib/router";
+import { ALL_NAMESPACES, type Route, navigate, setQuery, urlInNamespace } from "@/lib/router";
 import type { Me } from "@/lib/session";
 import { SECTIONS, scopeParam, sectionUrl } from "./sections";
 
@@ -47,12 +47,9 @@ export function useScope(match: Match | null, query: URLSearchParams, me: Me) {
 }
 
 /** A list keeps its filters. The page of one thing gives way to its list. */
-export function selectScope({ section, isDetail }: Route, query: URLSearchParams, scope: string) {
+export function selectScope({ section, isDetail }: Route, scope: string): void {
   const { param } = SECTIONS[section];
-  if (param) return setQuery({ [param]: scopeParam(section, scope), page: null, from: null });
-
-  const keepsFilters = !isDetail && !SECTIONS[section].needsNamespace;
-  const filters = new URLSearchParams(keepsFilters ? query : "");
-  filters.delete("page");
-  navigate(sectionUrl(section, scope) + (filters.size > 0 ? `?${filters}` : ""));
+  if (param) setQuery({ [param]: scopeParam(section, scope), page: null, from: null });
+  else if (isDetail || section === "dependencies") navigate(sectionUrl(section, scope));
+  else navigate(urlInNamespace(scope));
 }

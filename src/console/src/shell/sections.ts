@@ -10,7 +10,7 @@ import Layers from "~icons/layers";
 import LayoutDashboard from "~icons/layout-dashboard";
 import Server from "~icons/server";
 import Users from "~icons/users";
-import { ALL_NAMESPACES, type Section, listUrl } from "@/lib/router";
+import { ALL_NAMESPACES, type Section, listUrl, urlWith } from "@/lib/router";
 import type { Me, Module } from "@/lib/session";
 import type { Icon } from "@/ui";
 import { t } from "./texts";
@@ -157,11 +157,9 @@ export const listedEntries = (me: Me) =>
 export function sectionUrl(section: Section, scope: string): string {
   const { url, param } = SECTIONS[section];
   if (!url) return listUrl(scope, section);
-
-  const value = param && scopeParam(section, scope);
-  return value ? `${url}?${new URLSearchParams({ [param]: value })}` : url;
+  return param ? urlWith(url, { [param]: scopeParam(section, scope) }) : url;
 }
 
 /** No parameter means all namespaces, except on the home page, where it keeps the selection. */
 export const scopeParam = (section: Section, scope: string) =>
-  scope === ALL_NAMESPACES && section !== "overview" ? null : scope;
+  scope === ALL_NAMESPACES && section !== "overview" ? undefined : scope;

@@ -67,8 +67,19 @@ export function Empty({
   );
 }
 
-export function NoResults({ onClear }: { onClear?: () => void }) {
-  const action = onClear && <Button onClick={onClear}>{common.clearFilters}</Button>;
+interface NoResultsProps {
+  onClear?: () => void;
+  /** Further buttons. */
+  children?: ComponentChildren;
+}
+
+export function NoResults({ onClear, children }: NoResultsProps) {
+  const action = (onClear || children) && (
+    <>
+      {onClear && <Button onClick={onClear}>{common.clearFilters}</Button>}
+      {children}
+    </>
+  );
   return (
     <Empty icon={SearchX} title={common.noResults} action={action}>
       {common.noResultsHint}

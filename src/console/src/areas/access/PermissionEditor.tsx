@@ -6,6 +6,7 @@ import X from "~icons/x";
 import { ApiError, api } from "@/lib/api";
 import type { PermissionPreview } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
+import { describeResource } from "@/lib/resources";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Button, ErrorAlert, SelectField, TextField } from "@/ui";
@@ -74,7 +75,8 @@ function Preview({ resource }: { resource: string }) {
   if (loading) return <p class="field-hint">{common.loading}</p>;
   if (!data) return null;
   if (!data.valid) return <Alert tone="danger">{t.neverMatches(resource)}</Alert>;
-  if (data.unmatched) return <Alert tone="warning">{t.coversNothing(resource)}</Alert>;
+  if (data.unmatched)
+    return <Alert tone="warning">{t.coversNothing(describeResource(resource))}</Alert>;
 
   const { configs, services } = data;
   const names = [configs, services].flatMap((each) => each.names.slice(0, SHOWN_NAMES));

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
-import { useMe } from "@/lib/session";
+import { describeResource } from "@/lib/resources";
 import { common } from "@/lib/texts";
 import { Badge, Checkbox, SearchField } from "@/ui";
 import { ON_CALL, PROVIDER_MEMBER, type Permission, distinct, permissionKey } from "./model";
@@ -15,13 +15,9 @@ export const memberName = (username: string) =>
   username === PROVIDER_MEMBER ? t.providerGroups : username;
 
 export function PermissionList({ permissions }: { permissions: Permission[] }) {
-  const me = useMe();
   if (permissions.length === 0) return <span class="muted">{t.noPermissions}</span>;
-  const label = (resource: string) => {
-    const [, id, rest = ""] = /^([^:*]*)(:.*)$/.exec(resource) ?? [];
-    if (id === undefined) return resource === ON_CALL ? t.onCall : resource;
-    return me.namespaceName(id || "public") + (rest === ":*:*" ? "" : rest);
-  };
+  const label = (resource: string) =>
+    resource === ON_CALL ? t.onCall : describeResource(resource);
   return (
     <span class="access-badges">
       {distinct(permissions).map((each) => (

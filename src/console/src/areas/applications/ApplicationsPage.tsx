@@ -2,25 +2,35 @@ import { formatNumber } from "@/lib/format";
 import type { ApplicationSummary } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, setQuery, usePaging } from "@/lib/router";
+import { type InNamespace, coverageOf } from "@/lib/scope";
+import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  AllNamespacesButton,
   Async,
   Card,
   type Column,
   Empty,
   NoResults,
+  OmittedNamespaces,
   Page,
   Pagination,
   SearchField,
   Table,
   Toolbar,
+  namespaceColumn,
 } from "@/ui";
-import { listApplications, REFRESH } from "./api";
+import { applicationUrl, listApplications, REFRESH, REFRESH_ALL } from "./api";
 import { ApplicationLink, Gaps } from "./parts";
 import { t } from "./texts";
 
-export function ApplicationsPage({ namespace, query }: PageProps) {
-  const loaded = useQuery((signal) => listApplications(namespace, signal), [namespace], REFRESH);
+export function ApplicationsPage({ scope, query }: PageProps) {
+  const coverage = coverageOf(scope, useMe(), "services", "configs");
+  const loaded = useQuery(
+    (signal) => listApplications(coverage, signal),
+    [coverage.namespaces.join()],
+    coverage.isAll ? REFRESH_ALL : REFRESH,
+  );
   const { page, pageSize } = usePaging(query);
   const text = query.get("name") ?? "";
   const filter = (name: string) => setQuery({ name, page: null }, { replace: true });
@@ -28,12 +38,13 @@ export function ApplicationsPage({ namespace, query }: PageProps) {
     name.toLowerCase().includes(text.trim().toLowerCase()),
   );
 
-  const columns: Column<ApplicationSummary>[] = [
+  const columns: (Column<InNamespace<ApplicationSummary>> | false)[] = [
     {
       header: common.name,
       kind: "name",
-      cell: ({ name }) => <ApplicationLink namespace={namespace} name={name} />,
+      cell: ({ namespace, name }) => <ApplicationLink namespace={namespace} name={name} />,
     },
+    namespaceColumn(coverage),
     { header: t.processes, kind: "number", cell: (row) => formatNumber(row.processes) },
     {
       header: t.available,
@@ -45,7 +56,8 @@ export function ApplicationsPage({ namespace, query }: PageProps) {
     { header: "SDK", cell: ({ sdks }) => sdks.join(", ") },
   ];
   return (
-    <Page title={t.applications}>
+    <Page title={t.applications} subtitle={t.subtitle}>
+      <OmittedNamespaces {...coverage} />
       {loaded.data && <Gaps {...loaded.data} />}
       <Card flush>
         <Toolbar>
@@ -58,10 +70,12 @@ export function ApplicationsPage({ namespace, query }: PageProps) {
                 label={t.applications}
                 columns={columns}
                 rows={rows.slice((page - 1) * pageSize, page * pageSize)}
-                rowKey={({ name }) => name}
+                rowKey={({ namespace, name }) => applicationUrl(namespace, name)}
                 empty={
                   text ? (
-                    <NoResults onClear={() => filter("")} />
+                    <NoResults onClear={() => filter("")}>
+                      <AllNamespacesButton scope={scope} />
+                    </NoResults>
                   ) : (
                     <Empty title={t.noApplications}>{t.noApplicationsHint}</Empty>
                   )

@@ -2,6 +2,7 @@ import GitPullRequest from "~icons/git-pull-request";
 import type { Change } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, setQuery, usePaging } from "@/lib/router";
+import { ALL_POLL_MS, type Coverage, type InNamespace, coverageOf, listEach } from "@/lib/scope";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
@@ -11,6 +12,7 @@ import {
   Empty,
   Name,
   NoResults,
+  OmittedNamespaces,
   Page,
   Pagination,
   SearchField,
@@ -18,6 +20,7 @@ import {
   Tabs,
   Time,
   Toolbar,
+  namespaceColumn,
 } from "@/ui";
 import { t as configTexts } from "../configs/texts";
 import { WaitingChanges } from "./WaitingChanges";
@@ -37,7 +40,7 @@ const VIEWS = {
 
 const VIEW_NAMES = Object.keys(VIEWS) as (keyof typeof VIEWS)[];
 
-const columns: Column<Change>[] = [
+const columnsOf = (coverage: Coverage): (Column<InNamespace<Change>> | false)[] => [
   {
     header: t.changeHeader,
     kind: "name",
@@ -50,6 +53,7 @@ const columns: Column<Change>[] = [
       </>
     ),
   },
+  namespaceColumn(coverage),
   { header: common.status, cell: (change) => <Status change={change} /> },
   {
     header: t.configs,
@@ -73,11 +77,17 @@ const columns: Column<Change>[] = [
   },
 ];
 
-export function ChangesPage({ namespace, query }: PageProps) {
+export function ChangesPage({ scope, query }: PageProps) {
   const me = useMe();
-  const changes = useQuery((signal) => listChanges(namespace, null, signal), [namespace], {
-    live: true,
-  });
+  const coverage = coverageOf(scope, me, "configs");
+  const changes = useQuery(
+    async (signal) => {
+      const all = await listEach(coverage, (namespace) => listChanges(namespace, null, signal));
+      return coverage.isAll ? all.sort((a, b) => (b.modifyTime ?? 0) - (a.modifyTime ?? 0)) : all;
+    },
+    [coverage.namespaces.join()],
+    { live: coverage.isAll ? ALL_POLL_MS : true },
+  );
   const { page, pageSize } = usePaging(query);
   const view = VIEW_NAMES.find((name) => name === query.get("view")) ?? "all";
   const text = query.get("text") ?? "";
@@ -93,11 +103,12 @@ export function ChangesPage({ namespace, query }: PageProps) {
     <NoResults onClear={() => filter({ text: "", view: "" })} />
   ) : (
     <Empty icon={GitPullRequest} title={t.noChanges}>
-      {me.canWriteIn(namespace, "configs") && t.noChangesHint}
+      {coverage.namespaces.some((id) => me.canWriteIn(id, "configs")) && t.noChangesHint}
     </Empty>
   );
   return (
-    <Page title={t.changes} subtitle={me.namespaceTitle(namespace)}>
+    <Page title={t.changes} subtitle={me.namespaceTitle(scope)}>
+      <OmittedNamespaces {...coverage} />
       <Card flush>
         <Tabs
           label={common.status}
@@ -116,9 +127,9 @@ export function ChangesPage({ namespace, query }: PageProps) {
             <>
               <Table
                 label={t.changes}
-                columns={columns}
+                columns={columnsOf(coverage)}
                 rows={rows.slice((page - 1) * pageSize, page * pageSize)}
-                rowKey={(change) => String(change.id)}
+                rowKey={changeUrl}
                 empty={empty}
               />
               <Pagination total={rows.length} query={query} />
@@ -126,7 +137,7 @@ export function ChangesPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
-      <WaitingChanges except={namespace} />
+      {!coverage.isAll && <WaitingChanges except={scope} />}
     </Page>
   );
 }

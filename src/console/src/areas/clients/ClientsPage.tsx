@@ -3,9 +3,10 @@ import Plug from "~icons/plug";
 import { formatNumber } from "@/lib/format";
 import type { ClientProblems } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
-import { clientUrl, type PageProps, setQuery } from "@/lib/router";
+import { clientUrl, namespaceFilter, type PageProps, setQuery } from "@/lib/router";
 import { common } from "@/lib/texts";
 import {
+  AllNamespacesButton,
   Async,
   Badge,
   Button,
@@ -70,12 +71,12 @@ export function ClientStatus({ client: { clientId, doesNotRead, user }, problems
   );
 }
 
-export function ClientsPage({ query }: PageProps) {
+export function ClientsPage({ scope, query }: PageProps) {
   const [text, from] = [query.get("text") ?? "", query.get("from")];
   const stalled = query.has("stuck") || query.has("stalled");
   const clients = useQuery(
-    (signal) => listClients({ text, doesNotRead: stalled }, from, signal),
-    [text, stalled, from],
+    (signal) => listClients({ text, doesNotRead: stalled }, namespaceFilter(scope), from, signal),
+    [text, stalled, scope, from],
     { live: true },
   );
   const problems = useProblems();
@@ -159,6 +160,7 @@ export function ClientsPage({ query }: PageProps) {
             checked={stalled}
             onChange={(stuck) => filter({ stuck, stalled: null })}
           />
+          <AllNamespacesButton scope={scope} />
         </Toolbar>
         <Async query={clients}>
           {({ rows, next }) => (

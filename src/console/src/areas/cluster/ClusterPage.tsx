@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { useRef } from "preact/hooks";
 import Cpu from "~icons/cpu";
 import HardDrive from "~icons/hard-drive";
@@ -10,6 +11,7 @@ import { clientUrl } from "@/lib/router";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Card, ErrorAlert, Page, Stat, Stats, Table } from "@/ui";
+import { Charts } from "./Charts";
 import { type CpuSamples, type Node, loadNodes, loadResources, loadStalledClients } from "./data";
 import { t } from "./texts";
 import "./cluster.css";
@@ -98,7 +100,7 @@ function StalledClients() {
   );
 }
 
-function Resources() {
+function Resources({ children }: { children: ComponentChildren }) {
   const samples = useRef<CpuSamples>(new Map());
   const query = useQuery((signal) => loadResources(samples.current, signal), [], { live: true });
   return (
@@ -132,6 +134,7 @@ function Resources() {
               hint={t.dataDirectory}
             />
           </Stats>
+          {children}
           <Card title={t.limits}>
             <div class="cluster-limits">
               {node.limits.map(({ label, value }) => (
@@ -156,14 +159,16 @@ export function ClusterPage() {
   const nodes = useQuery(loadNodes, [], { live: true });
   return (
     <Page title={t.title} subtitle={t.subtitle}>
-      <Card flush title={t.nodes}>
+      <Card flush>
         <Async query={nodes}>{(all) => <Nodes nodes={all} />}</Async>
       </Card>
       {nodes.data && (
         <>
           <StalledClients />
           <h2 class="cluster-heading">{t.thisNode}</h2>
-          <Resources />
+          <Resources>
+            <Charts isReplicated={nodes.data.length > 1} />
+          </Resources>
         </>
       )}
     </Page>

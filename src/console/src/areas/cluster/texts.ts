@@ -1,4 +1,4 @@
-import { defineTexts } from "@/lib/i18n";
+import { defineTexts, plural } from "@/lib/i18n";
 
 export const t = defineTexts(
   {
@@ -20,6 +20,15 @@ export const t = defineTexts(
     noQuorum: (down: number, all: number) =>
       `${down} of ${all} nodes are down. Without a quorum, writes of configurations, users and persistent instances are rejected.`,
     thisNode: "This node",
+    lastHour: "Last hour",
+    requests: "Requests per second",
+    pushLatency: "Push latency, p99",
+    replicationLag: "Replication lag",
+    entries: (n: number) => plural(n, "entry", "entries"),
+    collecting: "Collecting data…",
+    noPushes: "No pushes",
+    chartSummary: (title: string, latest: string, peak: string) =>
+      `${title}: latest ${latest}, peak ${peak}`,
     connections: "Connections",
     cpu: "CPU, busiest core",
     cores: (n: number) => (n === 1 ? "1 core" : `${n} cores`),
@@ -51,7 +60,7 @@ export const t = defineTexts(
     node: "Node",
   },
   {
-    title: "集群管理",
+    title: "集群",
     subtitle: "集群成员，以及当前响应节点的资源使用情况。",
     nodes: "节点列表",
     address: "地址",
@@ -68,6 +77,14 @@ export const t = defineTexts(
     noQuorum: (down, all) =>
       `${all} 个节点中有 ${down} 个离线。集群失去多数派，配置、用户和持久化实例的写入会被拒绝。`,
     thisNode: "当前节点",
+    lastHour: "最近一小时",
+    requests: "每秒请求数",
+    pushLatency: "推送延迟 p99",
+    replicationLag: "复制延迟",
+    entries: (n) => `${n} 条日志`,
+    collecting: "正在收集数据…",
+    noPushes: "暂无推送",
+    chartSummary: (title, latest, peak) => `${title}：最新 ${latest}，峰值 ${peak}`,
     connections: "连接数",
     cpu: "CPU（最忙的核心）",
     cores: (n) => `${n} 个核心`,

@@ -3,9 +3,11 @@ import Trash from "~icons/trash";
 import { api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
 import { type PageProps, configUrl, setQuery } from "@/lib/router";
+import { ALL_POLL_MS, type Coverage, type InNamespace, coverageOf, listEach } from "@/lib/scope";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  AllNamespacesButton,
   Async,
   Button,
   Card,
@@ -13,11 +15,13 @@ import {
   Empty,
   Name,
   NoResults,
+  OmittedNamespaces,
   Page,
   SearchField,
   Table,
   Time,
   Toolbar,
+  namespaceColumn,
 } from "@/ui";
 import { type HistoryRow, authorOf, keyOfRow } from "./api";
 import { confirmRestore } from "./restore/RestoreDialog";
@@ -31,17 +35,31 @@ const ROWS_MAX = 500;
 const contains = (text: string, part: string) =>
   text.toLowerCase().includes(part.trim().toLowerCase());
 
-export function DeletedPage({ namespace, query }: PageProps) {
+type Row = InNamespace<HistoryRow>;
+
+const keyOf = (row: Row) => keyOfRow(row.namespace, row);
+
+async function listDeleted(coverage: Coverage, signal: AbortSignal): Promise<Row[]> {
+  const rows = await listEach(coverage, (namespaceId) =>
+    api.get<HistoryRow[]>(
+      "console/cs/history/recent",
+      { namespaceId, opType: "D", pageSize: ROWS_MAX },
+      { signal },
+    ),
+  );
+  return rows.sort((a, b) => b.modifyTime - a.modifyTime).slice(0, ROWS_MAX);
+}
+
+export function DeletedPage({ scope, query }: PageProps) {
   const me = useMe();
+  const coverage = coverageOf(scope, me, "configs");
+  const canWrite = coverage.namespaces.some((id) => me.canWriteIn(id, "configs"));
   const deleted = useQuery(
-    (signal) =>
-      api.get<HistoryRow[]>(
-        "console/cs/history/recent",
-        { namespaceId: namespace, opType: "D", pageSize: ROWS_MAX },
-        { signal },
-      ),
-    [namespace],
-    { live: true },
+    (signal) => listDeleted(coverage, signal),
+    [coverage.namespaces.join()],
+    {
+      live: coverage.isAll ? ALL_POLL_MS : true,
+    },
   );
   const name = query.get("name") ?? "";
   const group = query.get("group") ?? "";
@@ -51,30 +69,31 @@ export function DeletedPage({ namespace, query }: PageProps) {
   const [selected, setSelected] = useState(new Set<string>());
   const selection = { selected, onChange: setSelected, label: (row: HistoryRow) => row.dataId };
   const chosen = deleted.data?.filter((row) => selected.has(row.id) && matches(row)) ?? [];
-  const restorable = chosen.filter((row) => me.canWrite(keyOfRow(namespace, row), "configs"));
+  const restorable = chosen.filter((row) => me.canWrite(keyOf(row), "configs"));
 
-  const columns: (Column<HistoryRow> | false)[] = [
+  const columns: (Column<Row> | false)[] = [
     {
       header: t.dataId,
       kind: "name",
       cell: (row) => (
-        <a href={`${configUrl(keyOfRow(namespace, row))}/versions?version=${row.id}`}>
+        <a href={`${configUrl(keyOf(row))}/versions?version=${row.id}`}>
           <Name>{row.dataId}</Name>
         </a>
       ),
     },
+    namespaceColumn(coverage),
     { header: common.group, width: "170px", cell: (row) => <Name>{row.groupName}</Name> },
     { header: t.deletedAt, cell: (row) => <Time value={row.modifyTime} /> },
     { header: t.user, cell: authorOf },
-    me.canWriteIn(namespace, "configs") && {
+    canWrite && {
       header: common.actions,
       kind: "actions",
       cell: (row) =>
-        me.canWrite(keyOfRow(namespace, row), "configs") && (
+        me.canWrite(keyOf(row), "configs") && (
           <Button
             small
             label={`${t.restore} ${row.dataId}`}
-            onClick={() => undoChange(keyOfRow(namespace, row), row.id)}
+            onClick={() => undoChange(keyOf(row), row.id)}
           >
             {t.restore}
           </Button>
@@ -83,14 +102,17 @@ export function DeletedPage({ namespace, query }: PageProps) {
   ];
   const empty =
     name || group ? (
-      <NoResults onClear={() => filter({ name: "", group: "" })} />
+      <NoResults onClear={() => filter({ name: "", group: "" })}>
+        <AllNamespacesButton scope={scope} />
+      </NoResults>
     ) : (
       <Empty icon={Trash} title={t.noDeleted}>
         {t.retentionHint}
       </Empty>
     );
   return (
-    <Page title={t.recentlyDeleted} subtitle={me.namespaceTitle(namespace)}>
+    <Page title={t.recentlyDeleted} subtitle={me.namespaceTitle(scope)}>
+      <OmittedNamespaces {...coverage} />
       <Card flush>
         <Toolbar>
           <SearchField label={t.dataId} value={name} onChange={(name) => filter({ name })} />
@@ -105,7 +127,7 @@ export function DeletedPage({ namespace, query }: PageProps) {
                 rows={rows.filter(matches)}
                 rowKey={(row) => row.id}
                 empty={empty}
-                selection={me.canWriteIn(namespace, "configs") ? selection : undefined}
+                selection={canWrite && !coverage.isAll ? selection : undefined}
               />
               {rows.length === ROWS_MAX && (
                 <p class="config-footnote">{t.deletedLimit(ROWS_MAX)}</p>
@@ -122,7 +144,7 @@ export function DeletedPage({ namespace, query }: PageProps) {
               small
               variant="primary"
               disabled={restorable.length === 0}
-              onClick={() => confirmRestore(namespace, restorable)}
+              onClick={() => confirmRestore(scope, restorable)}
             >
               {restoreTexts.restoreSelected}
             </Button>

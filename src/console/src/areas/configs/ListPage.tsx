@@ -7,11 +7,21 @@ import Trash from "~icons/trash";
 import Upload from "~icons/upload";
 import { type Paged, api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
-import { type PageProps, configUrl, listUrl, navigate, setQuery, usePaging } from "@/lib/router";
-import { currentUser, useMe } from "@/lib/session";
+import {
+  ALL_NAMESPACES,
+  type PageProps,
+  configUrl,
+  listUrl,
+  navigate,
+  setQuery,
+  usePaging,
+} from "@/lib/router";
+import { ALL_POLL_MS, type Coverage, type InNamespace, coverageOf, pageOfEach } from "@/lib/scope";
+import { type Me, currentUser, useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Alert,
+  AllNamespacesButton,
   Async,
   Badge,
   Button,
@@ -22,6 +32,7 @@ import {
   Menu,
   Name,
   NoResults,
+  OmittedNamespaces,
   Page,
   Pagination,
   SearchField,
@@ -29,6 +40,8 @@ import {
   Table,
   Time,
   Toolbar,
+  inOneNamespace,
+  namespaceColumn,
 } from "@/ui";
 import { useNeedsApproval } from "../changes/policies";
 import { ReasonText } from "../reasons/onDemand";
@@ -60,6 +73,12 @@ const EXPORT_TIMEOUT_MS = 600_000;
 
 const ORPHANS_SHOWN = 10;
 
+type Row = InNamespace<ConfigRow>;
+
+const keyOf = (row: Row) => keyOfRow(row.namespace, row);
+
+const archiveName = (me: Me, namespace: string) => `${me.namespaceName(namespace)}.zip`;
+
 type Filter = ReturnType<typeof filterOf>;
 
 /** A breadcrumb sets `exact`, because `PROD` must not select the configurations of `PREPROD`. */
@@ -77,7 +96,7 @@ function filterOf(namespaceId: string, query: URLSearchParams) {
     configTags: value("tag"),
     type: value("type"),
     withoutListeners: value("listeners") === "none" || undefined,
-    sort: value("sort"),
+    sort: namespaceId === ALL_NAMESPACES ? undefined : value("sort"),
     descending: value("descending"),
   };
 }
@@ -95,7 +114,11 @@ const listConfigs = (filter: Filter, pageNo: number, pageSize: number, signal?: 
   api.get<Paged<ConfigRow>>(pathsOf(filter).list, { ...filter, pageNo, pageSize }, { signal });
 
 /** The first click sorts times newest first, and texts in ascending order. */
-function sortBy(field: keyof ConfigRow, { sort, descending }: Filter): Column<ConfigRow>["sort"] {
+function sortBy(field: keyof ConfigRow, filter: Filter): Column<Row>["sort"] {
+  const { namespaceId, sort, descending } = filter;
+  // The server sorts within one namespace.
+  if (namespaceId === ALL_NAMESPACES) return undefined;
+
   const isActive = sort === field;
   const next = isActive ? !descending : field === "modifyTime";
   return {
@@ -150,11 +173,13 @@ function Filters({ query }: { query: URLSearchParams }) {
   );
 }
 
-function NoMatches({ namespace, query }: Pick<PageProps, "namespace" | "query">) {
+function NoMatches({ scope, query }: Pick<PageProps, "scope" | "query">) {
   const text = query.get("name");
   return (
     <>
-      <NoResults onClear={() => navigate(listUrl(namespace, "configs"))} />
+      <NoResults onClear={() => navigate(listUrl(scope, "configs"))}>
+        <AllNamespacesButton scope={scope} />
+      </NoResults>
       <p class="config-footnote">
         {t.filterHint}{" "}
         {text && <a href={`#/find?${new URLSearchParams({ text })}`}>{t.searchEverywhere}</a>}
@@ -188,69 +213,126 @@ function Orphans({ namespace }: { namespace: string }) {
   );
 }
 
-export function ListPage({ namespace, query }: PageProps) {
+interface ActionsProps {
+  coverage: Coverage;
+  filter: Filter;
+  isFiltered: boolean;
+  isEmpty: boolean;
+}
+
+/** Each of these works in one namespace, and asks for it if all are selected. */
+function Actions({ coverage, filter, isFiltered, isEmpty }: ActionsProps) {
   const me = useMe();
-  const canWrite = me.canWriteIn(namespace, "configs");
-  const canEdit = (row: ConfigRow) => me.canWrite(keyOfRow(namespace, row), "configs");
-  const everything = { namespace, group: "*", name: "*" };
-  const needsApproval = useNeedsApproval(namespace);
-  const canImport = me.canWrite(everything, "configs") && !needsApproval(everything);
-  const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
-  const { page, pageSize } = usePaging(query);
-  const readsPartly = me.readsPartly(namespace, "configs");
-  const filter = filterOf(namespace, query);
-  const view = JSON.stringify([filter, page, pageSize]);
-  // A content filter reads every configuration, which is too expensive to repeat.
-  const fetched = useQuery((signal) => listConfigs(filter, page, pageSize, signal), [view], {
-    live: !filter.configDetail && (filter.withoutListeners ? COUNTS_REFRESH_MS : true),
+  const scope = filter.namespaceId;
+  const needsApproval = useNeedsApproval(scope);
+  const selected = coverage.isAll ? me.namespaceIds : [scope];
+  const readable = selected.filter((id) => me.canReadIn(id, "configs"));
+  const writable = selected.filter((id) => me.canWriteIn(id, "configs"));
+  const importable = writable.filter((namespace) => {
+    const everything = { namespace, group: "*", name: "*" };
+    const isCovered = coverage.isAll ? me.isProtected(namespace) : needsApproval(everything);
+    return me.canWrite(everything, "configs") && !isCovered;
   });
+
+  const downloadFrom = (namespaceId: string) =>
+    exportConfigs(archiveName(me, namespaceId), { ...filter, namespaceId });
+  const newUrl = (namespace: string) => `${listUrl(namespace, "configs")}/new`;
+  const create = coverage.isAll
+    ? { onClick: () => inOneNamespace(scope, writable, (id) => navigate(newUrl(id))) }
+    : { href: newUrl(scope) };
+  return (
+    <>
+      {importable.length > 0 && (
+        <Button icon={Upload} onClick={() => inOneNamespace(scope, importable, openImport)}>
+          {t.import}
+        </Button>
+      )}
+      <Button
+        icon={Download}
+        disabled={isEmpty}
+        onClick={() =>
+          coverage.isAll ? inOneNamespace(scope, readable, downloadFrom) : downloadFrom(scope)
+        }
+      >
+        {isFiltered ? t.exportResults : t.exportAll}
+      </Button>
+      {writable.length > 0 && (
+        <Button variant="primary" icon={Plus} {...create}>
+          {t.create}
+        </Button>
+      )}
+    </>
+  );
+}
+
+export function ListPage({ scope, query }: PageProps) {
+  const me = useMe();
+  const coverage = coverageOf(scope, me, "configs");
+  const { isAll } = coverage;
+  const canWrite = coverage.namespaces.some((id) => me.canWriteIn(id, "configs"));
+  const canEdit = (row: Row) => me.canWrite(keyOf(row), "configs");
+  const canClone = me.namespaces.some((each) => me.canWriteIn(each.namespace, "configs"));
+  const paging = usePaging(query);
+  const filter = filterOf(scope, query);
+  const view = JSON.stringify([filter, paging, coverage.namespaces]);
+  const interval = isAll ? ALL_POLL_MS : filter.withoutListeners ? COUNTS_REFRESH_MS : true;
+  const fetched = useQuery(
+    (signal) =>
+      pageOfEach(coverage, paging, (namespaceId, pageNo, pageSize) =>
+        listConfigs({ ...filter, namespaceId }, pageNo, pageSize, signal),
+      ),
+    [view],
+    // A content filter reads every config, which is too expensive to repeat.
+    { live: !filter.configDetail && interval },
+  );
   // Rows of an earlier result must not pass for configurations without listeners.
   const missingNode = missingNodeOf(fetched.error);
   const isOutdated = filter.withoutListeners && (fetched.loading || fetched.error);
   const list = isOutdated ? { ...fetched, data: undefined } : fetched;
-  const listeners = useListenerColumn(namespace, list.data?.pageItems);
-  useEffect(() => rememberList(namespace, query), [namespace, query]);
+  const listeners = useListenerColumn(scope, isAll ? [] : list.data?.pageItems);
+  useEffect(() => rememberList(scope, query), [scope, query]);
 
   // A selection belongs to its filter and page, so an action never includes rows that are not displayed.
   const [selection, setSelection] = useState({ view, ids: new Set<string>() });
   const selected = selection.view === view ? selection.ids : new Set<string>();
   const rows = list.data?.pageItems.filter((row) => selected.has(row.id)) ?? [];
+  const selectable = {
+    selected,
+    onChange: (ids: Set<string>) => setSelection({ view, ids }),
+    label: (row: Row) => row.dataId,
+  };
   const isFiltered = FILTERS.some((name) => query.get(name));
-  const fileName = `${me.namespaceName(namespace)}.zip`;
-  const create = canWrite && (
-    <Button variant="primary" icon={Plus} href={`${listUrl(namespace, "configs")}/new`}>
-      {t.create}
-    </Button>
-  );
+  const fileName = archiveName(me, scope);
 
-  const rowActions = (row: ConfigRow) => {
-    const url = configUrl(keyOfRow(namespace, row));
+  const rowActions = (row: Row) => {
+    const url = configUrl(keyOf(row));
     const items = [
       canEdit(row) && { label: common.edit, onSelect: () => navigate(`${url}/edit`) },
       { label: t.history, onSelect: () => navigate(`${url}/versions`) },
-      canClone && { label: t.clone, onSelect: () => openClone(namespace, [row]) },
+      canClone && { label: t.clone, onSelect: () => openClone(row.namespace, [row]) },
       canEdit(row) && {
         label: common.delete,
         danger: true,
-        onSelect: () => confirmDelete(namespace, [row]),
+        onSelect: () => confirmDelete(row.namespace, [row]),
       },
     ];
     return <Menu label={t.actionsFor(row.dataId)} items={items} />;
   };
-  const columns: Column<ConfigRow>[] = [
+  const columns: (Column<Row> | false)[] = [
     {
       header: t.dataId,
       sort: sortBy("dataId", filter),
       kind: "name",
       cell: (row) => (
         <>
-          <a href={configUrl(keyOfRow(namespace, row))}>
+          <a href={configUrl(keyOf(row))}>
             <Name>{row.dataId}</Name>
           </a>{" "}
           {Boolean(row.grayCount) && <Badge tone="info">{t.grayCount(row.grayCount ?? 0)}</Badge>}
         </>
       ),
     },
+    namespaceColumn(coverage),
     {
       header: common.group,
       sort: sortBy("groupName", filter),
@@ -270,7 +352,7 @@ export function ListPage({ namespace, query }: PageProps) {
       secondary: true,
       cell: (row) => row.appName,
     },
-    listeners.column,
+    !isAll && listeners.column,
     {
       header: t.modified,
       sort: sortBy("modifyTime", filter),
@@ -280,40 +362,26 @@ export function ListPage({ namespace, query }: PageProps) {
     { header: common.actions, kind: "actions", cell: rowActions },
   ];
   const empty = isFiltered ? (
-    <NoMatches namespace={namespace} query={query} />
+    <NoMatches scope={scope} query={query} />
   ) : (
     <Empty icon={FileText} title={t.noConfigs}>
       {canWrite && t.noConfigsHint}
     </Empty>
   );
-  const actions = (
-    <>
-      {canImport && (
-        <Button icon={Upload} onClick={() => openImport(namespace)}>
-          {t.import}
-        </Button>
-      )}
-      <Button
-        icon={Download}
-        disabled={!list.data?.totalCount}
-        onClick={() => exportConfigs(fileName, filter)}
-      >
-        {isFiltered ? t.exportResults : t.exportAll}
-      </Button>
-      {create}
-    </>
-  );
+  const isEmpty = !list.data?.totalCount;
+  const actions = <Actions {...{ coverage, filter, isFiltered, isEmpty }} />;
   return (
     <Page
       title={t.configs}
-      subtitle={me.namespaceTitle(namespace)}
+      subtitle={me.namespaceTitle(scope)}
       badges={!canWrite && <Badge>{t.readOnly}</Badge>}
       actions={actions}
     >
       <TransferReport />
+      <OmittedNamespaces {...coverage} />
       <Card flush>
         <Filters query={query} />
-        {readsPartly && <Alert>{t.partialList}</Alert>}
+        {me.readsPartly(scope, "configs") && <Alert>{t.partialList}</Alert>}
         {filter.withoutListeners && list.data && (
           <Alert>{audienceTexts.withoutListenersHint}</Alert>
         )}
@@ -331,23 +399,20 @@ export function ListPage({ namespace, query }: PageProps) {
                   rows={pageItems}
                   rowKey={(row) => row.id}
                   empty={empty}
-                  selection={{
-                    selected,
-                    onChange: (ids) => setSelection({ view, ids }),
-                    label: (row) => row.dataId,
-                  }}
+                  selection={isAll ? undefined : selectable}
                 />
                 <Pagination total={totalCount} query={query} />
               </>
             )}
           </Async>
         )}
+        {isAll && !isEmpty && <p class="config-footnote">{common.oneNamespaceOnly}</p>}
         <SilentNodes nodes={listeners.silent} />
       </Card>
       {/* Below the list, so that its rows do not move when this arrives. */}
-      {!list.error && <Orphans namespace={namespace} />}
-      {!list.error && (
-        <LinkedPreview kind="config" namespace={namespace} search={query.get("name") ?? ""} />
+      {!list.error && !isAll && <Orphans namespace={scope} />}
+      {!list.error && !isAll && (
+        <LinkedPreview kind="config" namespace={scope} search={query.get("name") ?? ""} />
       )}
       {rows.length > 0 && (
         <div class="config-selection">
@@ -357,7 +422,7 @@ export function ListPage({ namespace, query }: PageProps) {
               {t.exportSelected}
             </Button>
             {canClone && (
-              <Button small icon={Copy} onClick={() => openClone(namespace, rows)}>
+              <Button small icon={Copy} onClick={() => openClone(scope, rows)}>
                 {t.cloneSelected}
               </Button>
             )}
@@ -366,7 +431,7 @@ export function ListPage({ namespace, query }: PageProps) {
                 small
                 icon={Trash}
                 variant="danger"
-                onClick={() => confirmDelete(namespace, rows)}
+                onClick={() => confirmDelete(scope, rows)}
               >
                 {t.deleteSelected}
               </Button>

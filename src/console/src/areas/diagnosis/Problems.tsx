@@ -3,6 +3,7 @@ import { formatNumber } from "@/lib/format";
 import type { ClientProblem, ClientProblems, NearMatch } from "@/lib/messages";
 import type { Query } from "@/lib/query";
 import { clientUrl, listUrl } from "@/lib/router";
+import { describeResource } from "@/lib/resources";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Async, Badge, Button, Card, type Column, Name, Table, Time } from "@/ui";
@@ -52,7 +53,7 @@ function Description({ problem }: { problem: ClientProblem }) {
     subject: resource
       ? t.subject(`${resource.groupName}/${resource.name}`, me.namespaceTitle(namespace))
       : "",
-    target: permission?.resource ?? "",
+    target: describeResource(permission?.resource ?? ""),
     writes: permission?.action === "w",
   };
   const [message, remedy] = textsOf(problem)?.describe(facts) ?? [problem.message, problem.remedy];

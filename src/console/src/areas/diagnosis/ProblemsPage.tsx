@@ -1,6 +1,15 @@
 import CircleCheck from "~icons/circle-check";
 import { type PageProps, namespaceFilter, setQuery } from "@/lib/router";
-import { Async, Card, Empty, NoResults, Page, SearchField, Toolbar } from "@/ui";
+import {
+  AllNamespacesButton,
+  Async,
+  Card,
+  Empty,
+  NoResults,
+  Page,
+  SearchField,
+  Toolbar,
+} from "@/ui";
 import { t as configTexts } from "../configs/texts";
 import { UnreachableNodes } from "../naming/status";
 import { useProblems } from "./api";
@@ -29,6 +38,7 @@ export function ProblemsPage({ scope, query }: PageProps) {
             value={client}
             onChange={(client) => filter({ client })}
           />
+          <AllNamespacesButton scope={scope} />
         </Toolbar>
         <Async query={problems}>
           {(data) =>

@@ -8,7 +8,7 @@ import type {
   ServiceExplanation,
 } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
-import { type ResourceKey, configUrl, serviceUrl } from "@/lib/router";
+import { type ResourceKey, configUrl, serviceUrl, urlWith } from "@/lib/router";
 import { nullIfNotFound, paramsOf } from "../configs/api";
 import { serviceParams } from "../naming/api";
 
@@ -29,8 +29,7 @@ export interface ProblemFilter {
   client?: string;
 }
 
-export const problemsUrl = (filter: ProblemFilter) =>
-  `#/problems?${new URLSearchParams({ ...filter })}`;
+export const problemsUrl = (filter: ProblemFilter) => urlWith("#/problems", { ...filter });
 
 export const explainUrl = (type: ResourceType, key: ResourceKey, client?: string) =>
   `${URLS[type](key)}/explain${client ? `?${new URLSearchParams({ client })}` : ""}`;

@@ -194,14 +194,14 @@ const KINDS_EN: Kinds = {
   unacknowledged: {
     title: "Not acknowledged",
     describe: ({ subject }) => [
-      `It does not acknowledge changes${subject && ` of ${subject}`}.`,
+      `It does not acknowledge updates${subject && ` of ${subject}`}.`,
       "Check the application for long pauses, and check its network.",
     ],
   },
   "not-fetched": {
     title: "Not fetched",
     describe: ({ subject }) => [
-      `It acknowledged a change of ${subject}, but did not fetch it.`,
+      `It acknowledged an update of ${subject}, but did not fetch it.`,
       "Check the application's log, and restart it if it is stuck.",
     ],
   },
@@ -402,14 +402,14 @@ const KINDS_ZH: Kinds = {
   unacknowledged: {
     title: "推送未确认",
     describe: ({ subject }) => [
-      `客户端没有确认变更推送${subject && `：${subject}`}。`,
+      `客户端没有确认更新推送${subject && `：${subject}`}。`,
       "请检查应用是否长时间停顿，以及网络是否正常。",
     ],
   },
   "not-fetched": {
-    title: "变更未拉取",
+    title: "更新未拉取",
     describe: ({ subject }) => [
-      `客户端已确认变更，但没有拉取：${subject}。`,
+      `客户端已确认更新，但没有拉取：${subject}。`,
       "请查看应用日志；如果应用已卡住，请重启。",
     ],
   },
@@ -470,8 +470,6 @@ export const t = defineTexts(
     via: (address: string) => `via ${address}`,
     viewAll: (count: number) => `View all ${n(count)}`,
     clientFilter: "Exact address, application or ID",
-    namespaceFilter: "Filter by namespace",
-    allNamespaces: "All namespaces",
     noProblems: "No client problems",
     noneReported: "Unknown: the nodes that responded report no problem",
     noProblemsHint:
@@ -506,8 +504,6 @@ export const t = defineTexts(
     via: (address) => `经由 ${address}`,
     viewAll: (count) => `查看全部 ${n(count)} 个`,
     clientFilter: "完整的地址、应用名或 ID",
-    namespaceFilter: "按命名空间筛选",
-    allNamespaces: "所有命名空间",
     noProblems: "没有客户端问题",
     noneReported: "未知：已响应的节点未报告问题",
     noProblemsHint: "登录失败、请求被拒绝以及疑似写错的名称会显示在这里。",

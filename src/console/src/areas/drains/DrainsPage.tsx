@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import Unplug from "~icons/unplug";
 import { formatTime } from "@/lib/format";
 import type { DrainDetails, DrainedInstance, MaintainedHost } from "@/lib/messages";
-import { type PageProps, serviceUrl, usePaging } from "@/lib/router";
+import { type PageProps, namespaceFilter, serviceUrl, usePaging } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
@@ -72,9 +72,9 @@ function HostDialog({ close }: { close: () => void }) {
   );
 }
 
-export function DrainsPage({ query }: PageProps) {
+export function DrainsPage({ scope, query }: PageProps) {
   const me = useMe();
-  const drains = useDrains();
+  const drains = useDrains(namespaceFilter(scope));
   const { page, pageSize } = usePaging(query);
   const columns: Column<Row>[] = [
     {

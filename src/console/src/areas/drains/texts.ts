@@ -3,8 +3,7 @@ import { defineTexts } from "@/lib/i18n";
 export const t = defineTexts(
   {
     title: "Drains",
-    subtitle:
-      "Instances that are out of service for a restart or for maintenance, in all namespaces.",
+    subtitle: "Instances that are out of service for a restart or for maintenance.",
     service: "Service",
     ends: "Ends",
     manually: "When undrained",
@@ -54,7 +53,7 @@ export const t = defineTexts(
   },
   {
     title: "摘流",
-    subtitle: "所有命名空间中因重启或维护而暂停接收流量的实例。",
+    subtitle: "因重启或维护而暂停接收流量的实例。",
     service: "服务",
     ends: "结束方式",
     manually: "手动结束",

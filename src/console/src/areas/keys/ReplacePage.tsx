@@ -1,11 +1,12 @@
 import { useEffect, useState } from "preact/hooks";
 import SearchX from "~icons/search-x";
 import type { Change, KeyEditResult } from "@/lib/messages";
-import { navigate } from "@/lib/router";
+import { ALL_NAMESPACES, type PageProps, navigate } from "@/lib/router";
 import { secretsOfValue } from "@/lib/secrets";
 import { useMe } from "@/lib/session";
 import {
   Alert,
+  AllNamespacesButton,
   Button,
   Card,
   Checkbox,
@@ -20,8 +21,8 @@ import { classes } from "@/ui/classes";
 import { ITEMS_MAX } from "../changes/api";
 import { t as configTexts } from "../configs/texts";
 import { ChangeLines } from "./KeyHistory";
-import { previewReplacement, urlOfFile } from "./api";
-import { FileLink, Form, KeysPage, NamespaceField, Outcome, Skipped, groupBy } from "./parts";
+import { previewReplacement, replaceUrl, urlOfFile } from "./api";
+import { FileLink, Form, KeysPage, Outcome, Skipped, groupBy } from "./parts";
 import { hasSecret } from "./review/KeyReview";
 import { Limited } from "./review/parts";
 import { ScanStatus, sum, useScan } from "./scan";
@@ -37,15 +38,14 @@ interface Replacement {
   find: string;
   replacement: string;
   key: string;
-  namespace: string;
 }
 
 /** Values may be passwords, so they are never in the URL. */
 let handedOver: Partial<Replacement> & { isSecret?: boolean } = {};
 
-export function startReplacement(fields: typeof handedOver): void {
+export function startReplacement(namespace: string, fields: typeof handedOver): void {
   handedOver = fields;
-  navigate("#/keys/replace");
+  navigate(replaceUrl(namespace));
 }
 
 const idOf = ({ file }: KeyEditResult) => urlOfFile(file);
@@ -122,14 +122,19 @@ function Batch({ namespace, previews, isLoading, onChange, onOutdated, ...props 
   );
 }
 
-function Preview({ fields, onChange }: { fields: Replacement; onChange: BatchProps["onChange"] }) {
+interface PreviewProps extends Pick<BatchProps, "onChange"> {
+  fields: Replacement;
+  scope: string;
+}
+
+function Preview({ fields, scope, onChange }: PreviewProps) {
   const [progress, setProgress] = useState(new Map<string, Progress>());
-  const { find, replacement, namespace } = fields;
+  const { find, replacement } = fields;
   const request = {
     find,
     replacement,
     key: fields.key.trim(),
-    namespaceIds: namespace ? [namespace] : [],
+    namespaceIds: scope === ALL_NAMESPACES ? [] : [scope],
   };
   const scan = useScan(
     (from, signal) => previewReplacement({ ...request, from }, signal),
@@ -180,12 +185,11 @@ function Preview({ fields, onChange }: { fields: Replacement; onChange: BatchPro
   );
 }
 
-export function ReplacePage() {
+export function ReplacePage({ scope }: PageProps) {
   const [fields, setFields] = useState({
     find: "",
     replacement: "",
     key: "",
-    namespace: "",
     ...handedOver,
   });
   const [previewed, setPreviewed] = useState<Replacement>();
@@ -210,6 +214,7 @@ export function ReplacePage() {
     setRuns((runs) => runs + 1);
   }
 
+  const isComplete = fields.find !== "" && fields.find !== fields.replacement;
   const form = (
     <Form onSubmit={preview}>
       <div class={classes("key-replacement", isMasked && "key-secret-input")}>
@@ -217,26 +222,27 @@ export function ReplacePage() {
         <TextField mono label={t.newValue} {...bind("replacement")} />
       </div>
       <TextField label={t.onlyBelow} placeholder={t.allKeys} {...bind("key")} />
-      <NamespaceField label={t.searchIn} none={t.allNamespaces} {...bind("namespace")} />
-      <Button type="submit" variant="primary" disabled={fields.find === fields.replacement}>
+      <Button type="submit" variant="primary" disabled={!isComplete}>
         {t.preview}
       </Button>
+      <AllNamespacesButton scope={scope} onClick={isComplete ? preview : undefined} />
       <Checkbox label={t.maskFields} checked={isMasked} onChange={setMaskChoice} />
       <p class="muted small">{t.replaceHint}</p>
     </Form>
   );
   return (
-    <KeysPage tab="replace" form={form}>
+    <KeysPage tab="replace" scope={scope} form={form}>
       {fields.replacement !== fields.replacement.trim() && (
         <Alert tone="warning">{t.outerSpace}</Alert>
       )}
       {changes.map((change, index) => (
         <Outcome key={index} change={change} />
       ))}
-      {/* A preview of other input than the form's must not be published. */}
+      {/* A preview of other input or namespaces than those shown must not be published. */}
       {previewed === fields && (
         <Preview
-          key={runs}
+          key={`${runs} ${scope}`}
+          scope={scope}
           fields={fields}
           onChange={(change) => setChanges((changes) => [...changes, change])}
         />

@@ -2,14 +2,23 @@ import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import ListTree from "~icons/list-tree";
 import SearchX from "~icons/search-x";
 import type { KeyEntry, KeyFile, KeyList } from "@/lib/messages";
-import { type PageProps, setQuery } from "@/lib/router";
+import { type PageProps, namespaceFilter, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Button, Card, Empty, Name, NamespaceBadge, SecretsToggle, TextField } from "@/ui";
+import {
+  AllNamespacesButton,
+  Button,
+  Card,
+  Empty,
+  Name,
+  NamespaceBadge,
+  SecretsToggle,
+  TextField,
+} from "@/ui";
 import { findUrl } from "../search/find";
 import { startReplacement } from "./ReplacePage";
 import { configOf, searchKeys, urlOfFile } from "./api";
-import { Form, KeysPage, NamespaceField, Skipped, anySpelling, groupBy } from "./parts";
+import { Form, KeysPage, Skipped, anySpelling, groupBy } from "./parts";
 import { KeyLabel, Limited, Value } from "./review/parts";
 import { t as reviewTexts } from "./review/texts";
 import { ScanStatus, sum, useScan } from "./scan";
@@ -56,10 +65,9 @@ function Occurrence({ matches }: { matches: Matches }) {
             small
             label={t.replaceThis}
             onClick={() =>
-              startReplacement({
+              startReplacement(file.namespaceId, {
                 find: value.text,
                 key,
-                namespace: file.namespaceId,
                 isSecret: value.masked !== null,
               })
             }
@@ -108,9 +116,10 @@ function KeyCard({ matches, namespaces }: { matches: Matches; namespaces: string
   );
 }
 
-function Results({ prefix, namespace }: { prefix: string; namespace: string }) {
+function Results({ prefix, scope }: { prefix: string; scope: string }) {
   const scan = useScan(
-    (from, signal) => searchKeys({ key: prefix, namespaceId: namespace || null, from }, signal),
+    (from, signal) =>
+      searchKeys({ key: prefix, namespaceId: namespaceFilter(scope), from }, signal),
     ({ configs }) => sum(configs, ({ keys }) => keys.length),
   );
   const { files, byKey } = useMemo(() => {
@@ -121,7 +130,7 @@ function Results({ prefix, namespace }: { prefix: string; namespace: string }) {
   const namespaces = [...new Set(files.map(({ file }) => file.namespaceId))];
   const skipped = scan.pages.flatMap((page) => page.skipped.map((file) => ({ file })));
 
-  const searchText = <Button href={findUrl(prefix, true)}>{t.searchText}</Button>;
+  const searchText = <Button href={findUrl(prefix, true, scope)}>{t.searchText}</Button>;
   return (
     <>
       <ScanStatus
@@ -146,20 +155,19 @@ function Results({ prefix, namespace }: { prefix: string; namespace: string }) {
   );
 }
 
-export function SearchPage({ query }: PageProps) {
+export function SearchPage({ scope, query }: PageProps) {
   const prefix = query.get("key")?.trim() ?? "";
-  const namespace = query.get("namespace") ?? "";
   const [typed, setTyped] = useState(prefix);
   const [runs, setRuns] = useState(0);
   useLayoutEffect(() => setTyped(prefix), [prefix]);
 
-  function search(namespace: string) {
-    setQuery({ key: typed.trim(), namespace });
+  function search() {
+    setQuery({ key: typed.trim() });
     setRuns(runs + 1);
   }
 
   const form = (
-    <Form onSubmit={() => search(namespace)}>
+    <Form onSubmit={search}>
       <TextField
         mono
         autofocus
@@ -168,25 +176,16 @@ export function SearchPage({ query }: PageProps) {
         value={typed}
         onChange={setTyped}
       />
-      <NamespaceField
-        label={t.searchIn}
-        none={t.allNamespaces}
-        value={namespace}
-        onChange={search}
-      />
       <Button type="submit" variant="primary">
         {common.search}
       </Button>
+      <AllNamespacesButton scope={scope} onClick={search} />
     </Form>
   );
   return (
-    <KeysPage tab="search" form={form}>
+    <KeysPage tab="search" scope={scope} form={form}>
       {prefix ? (
-        <Results
-          key={JSON.stringify([prefix, namespace, runs])}
-          prefix={prefix}
-          namespace={namespace}
-        />
+        <Results key={JSON.stringify([prefix, scope, runs])} prefix={prefix} scope={scope} />
       ) : (
         <Empty icon={ListTree} title={t.searchStart}>
           {t.searchHint}

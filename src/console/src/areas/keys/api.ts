@@ -2,7 +2,14 @@
 
 import { type Values, api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
-import { type ResourceKey, configUrl, listUrl } from "@/lib/router";
+import {
+  ALL_NAMESPACES,
+  type ResourceKey,
+  configUrl,
+  listUrl,
+  namespaceFilter,
+  urlWith,
+} from "@/lib/router";
 
 const PATH = "console/nacre/keys";
 
@@ -60,7 +67,11 @@ export const urlOfFile = (file: messages.KeyFile) => configUrl(configOf(file));
 /** Whether a searched text looks like a key, so that the search by key is worth offering. */
 export const isDottedKey = (text: string) => /^\p{L}[^\s.:/=]*\.[^\s:/=]*$/u.test(text);
 
-export const keySearchUrl = (key: string) => `#/keys?${new URLSearchParams({ key })}`;
+export const keySearchUrl = (key: string, scope = ALL_NAMESPACES) =>
+  urlWith("#/keys", { key, namespace: namespaceFilter(scope) });
+
+export const replaceUrl = (scope: string) =>
+  urlWith("#/keys/replace", { namespace: namespaceFilter(scope) });
 
 export const compareUrl = (source: string, target: string) =>
   `${listUrl(source, "compare")}/${encodeURIComponent(target)}`;

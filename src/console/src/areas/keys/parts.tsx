@@ -8,7 +8,7 @@ import { Alert, Card, type Column, Name, Page, SelectField, Table, Tabs } from "
 import { changeUrl } from "../changes/api";
 import { t as changeTexts } from "../changes/texts";
 import { t as configTexts } from "../configs/texts";
-import { urlOfFile } from "./api";
+import { keySearchUrl, replaceUrl, urlOfFile } from "./api";
 import { Limited, textReason } from "./review/parts";
 import { t as reviewTexts } from "./review/texts";
 import { t } from "./texts";
@@ -107,7 +107,7 @@ export function Skipped({ title, rows }: { title: string; rows: SkippedFile[] })
   );
 }
 
-/** Leads to a change that was just made, where it is approved or reverted. */
+/** Leads to a change that was just made, where it is approved or rolled back. */
 export function Outcome({ change }: { change: Change }) {
   const namespace = useMe().namespaceName(change.namespaceId);
   const isPublished = change.state === "completed";
@@ -151,16 +151,17 @@ export function Form(props: { onSubmit: () => void; children: ComponentChildren 
 
 interface KeysPageProps {
   tab: "search" | "replace";
+  scope: string;
   form: ComponentChildren;
   children: ComponentChildren;
 }
 
-export function KeysPage({ tab, form, children }: KeysPageProps) {
+export function KeysPage({ tab, scope, form, children }: KeysPageProps) {
   const me = useMe();
   const canWrite = me.namespaces.some(({ namespace }) => me.canWriteIn(namespace, "configs"));
   const tabs = [
-    { label: t.findKey, href: "#/keys", active: tab === "search" },
-    canWrite && { label: t.replaceValue, href: "#/keys/replace", active: tab === "replace" },
+    { label: t.findKey, href: keySearchUrl("", scope), active: tab === "search" },
+    canWrite && { label: t.replaceValue, href: replaceUrl(scope), active: tab === "replace" },
   ];
   return (
     <Page title={reviewTexts.keys} subtitle={t.subtitle}>

@@ -6,10 +6,19 @@ import Trash from "~icons/trash";
 import Workflow from "~icons/workflow";
 import { formatNumber } from "@/lib/format";
 import { pausedSince, useQuery } from "@/lib/query";
-import { navigate, type PageProps, serviceUrl, setQuery, usePaging } from "@/lib/router";
+import {
+  namespaceFilter,
+  navigate,
+  type PageProps,
+  serviceUrl,
+  setQuery,
+  usePaging,
+} from "@/lib/router";
+import { ALL_POLL_MS, type InNamespace, coverageOf, pageOfEach } from "@/lib/scope";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
+  AllNamespacesButton,
   Async,
   Button,
   Card,
@@ -19,11 +28,14 @@ import {
   Menu,
   Name,
   NoResults,
+  OmittedNamespaces,
   Page,
   Pagination,
   SearchField,
   Table,
   Toolbar,
+  inOneNamespace,
+  namespaceColumn,
 } from "@/ui";
 import { problemsUrl, useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
@@ -33,6 +45,10 @@ import { countsOf, listServices, type ServiceSummary } from "./api";
 import { createService, deleteService, editService } from "./serviceActions";
 import { ServiceStatus } from "./status";
 import { t } from "./texts";
+
+type Row = InNamespace<ServiceSummary>;
+
+const keyOf = ({ namespace, groupName, name }: Row) => ({ namespace, group: groupName, name });
 
 function Availability({ service }: { service: ServiceSummary }) {
   const { all, disabled, available } = countsOf(service);
@@ -55,33 +71,31 @@ function Availability({ service }: { service: ServiceSummary }) {
 }
 
 /** A service that never had a provider needs attention too, but is not in the list. */
-function NamespaceProblems(filter: { namespaceId: string }) {
+function NamespaceProblems(filter: { namespaceId?: string }) {
   const problems = useWithoutOutages(useProblems(filter));
   return <ProblemsPreview query={problems} href={problemsUrl(filter)} />;
 }
 
-export function ServicesPage({ namespace, query }: PageProps) {
+export function ServicesPage({ scope, query }: PageProps) {
   const me = useMe();
   const outages = useOutages();
   const { page, pageSize } = usePaging(query);
   const [name, group] = [query.get("name") ?? "", query.get("group") ?? ""];
   const [unhealthy, hideEmpty] = [query.has("unhealthy"), query.has("hideEmpty")];
+  const coverage = coverageOf(scope, me, "services");
+  const values = {
+    serviceNameParam: name.trim(),
+    groupNameParam: group.trim(),
+    hasUnhealthy: unhealthy,
+    ignoreEmptyService: hideEmpty,
+  };
   const services = useQuery(
     (signal) =>
-      listServices(
-        namespace,
-        {
-          serviceNameParam: name.trim(),
-          groupNameParam: group.trim(),
-          hasUnhealthy: unhealthy,
-          ignoreEmptyService: hideEmpty,
-          pageNo: page,
-          pageSize,
-        },
-        signal,
+      pageOfEach(coverage, { page, pageSize }, (namespace, pageNo, pageSize) =>
+        listServices(namespace, { ...values, pageNo, pageSize }, signal),
       ),
-    [namespace, name, group, unhealthy, hideEmpty, page, pageSize],
-    { live: true },
+    [coverage.namespaces.join(), name, group, unhealthy, hideEmpty, page, pageSize],
+    { live: coverage.isAll ? ALL_POLL_MS : true },
   );
   const { reload } = services;
   useEffect(() => {
@@ -89,13 +103,8 @@ export function ServicesPage({ namespace, query }: PageProps) {
   }, [outages, reload]);
   const filter = (changes: Parameters<typeof setQuery>[0]) =>
     setQuery({ ...changes, page: null }, { replace: true });
-  const keyOf = (service: ServiceSummary) => ({
-    namespace,
-    group: service.groupName,
-    name: service.name,
-  });
-  const canWrite = (service: ServiceSummary) => me.canWrite(keyOf(service), "services");
-  const columns: Column<ServiceSummary>[] = [
+  const canWrite = (service: Row) => me.canWrite(keyOf(service), "services");
+  const columns: (Column<Row> | false)[] = [
     {
       header: t.service,
       kind: "name",
@@ -105,6 +114,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
         </a>
       ),
     },
+    namespaceColumn(coverage),
     { header: common.group, width: "18%", cell: (service) => <Name>{service.groupName}</Name> },
     {
       header: common.status,
@@ -156,19 +166,30 @@ export function ServicesPage({ namespace, query }: PageProps) {
     name || group || unhealthy || hideEmpty ? (
       <NoResults
         onClear={() => filter({ name: null, group: null, unhealthy: null, hideEmpty: null })}
-      />
+      >
+        <AllNamespacesButton scope={scope} />
+      </NoResults>
     ) : (
       <Empty icon={Server} title={t.noServices}>
         {t.noServicesHint}
       </Empty>
     );
-  const create = me.canWriteIn(namespace, "services") && (
-    <Button variant="primary" icon={Plus} onClick={() => void createService(namespace)}>
+  const writable = (coverage.isAll ? me.namespaceIds : [scope]).filter((id) =>
+    me.canWriteIn(id, "services"),
+  );
+  const create = writable.length > 0 && (
+    <Button
+      variant="primary"
+      icon={Plus}
+      onClick={() => inOneNamespace(scope, writable, createService)}
+    >
       {t.createService}
     </Button>
   );
+  const subtitle = coverage.isAll ? t.servicesInAll : t.servicesIn(me.namespaceTitle(scope));
   return (
-    <Page title={t.services} subtitle={t.servicesIn(me.namespaceTitle(namespace))} actions={create}>
+    <Page title={t.services} subtitle={subtitle} actions={create}>
+      <OmittedNamespaces {...coverage} />
       <Card flush>
         <Toolbar>
           <SearchField label={t.serviceName} value={name} onChange={(name) => filter({ name })} />
@@ -191,7 +212,7 @@ export function ServicesPage({ namespace, query }: PageProps) {
                 label={t.services}
                 columns={columns}
                 rows={pageItems}
-                rowKey={(service) => `${service.groupName}@@${service.name}`}
+                rowKey={(service) => serviceUrl(keyOf(service))}
                 rowClass={(service) =>
                   service.availableInstanceCount === 0 && outages.of(keyOf(service)) && "outage-row"
                 }
@@ -202,8 +223,10 @@ export function ServicesPage({ namespace, query }: PageProps) {
           )}
         </Async>
       </Card>
-      {unhealthy && <NamespaceProblems namespaceId={namespace} />}
-      {!services.error && <LinkedPreview kind="service" namespace={namespace} search={name} />}
+      {unhealthy && <NamespaceProblems namespaceId={namespaceFilter(scope)} />}
+      {!services.error && !coverage.isAll && (
+        <LinkedPreview kind="service" namespace={scope} search={name} />
+      )}
     </Page>
   );
 }

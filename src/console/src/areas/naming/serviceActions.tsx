@@ -100,6 +100,7 @@ function CreateDialog({ namespace, close }: { namespace: string; close: () => vo
   }
   return (
     <FormDialog
+      namespaces={[namespace]}
       title={t.createServiceIn(me.namespaceName(namespace))}
       submitLabel={common.create}
       onSubmit={submit}
@@ -155,7 +156,12 @@ function EditDialog({
     refreshAll();
   }
   return (
-    <FormDialog title={t.editNamed(service.name)} onSubmit={submit} onClose={close}>
+    <FormDialog
+      title={t.editNamed(service.name)}
+      namespaces={[service.namespace]}
+      onSubmit={submit}
+      onClose={close}
+    >
       {fields}
     </FormDialog>
   );
@@ -191,6 +197,7 @@ export async function deleteService(service: ResourceKey): Promise<void> {
   }
   const deleted = await confirm({
     title: t.deleteNamed(service.name),
+    namespaces: [service.namespace],
     reach: (
       <>
         <Location service={service} />

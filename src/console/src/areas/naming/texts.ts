@@ -8,6 +8,7 @@ export const t = defineTexts(
   {
     services: "Services",
     service: "Service",
+    servicesInAll: "Services registered in all namespaces",
     servicesIn: (namespace: string) => `Services registered in ${namespace}`,
     serviceName: "Service name",
     needsAttention: "Needs attention",
@@ -124,7 +125,7 @@ export const t = defineTexts(
     setWeight: "Set weight",
     weightOf: (name: string) => `Weight of ${name}`,
     weightHint: (count: number) =>
-      `From 0 to 10,000; 0 gets no traffic. The change is pushed to ${plural(count, "subscriber")}.`,
+      `From 0 to 10,000; 0 gets no traffic. It is pushed to ${plural(count, "subscriber")}.`,
     weightSaved: "Weight saved.",
     dubboWeight:
       "Dubbo consumers may ignore this weight and use the metadata key “weight” instead.",
@@ -220,8 +221,9 @@ export const t = defineTexts(
     zeroWeight: "Weight 0",
   },
   {
-    services: "服务列表",
+    services: "服务",
     service: "服务",
+    servicesInAll: "注册在全部命名空间中的服务",
     servicesIn: (namespace) => `注册在 ${namespace} 中的服务`,
     serviceName: "服务名",
     needsAttention: "仅显示异常服务",
@@ -328,7 +330,8 @@ export const t = defineTexts(
     weight: "权重",
     setWeight: "设置权重",
     weightOf: (name) => `${name} 的权重`,
-    weightHint: (count) => `取值 0 到 10000，0 表示不接收流量。变更将推送给 ${n(count)} 个订阅者。`,
+    weightHint: (count) =>
+      `取值 0 到 10000，0 表示不接收流量。新权重将推送给 ${n(count)} 个订阅者。`,
     weightSaved: "权重已保存。",
     dubboWeight: "Dubbo 消费者可能忽略此权重，而使用元数据中的 weight。",
     lastSeen: (duration) => `最近响应：${duration}前`,

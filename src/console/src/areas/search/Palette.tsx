@@ -8,7 +8,7 @@ import Plug from "~icons/plug";
 import Search from "~icons/search";
 import TextSearch from "~icons/text-search";
 import { useQuery } from "@/lib/query";
-import { type ResourceKey, navigate } from "@/lib/router";
+import { type ResourceKey, namespaceFilter, navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { ErrorAlert, type Icon, Modal, Name, openDialog } from "@/ui";
@@ -34,25 +34,54 @@ interface Option {
 }
 
 /** Hits in the selected namespace come first, so that Enter does not lead to another one. */
-async function search(text: string, namespace: string, signal: AbortSignal): Promise<Hit[]> {
+async function search(text: string, scope: string, signal: AbortSignal): Promise<Hit[]> {
   if (!text) return [];
   await new Promise((done) => setTimeout(done, DEBOUNCE_MS));
+  const namespaceId = namespaceFilter(scope);
   const [own, all] = await Promise.all([
-    find({ text, namespaceId: namespace, pageSize: CANDIDATES }, signal),
+    namespaceId && find({ text, namespaceId, pageSize: CANDIDATES }, signal),
     find({ text, pageSize: CANDIDATES }, signal),
   ]);
-  const others = rankedHits(all, text).filter((hit) => hit.namespace !== namespace);
-  return withDownServices([...rankedHits(own, text), ...others], text);
+  const others = rankedHits(all, text).filter((hit) => hit.namespace !== scope);
+  return withDownServices([...(own ? rankedHits(own, text) : []), ...others], text);
 }
 
-function Palette({ namespace, close }: { namespace: string; close: () => void }) {
+/** A page of the console. It is also found by its entry in the sidebar, and by other names. */
+export interface Destination {
+  url: string;
+  icon: Icon;
+  name: string;
+  entry: string;
+  otherNames: string[];
+}
+
+/** The pages that have `text` as a name, and those with a name that only contains it. */
+function findPages(pages: Destination[], text: string) {
+  const wanted = text.toLowerCase();
+  const [exact, partial]: [Option[], Option[]] = [[], []];
+  for (const { otherNames, entry, ...page } of wanted ? pages : []) {
+    const names = [page.name, ...otherNames].map((name) => name.toLowerCase());
+    const option = { ...page, detail: entry === page.name ? t.page : `${t.page} · ${entry}` };
+    if (names.includes(wanted)) exact.push(option);
+    else if ([...names, entry.toLowerCase()].some((name) => name.includes(wanted)))
+      partial.push(option);
+  }
+  return { exact, partial };
+}
+
+interface PaletteProps {
+  scope: string;
+  pages: Destination[];
+}
+
+function Palette({ scope, pages, close }: PaletteProps & { close: () => void }) {
   const me = useMe();
   const [input, setInput] = useState("");
   const [active, setActive] = useState(0);
   const [entered, setEntered] = useState(false);
   const text = input.trim();
   const { data, error } = useQuery(
-    async (signal) => ({ text, hits: await search(text, namespace, signal) }),
+    async (signal) => ({ text, hits: await search(text, scope, signal) }),
     [text],
   );
   const hits = data?.hits ?? [];
@@ -65,6 +94,9 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   }));
   if (hits.length > SHOWN)
     options.push({ url: findUrl(text, false), icon: List, name: t.allResults });
+  const { exact, partial } = findPages(pages, text);
+  options.unshift(...exact);
+  options.push(...partial);
   const host = hostOf(text);
   if (host) {
     options.push({ url: clientsUrl(host), icon: Plug, name: t.clientsAt(host) });
@@ -82,8 +114,9 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
     close();
     navigate(url);
   };
-  // Enter waits for the results of what was typed last.
-  const target = entered && data?.text === text ? options[active]?.url : undefined;
+  // Enter waits for the results of what was typed last, unless that is the name of a page.
+  const isReady = data?.text === text || active < exact.length;
+  const target = entered && isReady ? options[active]?.url : undefined;
   useEffect(() => {
     if (target) go(target);
   });
@@ -114,7 +147,7 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
           aria-expanded={options.length > 0}
           aria-controls="palette-options"
           aria-activedescendant={options[active] && `palette-${active}`}
-          placeholder={t.placeholder}
+          placeholder={t.palette}
           autocomplete="off"
           spellcheck={false}
           autofocus
@@ -153,7 +186,7 @@ function Palette({ namespace, close }: { namespace: string; close: () => void })
   );
 }
 
-export function openPalette(namespace: string): void {
+export function openPalette(props: PaletteProps): void {
   if (document.querySelector("dialog[open]")) return;
-  void openDialog((close) => <Palette namespace={namespace} close={close} />);
+  void openDialog((close) => <Palette {...props} close={close} />);
 }

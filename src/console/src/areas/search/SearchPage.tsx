@@ -2,11 +2,12 @@ import { useEffect, useState } from "preact/hooks";
 import Search from "~icons/search";
 import { toError } from "@/lib/errors";
 import { useQuery } from "@/lib/query";
-import { type PageProps, setQuery } from "@/lib/router";
+import { type PageProps, namespaceFilter, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import {
   Alert,
+  AllNamespacesButton,
   Async,
   Badge,
   Button,
@@ -42,9 +43,17 @@ import { t } from "./texts";
 
 const PAGE_SIZE = 50;
 
-function NameResults({ text }: { text: string }) {
+interface ResultsProps {
+  text: string;
+  scope: string;
+}
+
+function NameResults({ text, scope }: ResultsProps) {
   const me = useMe();
-  const query = useQuery((signal) => find({ text, pageSize: PAGE_SIZE }, signal), [text]);
+  const query = useQuery(
+    (signal) => find({ text, namespaceId: namespaceFilter(scope), pageSize: PAGE_SIZE }, signal),
+    [text, scope],
+  );
   const host = hostOf(text);
   // The results include the services that are down.
   useOutages();
@@ -54,7 +63,7 @@ function NameResults({ text }: { text: string }) {
         <>
           <Table
             label={common.search}
-            rows={withDownServices(rankedHits(found, text), text)}
+            rows={withDownServices(rankedHits(found, text), text, scope)}
             rowKey={(hit) => hit.url}
             empty={<NoResults />}
             columns={[
@@ -87,7 +96,7 @@ function NameResults({ text }: { text: string }) {
 }
 
 /** The server searches a part of the contents per request. This continues until a page is full. */
-function ContentResults({ text }: { text: string }) {
+function ContentResults({ text, scope }: ResultsProps) {
   const me = useMe();
   const [found, setFound] = useState<Found>();
   const [wanted, setWanted] = useState(PAGE_SIZE);
@@ -98,12 +107,16 @@ function ContentResults({ text }: { text: string }) {
   useEffect(() => {
     if (!isSearching) return;
     const controller = new AbortController();
-    find({ text, contents: true, from: found?.next, pageSize: PAGE_SIZE }, controller.signal).then(
+    const namespaceId = namespaceFilter(scope);
+    find(
+      { text, namespaceId, contents: true, from: found?.next, pageSize: PAGE_SIZE },
+      controller.signal,
+    ).then(
       (part) => setFound({ ...part, configs: [...(found?.configs ?? []), ...part.configs] }),
       (thrown: unknown) => controller.signal.aborted || setError(toError(thrown)),
     );
     return () => controller.abort();
-  }, [text, found, isSearching]);
+  }, [text, scope, found, isSearching]);
   const resume = () => {
     setError(undefined);
     setWanted(matches.length + PAGE_SIZE);
@@ -113,7 +126,7 @@ function ContentResults({ text }: { text: string }) {
       {error && <ErrorAlert error={error} />}
       {isDottedKey(text) && (
         <Alert>
-          {keyTexts.nestedKeys} <a href={keySearchUrl(text)}>{keyTexts.findKey(text)}</a>
+          {keyTexts.nestedKeys} <a href={keySearchUrl(text, scope)}>{keyTexts.findKey(text)}</a>
         </Alert>
       )}
       {matches.length === 0 ? (
@@ -173,30 +186,30 @@ function ContentResults({ text }: { text: string }) {
   );
 }
 
-export function SearchPage({ query }: PageProps) {
+export function SearchPage({ scope, query }: PageProps) {
   const me = useMe();
   const text = query.get("text") ?? "";
   const inContents = query.has("contents");
   const results = inContents ? (
-    <ContentResults key={text} text={text} />
+    <ContentResults key={`${scope} ${text}`} text={text} scope={scope} />
   ) : (
-    <NameResults text={text} />
+    <NameResults text={text} scope={scope} />
   );
   return (
-    <Page title={common.search} subtitle={t.subtitle}>
+    <Page title={common.search} subtitle={me.namespaceTitle(scope)}>
       <Card flush>
         <Tabs
           label={t.scope}
           items={[
-            { label: t.names, href: findUrl(text, false), active: !inContents },
+            { label: t.names, href: findUrl(text, false, scope), active: !inContents },
             me.isEnabled("configs") && {
               label: t.contents,
-              href: findUrl(text, true),
+              href: findUrl(text, true, scope),
               active: inContents,
             },
             me.isEnabled("configs") && {
               label: keyTexts.keys,
-              href: keySearchUrl(text),
+              href: keySearchUrl(text, scope),
               active: false,
             },
           ]}
@@ -207,6 +220,7 @@ export function SearchPage({ query }: PageProps) {
             value={text}
             onChange={(next) => setQuery({ text: next }, { replace: true })}
           />
+          <AllNamespacesButton scope={scope} />
         </Toolbar>
         {text ? results : <Empty icon={Search} title={t.start} />}
       </Card>

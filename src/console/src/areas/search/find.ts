@@ -1,6 +1,6 @@
 import { type Values, api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
-import { configUrl, serviceUrl } from "@/lib/router";
+import { ALL_NAMESPACES, configUrl, namespaceFilter, serviceUrl, urlWith } from "@/lib/router";
 import { addressOf } from "../naming/api";
 import { downServices } from "../timeline/outages/store";
 
@@ -22,8 +22,12 @@ export interface Hit {
 export const find = (query: Values, signal: AbortSignal) =>
   api.get<Found>("console/nacre/find", query, { signal });
 
-export const findUrl = (text: string, inContents: boolean) =>
-  `#/find?${new URLSearchParams({ text, ...(inContents && { contents: "true" }) })}`;
+export const findUrl = (text: string, inContents: boolean, scope = ALL_NAMESPACES) =>
+  urlWith("#/find", {
+    text,
+    contents: inContents ? "true" : undefined,
+    namespaceId: namespaceFilter(scope),
+  });
 
 export function configHit({ namespaceId, groupName, dataId }: ConfigMatch): Hit {
   const key = { namespace: namespaceId, group: groupName, name: dataId };
@@ -67,8 +71,9 @@ export function rankedHits({ configs, services = [], instances = [] }: Found, te
 }
 
 /** Puts the matching services that are down first. The server finds only registered ones. */
-export function withDownServices(hits: Hit[], text: string): Hit[] {
+export function withDownServices(hits: Hit[], text: string, scope = ALL_NAMESPACES): Hit[] {
   const down = downServices()
+    .filter(({ namespace }) => scope === ALL_NAMESPACES || namespace === scope)
     .filter(({ name }) => name.toLowerCase().includes(text.toLowerCase()))
     .slice(0, DOWN_HITS_MAX)
     .map((key): Hit => ({ ...key, kind: "service", url: serviceUrl(key) }));

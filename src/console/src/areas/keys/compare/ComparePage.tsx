@@ -2,7 +2,7 @@ import ArrowLeftRight from "~icons/arrow-left-right";
 import { type PageProps, navigate, setQuery } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Button, Card, Empty, Page, SearchField, SelectField, Tabs } from "@/ui";
+import { Button, Card, Empty, NamespaceBadge, Page, SearchField, SelectField, Tabs } from "@/ui";
 import { FileDifferences } from "../../configs/FileDifferences";
 import { t as configTexts } from "../../configs/texts";
 import { compareUrl } from "../api";
@@ -10,7 +10,9 @@ import { NamespaceField } from "../parts";
 import { t } from "../texts";
 import { Pairs } from "./Pairs";
 
-export function ComparePage({ namespace, params: { other = "" }, query }: PageProps) {
+export function ComparePage({ namespace, params, query }: PageProps) {
+  // The top bar selects the source, and may have moved it to the target.
+  const other = params.other === namespace ? "" : (params.other ?? "");
   const me = useMe();
   const showsFiles = query.get("view") === "files";
   const hasOthers = me.namespaces.some((each) => each.namespace !== namespace);
@@ -48,11 +50,10 @@ export function ComparePage({ namespace, params: { other = "" }, query }: PagePr
       <Card flush>
         <Tabs label={configTexts.compare} items={tabs} />
         <div class="key-form">
-          <NamespaceField
-            label={t.sourceNamespace}
-            value={namespace}
-            onChange={(id) => open(id, id === other ? namespace : other)}
-          />
+          <div class="field key-source">
+            <span>{t.sourceNamespace}</span>
+            <NamespaceBadge namespace={namespace} />
+          </div>
           <Button
             icon={ArrowLeftRight}
             label={t.swap}
