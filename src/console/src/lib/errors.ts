@@ -5,7 +5,7 @@ import { describeResource } from "./resources";
 type Translation = readonly [en: string, zh: string];
 
 const INVALID: Translation = ["The request is invalid.", "请求参数无效。"];
-const QUOTA: Translation = ["The configuration quota is reached.", "配置数量已达配额上限。"];
+const QUOTA: Translation = ["The config quota is reached.", "配置数量已达配额上限。"];
 const GRAY_RULE: Translation = ["The gray release rule is invalid.", "灰度规则无效。"];
 const FAILED: Translation = ["The server could not complete the request.", "服务器处理请求失败。"];
 const UNREACHABLE: Translation = ["The server is not responding.", "服务器无响应。"];
@@ -44,7 +44,7 @@ const BY_CODE: Record<number, Translation> = {
   40001: ["This function is disabled on the server.", "服务器已禁用此功能。"],
   100002: ["The archive's metadata is invalid.", "导入文件的元数据无效。"],
   100004: ["Not a valid ZIP file.", "不是有效的 ZIP 文件。"],
-  100005: ["The archive contains no configurations.", "导入文件中没有有效的配置。"],
+  100005: ["The archive contains no configs.", "导入文件中没有有效的配置。"],
 };
 
 const BY_STATUS: Record<number, Translation> = {

@@ -63,12 +63,11 @@ export const t = defineTexts(
     knownPasswords: (names: string) => `These users have a well-known password: ${names}.`,
     viewingAs: (name: string) => `Viewing as ${name}. Requests still use your own permissions.`,
     notices: "Notices",
-    visibleClients:
-      "You see only the clients that use services or configurations that you may read.",
-    visibleNames: "You see only the services and configurations that you may read.",
+    visibleClients: "You see only the clients that use services or configs that you may read.",
+    visibleNames: "You see only the services and configs that you may read.",
     visibleParts: (resources: string) => `You see only what you may read: ${resources}`,
     nothingVisible: (name: string) =>
-      `You may not read the services and configurations of ${name}. An administrator can grant it.`,
+      `You may not read the services and configs of ${name}. An administrator can grant it.`,
     stopViewing: "Stop viewing",
     otherLanguage: "中文",
     switchTheme: "Switch between light and dark theme",
@@ -102,7 +101,7 @@ export const t = defineTexts(
     singleKeys: "Enable single-key shortcuts",
     keys: {
       search: "Search",
-      edit: "Edit the configuration",
+      edit: "Edit the config",
       history: "Show its history",
       review: "Review your edits",
       publish: "Publish",

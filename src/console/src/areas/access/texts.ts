@@ -36,7 +36,7 @@ export const t = defineTexts(
     type: "Type",
     types: {
       "*": "All types",
-      config: "Configurations",
+      config: "Configs",
       naming: "Services",
       ai: "AI resources",
       lock: "Locks",
@@ -44,11 +44,11 @@ export const t = defineTexts(
     details: "Details",
     onCall: "On-call",
     onCallHint:
-      "Reads the cluster's state, all clients, traces and failover checks. It changes nothing, and shows no configuration content.",
+      "Reads the cluster's state, all clients, traces and failover checks. It changes nothing, and shows no config content.",
     covers: (configs: number, services: number, names: string) =>
-      `covers ${plural(configs, "configuration")} and ${plural(services, "service")}: ${names}`,
+      `covers ${plural(configs, "config")} and ${plural(services, "service")}: ${names}`,
     coversNothing: (resource: string) =>
-      `${resource} covers no existing configuration or service. It will apply to matching ones that are created later.`,
+      `${resource} covers no existing config or service. It will apply to matching ones that are created later.`,
     neverMatches: (resource: string) =>
       `${resource} can never match. Write namespace:group:config/name or namespace:group:naming/name. AI resources are in DEFAULT_GROUP, and locks in public:DEFAULT_GROUP.`,
     addPermission: "Add permission",
@@ -116,9 +116,9 @@ export const t = defineTexts(
     revokeReach: "Requests with this token are rejected immediately. This cannot be undone.",
   },
   {
-    users: "用户列表",
+    users: "用户",
     usersSubtitle: "用于控制台、HTTP API 和客户端的账户。",
-    roles: "角色与权限",
+    roles: "角色",
     rolesSubtitle: "角色的权限会授予其所有成员。",
     authOff: "鉴权未开启，以下权限不会生效。设置 nacos.core.auth.enabled=true 以开启鉴权。",
     username: "用户名",
@@ -214,6 +214,6 @@ export const t = defineTexts(
     expired: "已过期",
     revoke: "吊销",
     revokeTitle: (name) => `吊销令牌 ${name}？`,
-    revokeReach: "使用此令牌的请求将立即被拒绝。此操作无法撤销。",
+    revokeReach: "使用此令牌的请求将立即被拒绝。此操作不可恢复。",
   },
 );

@@ -12,7 +12,7 @@ export const t = defineTexts(
     processes: "Processes",
     instances: "Instances",
     available: "Available instances",
-    configs: "Configurations",
+    configs: "Configs",
     registers: "Registered services",
     calls: "Called services",
     callers: "Callers",

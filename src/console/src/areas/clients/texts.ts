@@ -21,11 +21,11 @@ export const t = defineTexts(
     counts: {
       publishes: (count: number) => plural(count, "instance"),
       subscribes: (count: number) => plural(count, "subscription"),
-      listens: (count: number) => plural(count, "configuration"),
+      listens: (count: number) => plural(count, "config"),
     },
     modules: {
       naming: "Discovery",
-      config: "Configuration",
+      config: "Config",
       lock: "Locks",
       ai: "AI registry",
       other: "Other",
@@ -47,11 +47,11 @@ export const t = defineTexts(
     service: "Service",
     instances: "Instances",
     subscriptions: "Subscriptions",
-    configs: "Configurations",
+    configs: "Configs",
     nothing: {
       instances: "No registered instances",
       subscriptions: "No subscriptions",
-      configs: "No watched configurations",
+      configs: "No watched configs",
     },
     upToDate: "Up to date",
     outdated: "Outdated",

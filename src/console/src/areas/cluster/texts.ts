@@ -18,7 +18,7 @@ export const t = defineTexts(
     quorum: (down: number, all: number) =>
       `${down} of ${all} nodes ${down === 1 ? "is" : "are"} down. The cluster still has a quorum.`,
     noQuorum: (down: number, all: number) =>
-      `${down} of ${all} nodes are down. Without a quorum, writes of configurations, users and persistent instances are rejected.`,
+      `${down} of ${all} nodes are down. Without a quorum, writes of configs, users and persistent instances are rejected.`,
     thisNode: "This node",
     lastHour: "Last hour",
     requests: "Requests per second",
@@ -43,7 +43,7 @@ export const t = defineTexts(
       connections: "gRPC connections",
       http_connections: "HTTP connections",
       subscriptions: "Service subscriptions",
-      listeners: "Configuration listeners",
+      listeners: "Config listeners",
       beating_instances: "Heartbeat instances",
       long_polls: "Long polls",
       pollers: "Polling subscribers",

@@ -4,7 +4,7 @@ import type { ClientProblem } from "@/lib/messages";
 
 export interface Facts extends Pick<ClientProblem, "user" | "detail" | "afterFailedLogin"> {
   namespace: string;
-  /** The configuration or service, with its namespace. */
+  /** The config or service, with its namespace. */
   subject: string;
   /** The resource of the missing permission. */
   target: string;
@@ -129,10 +129,10 @@ const KINDS_EN: Kinds = {
     ],
   },
   "missing-config": {
-    title: "Missing configuration",
+    title: "Missing config",
     describe: ({ subject }) => [
       `${subject} does not exist.`,
-      "Correct the name in the application, or publish the configuration.",
+      "Correct the name in the application, or publish the config.",
     ],
   },
   "no-providers": {

@@ -1,6 +1,6 @@
 import { defineTexts, plural } from "@/lib/i18n";
 
-const configs = (n: number) => plural(n, "configuration");
+const configs = (n: number) => plural(n, "config");
 
 const listOf = (separator: string, ...parts: (string | false)[]) =>
   parts.filter(Boolean).join(separator);
@@ -43,9 +43,8 @@ export const t = defineTexts(
     proposedIn: (namespace: string) => `is a draft in ${namespace}, and not published yet.`,
     unseenValue: "This key now has another value than when you began. It is shown below.",
     overwriteUnseen: "Overwrite that value",
-    outdated:
-      "Nothing was published, because a configuration changed meanwhile. Start the review again.",
-    tooManyKeys: (n: number) => `Choose at most ${plural(n, "key")} of one configuration.`,
+    outdated: "Nothing was published, because a config changed meanwhile. Start the review again.",
+    tooManyKeys: (n: number) => `Choose at most ${plural(n, "key")} of one config.`,
     refusedIn: (name: string) => `${name || "The content"} was not changed.`,
     refusals: (other: string): Record<string, string> => ({
       "no-key": "The key does not exist.",
@@ -65,15 +64,15 @@ export const t = defineTexts(
       "invalid-key": "The key is invalid.",
       "invalid-value": "The value is invalid. A list must be valid JSON.",
       mask: "The value contains a mask (******) instead of the secret.",
-      "encrypted-source": "An encrypted value cannot be copied into an unencrypted configuration.",
+      "encrypted-source": "An encrypted value cannot be copied into an unencrypted config.",
       layout: "It cannot be edited safely in this layout. Edit the text instead.",
       mirrored: "The namespace is a read-only mirror.",
-      "rolling-out": "A change is rolling this configuration out. Wait until it ends.",
+      "rolling-out": "A change is rolling this config out. Wait until it ends.",
       "read-only": "You do not have write permission.",
     }),
 
     // Search and replacement.
-    subtitle: "Find and replace values in YAML, properties and JSON configurations.",
+    subtitle: "Find and replace values in YAML, properties and JSON configs.",
     findKey: "Find a key",
     keyOrPrefix: "Key or prefix",
     searchStart: "See a key's values side by side",
@@ -90,7 +89,7 @@ export const t = defineTexts(
       ),
     notFound: "Not found",
     noSuchKey: "No key begins with this text",
-    searchText: "Search the text of all configurations",
+    searchText: "Search the text of all configs",
     notSearched: "Not searched",
     reason: "Reason",
     replaceValue: "Replace a value",
@@ -121,17 +120,16 @@ export const t = defineTexts(
     byFile: "Whole files",
     compareHint:
       "Find the keys that the target lacks, and promote them without touching its other values.",
-    compareTwoHint: "To compare any two configurations, open one and choose Compare.",
+    compareTwoHint: "To compare any two configs, open one and choose Compare.",
     sourceNamespace: "Source namespace",
     swap: "Swap source and target",
     compared: (n: number, same: number) =>
       `${configs(n)} compared, ${same.toLocaleString("en")} identical.`,
     unreadable: (n: number) => `For ${configs(n)}, you may not read the other side.`,
     nothingMissing: (target: string) => `No key is missing in ${target}.`,
-    nothingKnownMissing:
-      "No missing key was found, but some configurations could not be compared by key.",
-    lackingKeys: (target: string) => `Configurations that lack keys in ${target}`,
-    missingConfigs: (target: string) => `Configurations missing in ${target}`,
+    nothingKnownMissing: "No missing key was found, but some configs could not be compared by key.",
+    lackingKeys: (target: string) => `Configs that lack keys in ${target}`,
+    missingConfigs: (target: string) => `Configs missing in ${target}`,
     differentTexts: "Different, but compared only as text",
     otherDifferences: "Different, with no missing keys",
     differences: (values: number, extra: number, profiles: number) =>
@@ -145,8 +143,8 @@ export const t = defineTexts(
     chooseKeys: "Choose keys",
     readOnlyLeftOut: (n: number) => `${n} left out: no write permission`,
     counterpartUnreadable:
-      "You may not read the counterpart of this configuration in the target namespace.",
-    chooseTarget: "Choose the configuration to compare with",
+      "You may not read the counterpart of this config in the target namespace.",
+    chooseTarget: "Choose the config to compare with",
     absent: (name: string, namespace: string) => `${name} does not exist in ${namespace}.`,
     createsTarget:
       "Promoting creates it with the source's values. Check its addresses and passwords first.",
@@ -167,7 +165,7 @@ export const t = defineTexts(
     copiesSecrets:
       "These secrets are copied from the source. If the target needs its own, enter them when you choose the keys.",
     unresolved:
-      "The target does not define these placeholders. Add their keys, unless another configuration or the environment has them.",
+      "The target does not define these placeholders. Add their keys, unless another config or the environment has them.",
     linesHint: "Lines with − are only in the target, and lines with + only in the source.",
     copyFile: "Copy the whole file",
   },
@@ -187,7 +185,7 @@ export const t = defineTexts(
     addKey: "添加配置项",
     editKey: (key) => `编辑 ${key}`,
     removeKey: (key) => `删除 ${key}`,
-    findEverywhere: (key) => `在所有命名空间中查找 ${key}`,
+    findEverywhere: (key) => `在全部命名空间中查找 ${key}`,
     elementCount: (n) => `${n} 个元素`,
     historyOf: (key) => `${key} 的历史`,
     changedAt: "时间",

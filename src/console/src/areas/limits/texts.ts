@@ -34,7 +34,7 @@ export const t = defineTexts(
     ruleSaved: "Rule saved.",
     ruleDeleted: "Rule deleted.",
     notApplied: (nodes: string) =>
-      `The change was not applied on ${nodes}. Repeat it when these nodes are available.`,
+      `The rule was not applied on ${nodes}. Repeat it when these nodes are available.`,
     connections: "Connections",
     editConnections: "Edit connection limit",
     node: "Node",
@@ -77,7 +77,7 @@ export const t = defineTexts(
     rejectsAll: "此类请求将全部被拒绝。",
     ruleSaved: "规则已保存。",
     ruleDeleted: "规则已删除。",
-    notApplied: (nodes) => `变更未在 ${nodes} 上生效，请在这些节点恢复后重试。`,
+    notApplied: (nodes) => `规则未在 ${nodes} 上生效，请在这些节点恢复后重试。`,
     connections: "连接数限制",
     editConnections: "编辑连接数限制",
     node: "节点",

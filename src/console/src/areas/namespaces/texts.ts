@@ -3,14 +3,14 @@ import { defineTexts, plural } from "@/lib/i18n";
 export const t = defineTexts(
   {
     title: "Namespaces",
-    subtitle: "Namespaces isolate configurations and services, for example by environment.",
+    subtitle: "Namespaces isolate configs and services, for example by environment.",
     id: "Namespace ID",
     idHint: "Clients use the ID, and it cannot be changed. Leave it empty to generate one.",
     idInvalid: "Use only letters, digits, hyphens and underscores.",
     idFixed: "Clients use the ID, so renaming does not affect them.",
     nameTaken: "Another namespace has this name.",
     copyId: (name: string) => `Copy the ID of ${name}`,
-    configs: "Configurations",
+    configs: "Configs",
     isDefault: "Default",
     mirror: "Mirror",
     filter: "Filter by name or ID",
@@ -19,10 +19,10 @@ export const t = defineTexts(
     saved: (name: string) => `Namespace ${name} saved.`,
     deleteTitle: (name: string) => `Delete namespace ${name}?`,
     deleteReach: (id: string) =>
-      `It contains no configurations or services. Its ID is ${id}. This cannot be undone.`,
+      `It contains no configs or services. Its ID is ${id}. This cannot be undone.`,
     notEmptyTitle: (name: string) => `${name} is not empty`,
     notEmpty: (configs: number, services: number) =>
-      `It contains ${plural(configs, "configuration")} and ${plural(services, "service")}. Delete them first.`,
+      `It contains ${plural(configs, "config")} and ${plural(services, "service")}. Delete them first.`,
     deleted: (name: string) => `Namespace ${name} deleted.`,
     unknown: (id: string) => `No namespace has the ID ${id}.`,
     unreadable: (id: string) => `No namespace that you can read has the ID ${id}.`,
@@ -63,7 +63,7 @@ export const t = defineTexts(
     edit: "编辑命名空间",
     saved: (name) => `命名空间 ${name} 已保存。`,
     deleteTitle: (name) => `删除命名空间 ${name}？`,
-    deleteReach: (id) => `其中没有配置或服务，ID 为 ${id}。此操作无法撤销。`,
+    deleteReach: (id) => `其中没有配置或服务，ID 为 ${id}。此操作不可恢复。`,
     notEmptyTitle: (name) => `${name} 不为空`,
     notEmpty: (configs, services) =>
       `其中有 ${configs} 个配置和 ${services} 个服务，请先删除它们。`,

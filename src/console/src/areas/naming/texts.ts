@@ -261,7 +261,7 @@ export const t = defineTexts(
     deleteNamed: (name) => `删除 ${name}？`,
     location: (namespace, group) => `命名空间 ${namespace}，分组 ${group}`,
     deleteReach: (count) =>
-      `该服务没有实例，有 ${n(count)} 个订阅者。其保护阈值、元数据、服务路由和健康检查配置将一并删除，且无法撤销。`,
+      `该服务没有实例，有 ${n(count)} 个订阅者。其保护阈值、元数据、服务路由和健康检查配置将一并删除，且不可恢复。`,
     cannotDelete: (name) => `无法删除 ${name}`,
     hasInstances: (count) => `该服务还有 ${n(count)} 个实例。只能删除没有实例的服务。`,
     serviceCreated: (name) => `已创建 ${name}。`,

@@ -8,7 +8,7 @@ const ENGLISH: Partial<Record<ReasonCode, string>> = {
   "namespace-lacks-export": "namespace {namespace} does not export {kind} {pattern} to {consumer}",
   "link-broken": "link {link}: {cause}",
   "dependents-cut-off":
-    "These would lose services or configurations of {namespace}. Links: {links}. Site roles: {roles}.",
+    "These would lose services or configs of {namespace}. Links: {links}. Site roles: {roles}.",
   "force-required": "{cause}",
   "namespace-empty": "namespace {namespace} has no instances and no links",
   "no-known-clients": "no client is known to use a service in namespace {namespace}",
@@ -60,8 +60,8 @@ const CHINESE: Record<ReasonCode, string> = {
 
   "site-awaited": "正在等待站点 {site}",
   "site-exports-nothing": "站点 {site} 的命名空间 {source} 未开放任何内容",
-  "origin-replaced": "源站点已从备份恢复或被替换，配置复制已暂停。请检查待应用的变更后确认",
-  "mass-deletion": "源站点删除了大量配置，其中 {count} 个仍被保留。请检查待应用的变更后确认",
+  "origin-replaced": "源站点已从备份恢复或被替换，配置复制已暂停。请检查待应用的更新后确认",
+  "mass-deletion": "源站点删除了大量配置，其中 {count} 个仍被保留。请检查待应用的更新后确认",
   "mirror-quota": "配置超出了镜像的配额（{quota} 字节）",
   "config-rejected": "无法保存 {group}/{name}",
   "configs-not-stored": "无法保存配置",

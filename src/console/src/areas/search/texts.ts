@@ -2,13 +2,13 @@ import { defineTexts, plural } from "@/lib/i18n";
 
 export const t = defineTexts(
   {
-    placeholder: "Search services, configurations and IP addresses",
+    placeholder: "Search services, configs and IP addresses",
     instance: "Instance",
     clientsAt: (host: string) => `Show the clients at ${host}`,
     service: "Service",
-    config: "Configuration",
+    config: "Config",
     type: "Type",
-    inContents: (text: string) => `Search configuration contents for “${text}”`,
+    inContents: (text: string) => `Search config contents for “${text}”`,
     allResults: "Show all results",
     scope: "Search in",
     names: "Names",
@@ -21,7 +21,7 @@ export const t = defineTexts(
     line: (line: number, column: number) => `Line ${line}, column ${column}`,
     moreMatches: (n: number) => `+${n} more`,
     searched: (done: number, total: number) =>
-      `Searched ${done.toLocaleString("en")} of ${plural(total, "configuration")}`,
+      `Searched ${done.toLocaleString("en")} of ${plural(total, "config")}`,
     more: "Continue",
     truncated: "There are more results. Enter a longer search term.",
   },

@@ -8,7 +8,7 @@ export const t = defineTexts(
     kind: "Type",
     kinds: {
       service: "Services",
-      config: "Configurations",
+      config: "Configs",
     },
     names: {
       service: "Service name",
@@ -20,7 +20,7 @@ export const t = defineTexts(
     saved: "Saved.",
     exports: "Exports",
     noExports: "No exports",
-    noExportsHint: "No other namespace can use the services or configurations of this one.",
+    noExportsHint: "No other namespace can use the services or configs of this one.",
     createExport: "Create export",
     editExport: "Edit export",
     deleteExport: (name: string) => `Delete export ${name}?`,
@@ -51,12 +51,12 @@ export const t = defineTexts(
     editLink: "Edit link",
     deleteLink: (name: string) => `Delete link ${name}?`,
     deleteLinkReach:
-      "Clients immediately lose the instances or configurations that they receive through this link.",
+      "Clients immediately lose the instances or configs that they receive through this link.",
     linkReach: {
       service:
         "This applies immediately: callers in this namespace can be sent to the instances of the sources.",
       config:
-        "This applies immediately: a configuration that does not exist here is served from the first source that has it.",
+        "This applies immediately: a config that does not exist here is served from the first source that has it.",
     },
     source: "Source",
     sources: "Sources",
@@ -74,7 +74,7 @@ export const t = defineTexts(
     interfacesHint: "Only their mappings are exported. For example: com.shop.*",
     narrowed: "The links and sites that use this export lose what it no longer covers.",
     saveAnyway: "Save anyway?",
-    cutsOff: "Links or sites that are in use would lose services or configurations.",
+    cutsOff: "Links or sites that are in use would lose services or configs.",
     lacksExport:
       "A source does not export what this link needs. Clients receive nothing from it yet.",
     readBy: (tokens: string) => `Read by ${tokens}`,
@@ -84,19 +84,19 @@ export const t = defineTexts(
       merge: "Merge all sources",
     },
     fallbackRule: (n: number) => `Falls back below ${plural(n, "available instance")}`,
-    configRule: "Used if there is no local configuration",
+    configRule: "Used if there is no local config",
     minAvailable: "Minimum available instances",
     minAvailableHint: "With fewer, the next source is added.",
     stableSeconds: "Return delay (s)",
     stableHint: "How long a source stays once it is not needed.",
     bypassApproval: "Bypass approval",
     bypassHint:
-      "Changes in a source reach clients without this namespace's approval. Requires a comment.",
+      "Updates in a source reach clients without this namespace's approval. Requires a comment.",
 
-    // On the pages of configurations and services.
+    // On the pages of configs and services.
     linked: {
       service: "Services from other namespaces",
-      config: "Configurations from other namespaces",
+      config: "Configs from other namespaces",
     },
     viewAll: (n: number) => `View all ${n}`,
     active: "In use",
@@ -109,7 +109,7 @@ export const t = defineTexts(
     sharedWith: (n: number) => `Source of ${plural(n, "linked name")}`,
     override: "Override here",
     overrideHint:
-      "Publishing creates a configuration in this namespace. Its clients then receive it in place of the linked one, and no longer follow the source.",
+      "Publishing creates a config in this namespace. Its clients then receive it in place of the linked one, and no longer follow the source.",
     alreadyLinked: "Linked",
     onlyLinked:
       "This name does not exist in this namespace. Its clients are served through a link.",
@@ -202,9 +202,9 @@ export const t = defineTexts(
     stableSeconds: "恢复等待时间（秒）",
     stableHint: "来源不再需要后继续保留的时间。",
     bypassApproval: "跳过审批",
-    bypassHint: "来源中的变更无需此命名空间审批即对客户端生效。必须填写说明。",
+    bypassHint: "来源中的更新无需此命名空间审批即对客户端生效。必须填写说明。",
 
-    // On the pages of configurations and services.
+    // On the pages of configs and services.
     linked: {
       service: "来自其他命名空间的服务",
       config: "来自其他命名空间的配置",
@@ -218,7 +218,7 @@ export const t = defineTexts(
     servedFrom: (names) => `来自 ${names}`,
     sharedWith: (n) => `被 ${n} 处引用`,
     override: "在此覆盖",
-    overrideHint: "发布后将在此命名空间中创建配置。客户端将改用该配置，不再跟随来源的变更。",
+    overrideHint: "发布后将在此命名空间中创建配置。客户端将改用该配置，不再跟随来源的更新。",
     alreadyLinked: "已引用",
     onlyLinked: "此命名空间中不存在该名称，客户端通过引用获取数据。",
     servedInstances: "客户端收到的实例",

@@ -14,9 +14,9 @@ export const t = defineTexts(
     otherSites: "Other sites",
     noSites: "No other sites",
     steps: [
-      "At the other site, export services or configurations to a role, and create an API token for that role.",
+      "At the other site, export services or configs to a role, and create an API token for that role.",
       "Here, add that site with the token, and create a mirror of its namespace.",
-      "On the Sharing page, link to the mirror. Clients then fail over to its instances, or receive its configurations.",
+      "On the Sharing page, link to the mirror. Clients then fail over to its instances, or receive its configs.",
     ],
     addSite: "Add site",
     editSite: (name: string) => `Edit site ${name}`,
@@ -56,11 +56,11 @@ export const t = defineTexts(
     consumers: "Exported to",
     consumersHint:
       "These namespaces may link to the mirror. Their readers can then read what is linked, including secrets.",
-    delay: "Configuration delay",
-    delaySeconds: "Configuration delay (s)",
-    delayHint: "A change is copied after it has been in effect at the origin for this long.",
+    delay: "Config delay",
+    delaySeconds: "Config delay (s)",
+    delayHint: "An update is copied after it has been in effect at the origin for this long.",
     quota: "Quota (MiB)",
-    quotaHint: "For instances, and again for configurations. The default is 256.",
+    quotaHint: "For instances, and again for configs. The default is 256.",
     clusterNames: "Renamed clusters",
     clusterNamesHint: "Pairs of origin=local, separated by commas, such as DEFAULT=shanghai.",
     deleteMirror: (id: string) => `Delete mirror ${id}`,
@@ -68,7 +68,7 @@ export const t = defineTexts(
     deleteMirrorReach: (origin: string) =>
       `This deletes its namespace with all copies and their history. The origin, ${origin}, is not affected.`,
     linksLoseMirror: (links: string) =>
-      `Clients immediately lose the mirrored instances and configurations of these links: ${links}.`,
+      `Clients immediately lose the mirrored instances and configs of these links: ${links}.`,
 
     // The state of a mirror.
     states: {
@@ -85,10 +85,10 @@ export const t = defineTexts(
     never: "never",
     services: "Services",
     instances: "Instances",
-    configs: "Configurations",
+    configs: "Configs",
     serviceCount: (services: number, instances: number) =>
       `${plural(services, "service")}, ${plural(instances, "instance")}`,
-    configCount: (n: number) => plural(n, "configuration"),
+    configCount: (n: number) => plural(n, "config"),
     ofQuota: (used: string, quota: string) => `${used} of ${quota}`,
     usedBy: "Used by",
     lastError: "Last error: ",
@@ -98,23 +98,23 @@ export const t = defineTexts(
     explanation: (id: string, origin: string, state: string, age: string) =>
       `${id} is a mirror of ${origin}. Status: ${state}. Last in sync: ${age}.`,
 
-    // Pending changes.
-    pendingOf: (id: string) => `Pending changes of ${id}`,
-    pendingCount: (n: number) => plural(n, "pending configuration change"),
-    change: "Change",
+    // Pending updates.
+    pendingOf: (id: string) => `Pending updates of ${id}`,
+    pendingCount: (n: number) => plural(n, "pending config update"),
+    change: "Update",
     actions: { publish: "Publish", delete: "Delete" },
     waitsFor: "Waiting for",
     waits: { confirmation: "Confirmation", write: "Write to this cluster" },
     delayLeft: (duration: string) => `Delay, ${duration} left`,
     apply: { confirm: "Confirm", release: "Apply now" },
     applyTitle: {
-      confirm: "Confirm the paused changes?",
-      release: "Apply the delayed changes now?",
+      confirm: "Confirm the paused updates?",
+      release: "Apply the delayed updates now?",
     },
     applyReach: {
-      confirm: "The mirror copies these changes. They also reach the clients that link to it.",
+      confirm: "The mirror copies these updates. They also reach the clients that link to it.",
       release:
-        "These changes skip the rest of the delay, and reach the clients that link to the mirror. Later changes are delayed as usual.",
+        "These updates skip the rest of the delay, and reach the clients that link to the mirror. Later updates are delayed as usual.",
     },
 
     // Readers.
@@ -126,7 +126,7 @@ export const t = defineTexts(
     role: "Role",
     connected: "Connected",
 
-    // Failover, and single instances and configurations.
+    // Failover, and single instances and configs.
     failover: "Failover check",
     checkedNamespace: "Namespace to check",
     verdicts: {
@@ -151,9 +151,9 @@ export const t = defineTexts(
     },
     unusedServices: (count: number) =>
       `Nor are services without a known client: ${formatNumber(count)}.`,
-    releaseTitle: (dataId: string) => `Apply the change of ${dataId} now?`,
+    releaseTitle: (dataId: string) => `Apply the update of ${dataId} now?`,
     releaseOne: "Apply only this",
-    releaseReach: "Clients receive it immediately. The other changes keep their delay.",
+    releaseReach: "Clients receive it immediately. The other updates keep their delay.",
     networkUnchecked: "The network between the applications is not checked.",
     service: "Service",
     port: "Port",
@@ -220,7 +220,7 @@ export const t = defineTexts(
       "这些命名空间可以引用镜像。引用后，其有读权限的用户即可读取引用的内容，包括敏感值。",
     delay: "配置延迟",
     delaySeconds: "配置延迟（秒）",
-    delayHint: "变更在源站点生效达到此时长后才会被复制。",
+    delayHint: "更新在源站点生效达到此时长后才会被复制。",
     quota: "配额（MiB）",
     quotaHint: "实例和配置分别计算。默认为 256。",
     clusterNames: "集群重命名",
@@ -259,22 +259,22 @@ export const t = defineTexts(
     explanation: (id, origin, state, age) =>
       `${id} 是 ${origin} 的镜像。状态：${state}。上次同步：${age}。`,
 
-    // Pending changes.
-    pendingOf: (id) => `${id} 待应用的变更`,
-    pendingCount: (n) => `${formatNumber(n)} 个待应用的配置变更`,
-    change: "变更",
+    // Pending updates.
+    pendingOf: (id) => `${id} 待应用的更新`,
+    pendingCount: (n) => `${formatNumber(n)} 个待应用的配置更新`,
+    change: "更新",
     actions: { publish: "发布", delete: "删除" },
     waitsFor: "等待",
     waits: { confirmation: "确认", write: "写入本集群" },
     delayLeft: (duration) => `延迟，剩余 ${duration}`,
     apply: { confirm: "确认", release: "立即应用" },
     applyTitle: {
-      confirm: "确认已暂停的变更？",
-      release: "立即应用延迟中的变更？",
+      confirm: "确认已暂停的更新？",
+      release: "立即应用延迟中的更新？",
     },
     applyReach: {
-      confirm: "镜像将复制这些变更，引用它的客户端也会收到。",
-      release: "这些变更将跳过剩余的延迟，引用镜像的客户端也会收到。之后的变更仍照常延迟。",
+      confirm: "镜像将复制这些更新，引用它的客户端也会收到。",
+      release: "这些更新将跳过剩余的延迟，引用镜像的客户端也会收到。之后的更新仍照常延迟。",
     },
 
     // Readers.
@@ -310,9 +310,9 @@ export const t = defineTexts(
     },
     unusedServices: (count: number) =>
       `另有 ${formatNumber(count)} 个服务没有已知的客户端，未检查。`,
-    releaseTitle: (dataId: string) => `立即应用 ${dataId} 的变更？`,
+    releaseTitle: (dataId: string) => `立即应用 ${dataId} 的更新？`,
     releaseOne: "仅应用此项",
-    releaseReach: "客户端会立即收到此变更，其他变更继续等待。",
+    releaseReach: "客户端会立即收到此更新，其他更新继续等待。",
     networkUnchecked: "不检查应用之间的网络。",
     service: "服务",
     port: "端口",

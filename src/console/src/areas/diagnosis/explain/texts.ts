@@ -8,7 +8,7 @@ export const t = defineTexts(
     application: "Application",
     user: "User",
     explainHint: "What a client receives, and why.",
-    lists: { config: "Configurations", naming: "Services" },
+    lists: { config: "Configs", naming: "Services" },
     clientAddress: "Client's IP address",
     invalidAddress: "Enter a complete IP address.",
     received: "What clients receive",
@@ -16,7 +16,7 @@ export const t = defineTexts(
     join: (sentences: unknown[]) => sentences.filter(Boolean).join(" "),
     notWatching: {
       config: (address: string) =>
-        `No client at ${address} listens to this configuration. The following applies to an authorized request from there.`,
+        `No client at ${address} listens to this config. The following applies to an authorized request from there.`,
       naming: (address: string) =>
         `No client at ${address} subscribes to this service. The following applies to an authorized request from there.`,
     },
@@ -32,8 +32,8 @@ export const t = defineTexts(
     noNamespace: (id: string) => `The namespace ${id} does not exist.`,
     noClients: "No clients",
     moreClients: "There are more clients than are listed.",
-    noContent: "Nothing: this configuration has no content for the client, here or through a link.",
-    ownContent: "The content comes from this namespace's own configuration.",
+    noContent: "Nothing: this config has no content for the client, here or through a link.",
+    ownContent: "The content comes from this namespace's own config.",
     linkedContent: (source: string, link: string) =>
       `The content comes from ${source}, through the link ${link}.`,
     inGray: (name: string, rule: string) =>
