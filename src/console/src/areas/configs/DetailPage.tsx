@@ -30,6 +30,7 @@ import { Restarts } from "../applications";
 import { useNeedsApproval } from "../changes/policies";
 import { OpenChanges } from "../changes/status";
 import { t as changeTexts } from "../changes/texts";
+import { ConnectConfig } from "../connect";
 import { explainUrl } from "../diagnosis/api";
 import { t as diagnosisTexts } from "../diagnosis/texts";
 import { t as keyTexts } from "../keys/review/texts";
@@ -143,7 +144,6 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
               <Time value={config.modifyTime} /> · {config.createUser || config.createIp}
             </>,
           ],
-          ["MD5", <span class="mono small">{config.md5}</span>],
           change && [
             t.latestChange,
             <span class="row">
@@ -171,7 +171,8 @@ function Content({
   canWrite,
   content,
   type,
-}: Omit<PartProps, "change"> & Pick<Config, "content" | "type">) {
+  md5,
+}: Omit<PartProps, "change"> & Pick<Config, "content" | "type"> & { md5?: string }) {
   const showsKeys = useShowsKeys();
   const viewer = useRef<EditorHandle>(null);
   const file = new Blob([content]);
@@ -203,6 +204,11 @@ function Content({
         <StoredKeys config={configKey} content={content} canWrite={canWrite} />
       ) : (
         <CodeEditor content={content} format={type} handle={viewer} />
+      )}
+      {md5 && (
+        <p class="config-md5 muted small">
+          MD5 <span class="mono">{md5}</span>
+        </p>
       )}
     </Card>
   );
@@ -331,6 +337,13 @@ export function DetailPage(props: PageProps) {
               delivery={delivery}
               exists={Boolean(config || sources?.content) || grays.length > 0}
             />
+            {(config || sources?.content) && (
+              <ConnectConfig
+                namespace={key.namespace}
+                config={{ ...key, type: config?.type }}
+                delivery={delivery}
+              />
+            )}
             {(config || sources?.content) && delivery.clients + delivery.longPolls > 0 && (
               <Restarts
                 of="config"
