@@ -123,7 +123,7 @@ function Console({ me }: { me: Me }) {
           onScope={(next) => match && selectScope(match.route, next)}
           onMenu={() => setMenuOpen(!menuOpen)}
         />
-        <OutageBanner namespace={namespace} />
+        <OutageBanner namespace={scope} />
         <Banners namespace={named} section={section} />
         <main
           ref={main}

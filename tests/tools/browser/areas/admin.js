@@ -223,7 +223,7 @@ module.exports = {
       await tab.checkPhone();
 
       await click("Delete Production");
-      await see("It contains 0 configurations and 1 service.");
+      await see("It contains 0 configs and 1 service.");
       await submit(tab, "Close");
       await click("Delete Staging");
       await dialog.waitFor();
@@ -236,7 +236,7 @@ module.exports = {
       await page.getByRole("banner").getByLabel("Namespace").selectOption("public");
       await page.waitForURL(/ns\/public\/configs$/);
       await click("中文");
-      await page.getByRole("link", { name: "服务列表", exact: true }).waitFor();
+      await page.getByRole("link", { name: "服务", exact: true }).waitFor();
     },
   },
 };

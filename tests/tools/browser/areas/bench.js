@@ -73,9 +73,7 @@ module.exports = {
         server.tokenOf = () => token;
         await tab.logIn(user);
         const details = await detailPages(tab);
-        const links = await page
-          .locator(".sidebar nav a")
-          .evaluateAll((all) => all.map((it) => it.hash));
+        const links = await tab.pageUrls();
 
         const times = {};
         for (const hash of [...links, ...details]) {

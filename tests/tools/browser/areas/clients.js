@@ -44,7 +44,7 @@ module.exports = {
       assert.equal(await served("invoices"), 1);
 
       await server.publish({ dataId: "app.yaml", content: "a: 2" });
-      await page.getByRole("link", { name: "Configurations 1" }).click();
+      await page.getByRole("link", { name: "Configs 1" }).click();
       await rows.filter({ hasText: "app.yaml" }).getByText("Outdated").waitFor();
       await open("#/clients/unknown");
       await see("Client not connected");

@@ -1,4 +1,4 @@
-// Client problems, and the explanations of configurations and services, in both languages.
+// Client problems, and the explanations of configs and services, in both languages.
 
 const assert = require("node:assert/strict");
 
@@ -62,7 +62,14 @@ async function problems(tab) {
   await open();
   await row(say("Wrong password", "密码错误"), "shop", say("Resetting it would", "重置密码会"));
   await row("billing", say("fix it first.", "请先解决登录问题。"));
-  await row(MARKUP, "reports", `${PROD}:DEFAULT_GROUP:config/orders.yaml`);
+  await row(
+    MARKUP,
+    "reports",
+    say(
+      "Production, group DEFAULT_GROUP, config orders.yaml",
+      "Production，分组 DEFAULT_GROUP，配置 orders.yaml",
+    ),
+  );
   await row("search", say(`Use its ID instead: ${PROD}`, `请改用其 ID：${PROD}`));
   await checkPage("problems-overview");
   await click(say("Production (not created) (1)", "Production（未创建） (1)"), "link");
@@ -91,7 +98,7 @@ async function problems(tab) {
     say("Discovery", "服务发现"),
     say("Active", "正常"),
   );
-  await row("storefront", "shop", "Production", say("Configuration", "配置管理"));
+  await row("storefront", "shop", "Production", say("Config", "配置管理"));
   await checkPage("problems-clients");
   await click("127.0.3.2", "link");
   await see(say("another extension: orders.yaml", "扩展名不同的配置：orders.yaml"));
@@ -138,7 +145,7 @@ async function configs({ server, open, see, click, fill, say, connect, row, chec
 
   await open(`#/ns/${PROD}/configs/DEFAULT_GROUP/orders.yaml`);
   await click(say("Explain", "诊断"), "link");
-  await see(say("this namespace's own configuration", "此命名空间自己的配置"));
+  await see(say("this namespace's own config", "此命名空间自己的配置"));
   await row("127.0.3.3", "Development");
   await checkPage("explain-config");
   await fill(address, "127.0.3");
@@ -233,7 +240,7 @@ async function services({ server, open, see, click, until, say, connect, row, ch
 
 const JOURNEYS = {
   "problems are shown with their causes": problems,
-  "a configuration is explained": configs,
+  "a config is explained": configs,
   "a service is explained": services,
 };
 

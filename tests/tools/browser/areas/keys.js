@@ -1,4 +1,4 @@
-// Configurations as keys: search, comparison, promotion, editing, replacement and reviews.
+// Configs as keys: search, comparison, promotion, editing, replacement and reviews.
 
 const assert = require("node:assert/strict");
 const { passwordOf } = require("../harness/server.js");
@@ -182,7 +182,7 @@ async function chooseKeys(tab) {
   const newer = `${PROD}  express:\n    enabled: false\n`;
   await publish("prod", "orders-prod.yml", newer);
   await click("Promote 3 keys");
-  await see("a configuration changed meanwhile");
+  await see("a config changed meanwhile");
   await click("Promote 2 keys");
   await see("2 keys added");
   await submit("Publish");
@@ -209,7 +209,7 @@ async function promoteMany(tab) {
   await open("#/ns/test/compare/prod");
   await click("Select all", "checkbox");
   await click("Promote 3 keys");
-  await see("Publish 2 configurations to prod?");
+  await see("Publish 2 configs to prod?");
   await submit("Publish");
   await see("is published in prod");
   assert.deepEqual(
@@ -253,14 +253,14 @@ async function copyFiles(tab) {
   await open(configPage("test", "db.yml"));
   for (const name of ["More actions", "Clone"]) await click(name);
   await tab.select("Target namespace", "prod");
-  await tab.select("If a configuration exists", "OVERWRITE");
+  await tab.select("If a config exists", "OVERWRITE");
   await click("Clone");
   await acknowledge("Overwrite these secrets");
   await submit("Overwrite");
   assert.equal(await tab.content("db.yml"), TEST);
 }
 
-/** Production has no configuration of its own, and receives its password through a link. */
+/** Production has no config of its own, and receives its password through a link. */
 async function linkedTarget(tab) {
   const { server, open, see, click, submit, publish } = tab;
   const scope = { kind: "config", groupName, pattern: "db.yml" };
@@ -303,7 +303,7 @@ async function editTable(tab) {
   await checkPage("0 keys added, 1 changed", "keys-publish");
   await publish("prod", "orders-prod.yml", withCrlf(`${ordersOf("prod", 70)}a: 1\n`));
   await click("Publish");
-  await see("a configuration changed meanwhile");
+  await see("a config changed meanwhile");
   await click("Cancel");
   await click("Review");
   await tab.acknowledge("Overwrite that value");
@@ -430,17 +430,17 @@ async function searchAndReplace(tab) {
     prod: "Submit for approval",
     test: "Publish",
   })) {
-    await click(`Review 1 configuration: ${namespace}`);
+    await click(`Review 1 config: ${namespace}`);
     await see("0 keys added, 1 changed");
     await submit(action);
   }
-  await see("is proposed in prod");
+  await see("is a draft in prod");
   const contents = [content(), content("report.yml", "test"), content("audit.yml", "test")];
   assert.deepEqual(await Promise.all(contents), [PROD, "host: new-db\n", "host: prod-db\n"]);
 
   await page.locator(".alert", { hasText: "is published in test" }).getByRole("link").click();
-  await click("Revert");
-  await submit("Revert");
+  await click("Roll back");
+  await submit("Roll back");
   assert.equal(await content("report.yml", "test"), "host: prod-db\n");
 }
 
@@ -467,8 +467,8 @@ async function largeResults(tab) {
   await fill("New value", "new-cache");
   await click("Preview");
   for (const count of [100, 30]) {
-    await click(`Review ${count} configurations: test`);
-    await see(`Publish ${count} configurations to test?`);
+    await click(`Review ${count} configs: test`);
+    await see(`Publish ${count} configs to test?`);
     await submit("Publish");
   }
   await click("Preview");
@@ -525,7 +525,7 @@ module.exports = {
   "Spring in English": { ...journey(promoteToSpring, ENGLISH), manual: true },
   "Spring in Chinese": { ...journey(promoteToSpring, CHINESE), manual: true, locale: "zh-CN" },
   "choosing keys": journey(chooseKeys),
-  "several configurations": journey(promoteMany),
+  "several configs": journey(promoteMany),
   "whole files": journey(copyFiles),
   "linked target": journey(linkedTarget),
   "masked lines": journey(maskedLines),

@@ -118,7 +118,7 @@ async function addClients(server) {
 
 /** Adds a mirror whose origin then stops, and a link that gets nothing from it. */
 async function addBrokenMirror(server, until) {
-  const origin = new Server({ binary: server.nodes[0].command, auth: true });
+  const origin = new Server({ binary: server.binary, auth: true });
   try {
     await origin.start();
     await origin.createAdministrator();
@@ -162,7 +162,7 @@ async function addBrokenMirror(server, until) {
   }
 }
 
-async function run({ page, server, open, see, settled, until, shot }) {
+async function run({ page, server, open, see, settled, until, shot, pageUrls }) {
   await server.addNamespace(namespaceId, NAME);
   await server.addUser("ann", { [namespaceId]: "rw" });
   await server.api("POST", "v3/auth/token", { name: "ci", role: "ann", ttlSeconds: 3600 });
@@ -197,9 +197,7 @@ async function run({ page, server, open, see, settled, until, shot }) {
   };
 
   await open(`${base}/configs`);
-  const navigation = await page
-    .locator(".sidebar nav a")
-    .evaluateAll((links) => links.map((link) => link.hash));
+  const navigation = await pageUrls();
   assert.ok(navigation.includes("#/enforcement"), `the navigation has only ${navigation}`);
 
   const faults = [];

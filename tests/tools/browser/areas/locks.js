@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 
 module.exports = {
   "a lock is listed with its holder and waiters until it is free": {
-    async run({ page, server, open, see, fill, click, shot, checkAccessibility, checkPhone }) {
+    async run({ page, server, open, see, fill, goTo, shot, checkAccessibility, checkPhone }) {
       const client = await server.client({ labels: { module: "lock" } });
       const call = async (lockOperationEnum, owner, waitTime = -1) => {
         const lock = { key: "jobs/nightly", lockType: "REENTRANT", expiredTime: 600_000 };
@@ -18,7 +18,7 @@ module.exports = {
       const cell = (label, hasText) =>
         page.locator(`td[data-label="${label}"]`, { hasText }).waitFor();
       await open("#/");
-      await click("Locks", "link");
+      await goTo("Applications", "Locks");
       await see("No locks are held");
 
       assert.ok(await call("ACQUIRE", "worker-a"));

@@ -118,7 +118,7 @@ module.exports = {
       await page.keyboard.press("Escape");
       await rowOf(page, "Drained").waitFor();
 
-      await click("Drains", "link");
+      await tab.goTo("Services", "Drains");
       await see("All, also later instances");
       await tab.checkPhone();
       await click("Undrain 127.0.0.1:1");
@@ -443,7 +443,7 @@ module.exports = {
       await linksOf("Callers").first().click();
       await page.getByRole("heading", { name: "orders" }).waitFor();
 
-      await click("Applications", "link");
+      await tab.goTo("Applications");
       await click("orders", "link");
       await page.getByRole("table", { name: "Called services" }).getByText("stock").waitFor();
       await click("Show all (24)");

@@ -1,4 +1,4 @@
-// Exports, links, and the sources of services and configurations.
+// Exports, links, and the sources of services and configs.
 
 const assert = require("node:assert/strict");
 
@@ -177,5 +177,5 @@ const journey = (steps) => ({ run: async (tab) => steps(await setUp(tab)) });
 module.exports = {
   "services are exported, linked and withdrawn": journey(services),
   "a link that its source cannot supply is saved after a question": journey(unexportedLink),
-  "deleting a configuration activates its source, which can be overridden": journey(configs),
+  "deleting a config activates its source, which can be overridden": journey(configs),
 };

@@ -200,7 +200,7 @@ module.exports = {
 
   "every page opens in Chinese and fits a phone": {
     locale: "zh-CN",
-    async run({ page, server, open, shot, checkPhone }) {
+    async run({ page, server, open, shot, checkPhone, pageUrls }) {
       const namespace = "7f3c9a52-1b6e-4d08-9c41-e2a85b7d6f10";
       await server.addNamespace(namespace, "生产环境");
       await server.publish({
@@ -214,9 +214,8 @@ module.exports = {
       await client.subscribe(DUBBO);
       await client.listen("app.yaml");
       await open(`#/ns/${namespace}/configs`);
-      const links = await page.getByRole("navigation", { name: "主导航" }).getByRole("link").all();
-      const listed = await Promise.all(links.map((link) => link.getAttribute("href")));
-      assert.equal(listed.length, 23);
+      const listed = await pageUrls();
+      assert.equal(listed.length, 24);
       const config = `#/ns/${namespace}/configs/DEFAULT_GROUP/app.yaml`;
       const service = `#/ns/${namespace}/services/DEFAULT_GROUP/${encodeURIComponent(DUBBO)}`;
       const details = [

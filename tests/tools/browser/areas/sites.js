@@ -102,11 +102,11 @@ async function confirmMassDeletion({ see, click, submit, show, checkPage }, orig
     dataId: `old-${index}`,
   }));
   await Promise.all(configs.map((config) => origin.publish({ ...config, content: "old" })));
-  await see("22 configurations");
+  await see("22 configs");
   await Promise.all(configs.map((config) => origin.api("DELETE", "v1/cs/configs", config)));
   await show(/^Paused$/, "sites-paused");
   await click("Confirm shanghai-prod");
-  await checkPage("Confirm the paused changes?", "sites-confirm");
+  await checkPage("Confirm the paused updates?", "sites-confirm");
   await submit("Confirm");
   await see(/^Current$/);
 }
@@ -114,11 +114,11 @@ async function confirmMassDeletion({ see, click, submit, show, checkPage }, orig
 async function applyDelayedChange(tab, origin, client) {
   const { dialog, see, click, fill, submit, until, checkPage } = tab;
   await click("Edit mirror shanghai-prod");
-  await fill("Configuration delay (s)", "3600");
+  await fill("Config delay (s)", "3600");
   await submit("Save");
   await see("60 min");
   await publish(origin, "version: 2");
-  await checkPage("1 pending configuration change", "sites-pending");
+  await checkPage("1 pending config update", "sites-pending");
   assert.equal(client.contents["app.yaml"], "version: 1");
   await click("Apply now shanghai-prod");
   await dialog.getByText("app.yaml").waitFor();
@@ -130,10 +130,10 @@ async function applyDelayedChange(tab, origin, client) {
 async function applyOneChange({ see, click, submit }, origin) {
   for (const dataId of ["a.txt", "b.txt"])
     await origin.publish({ tenant: "prod", dataId, content: "new" });
-  await see("2 pending configuration changes");
+  await see("2 pending config updates");
   await click("Apply only this a.txt");
   await submit("Apply now");
-  await see("1 pending configuration change");
+  await see("1 pending config update");
 }
 
 async function checkFailover({ server, dialog, see, click, fill, submit, checkPage }) {
@@ -243,7 +243,7 @@ async function checkAsOnCall({ page, server, logIn, open, click, see, settled, s
 }
 
 async function withOrigin(tab) {
-  const origin = new Server({ binary: tab.server.nodes[0].command, auth: true });
+  const origin = new Server({ binary: tab.server.binary, auth: true });
   try {
     await origin.start();
     await origin.createAdministrator();

@@ -27,16 +27,14 @@ async function addGroups(server) {
   }
 }
 
-/** Opens every page of the navigation, and returns their texts by page. None may be refused. */
-async function visitAll({ page, open, settled }) {
-  await open();
+/** Opens every page of the navigation, and returns their texts by URL. None may be refused. */
+async function visitAll({ page, open, pageUrls }) {
+  await open("#/?namespaceId=*");
   const texts = {};
-  for (const link of await page.locator(".sidebar nav a").all()) {
-    await link.click();
-    await settled();
-    const text = await page.locator("main").innerText();
-    assert.doesNotMatch(text, /do not have permission|authorization failed/, page.url());
-    texts[(await link.innerText()).trim()] = text;
+  for (const url of await pageUrls()) {
+    await open(url);
+    texts[url] = await page.locator("main").innerText();
+    assert.doesNotMatch(texts[url], /do not have permission|authorization failed/, url);
   }
   return texts;
 }
@@ -62,35 +60,35 @@ module.exports = {
       await choose("Namespace", "Production");
       await choose("Group", "Other, or a pattern…");
       await fill("Group: pattern", "PYA");
-      await see("covers no existing configuration or service");
+      await see("covers no existing config or service");
       await choose("Group", "PAY");
-      await choose("Type", "Configurations");
+      await choose("Type", "Configs");
       await choose("Name", "pay.yml");
-      await see("covers 1 configuration and 0 services: pay.yml");
+      await see("covers 1 config and 0 services: pay.yml");
       await tab.shot("permission-pickers");
       await tab.checkAccessibility(["light"]);
       await choose("Type", "All types");
-      await see("covers 1 configuration and 1 service: pay.yml, pay-api");
+      await see("covers 1 config and 1 service: pay.yml, pay-api");
       await submit(tab, "Save");
-      await see("Production:PAY:*: Read");
+      await see("Production, group PAY: Read");
 
       await tab.logIn("dev");
       assert.doesNotMatch(Object.values(await visitAll(tab)).join("\n"), /shop[-.]/);
       for (const [route, row] of [
         ["#/ns/prod/deleted", "pay-old.yml"],
         ["#/clients", "pay-app"],
-        ["#/", "pay.yml"],
+        ["#/?namespaceId=prod", "pay.yml"],
       ]) {
         await open(route);
         await see(row);
       }
-      await see("You see only what you may read: prod:PAY:*");
+      await see("You see only what you may read: Production, group PAY");
       await tab.shot("group-overview", { all: false });
 
       await open("#/ns/prod/configs/SHOP/shop.yml");
-      await see("Missing permission: read on prod:SHOP:config/shop.yml.");
+      await see("Missing permission: read on Production, group SHOP, config shop.yml.");
       await click("中文");
-      await see("缺少权限：prod:SHOP:config/shop.yml 的读权限。");
+      await see("缺少读权限：Production，分组 SHOP，配置 shop.yml。");
       await tab.shot("denial-zh", { all: false });
     },
   },
@@ -109,7 +107,7 @@ module.exports = {
 
       await tab.logIn("sre");
       await open();
-      await see("Missing permission: read on public:*:*");
+      await see("You may not read the services and configs of public.");
       await tab.shot("on-call-overview", { all: false });
 
       await server.api("POST", "v3/auth/permission", {
@@ -118,7 +116,7 @@ module.exports = {
         action: "r",
       });
       await tab.logIn("sre");
-      const { Timeline: timeline, ...others } = await visitAll(tab);
+      const { "#/timeline": timeline, ...others } = await visitAll(tab);
       const texts = Object.values(others).join("\n");
       assert.match(timeline, /shop\.yml/);
       assert.match(texts, /shop-app/);
@@ -175,7 +173,7 @@ module.exports = {
       await tab.shot("remove-administrator", { all: false });
       await submit(tab, "Remove as administrator");
       await see("Missing permission: administrator.");
-      await page.getByRole("link", { name: "Roles" }).waitFor({ state: "detached" });
+      await page.getByRole("link", { name: "Access" }).waitFor({ state: "detached" });
     },
   },
 };

@@ -166,6 +166,34 @@ function helpers(page, server) {
       await settled();
     },
 
+    /** Clicks an entry of the sidebar, and then one of its tabs. */
+    async goTo(entry, tab) {
+      const link = (within, name) => page.locator(within).getByRole("link", { name, exact: true });
+      await link(".sidebar nav", entry).click();
+      if (tab) await link("main > .tabs", tab).click();
+      await settled();
+    },
+
+    /** Visits the entries of the sidebar. Returns the `name` and `url` of each, and its `tabs`. */
+    async navigation() {
+      const linksIn = (within) =>
+        page
+          .locator(`${within} a`)
+          .evaluateAll((all) => all.map((it) => ({ name: it.innerText, url: it.hash })));
+      const entries = await linksIn(".sidebar nav");
+      for (const entry of entries) {
+        await self.open(entry.url);
+        entry.tabs = await linksIn("main > .tabs");
+      }
+      return entries;
+    },
+
+    /** The URLs of all pages of the navigation, in the selected namespace. */
+    async pageUrls() {
+      const entries = await self.navigation();
+      return entries.flatMap(({ url, tabs }) => (tabs.length ? tabs.map((it) => it.url) : [url]));
+    },
+
     see: (text) => page.getByText(text).filter({ visible: true }).first().waitFor(),
 
     /** Clicks a button, or an element of another role, in the open dialog or else the page. */

@@ -111,6 +111,7 @@ class Server {
   /** `proxy` puts nginx in front, with a path prefix; `cluster` implies it. */
   constructor({ binary, auth, settings = {}, cluster = false, proxy = cluster }) {
     this.home = fs.mkdtempSync(join(tmpdir(), "nacre-console-"));
+    this.binary = binary;
     this.clients = [];
     this.applications = [];
     const hosts = Array.from({ length: cluster ? 3 : 1 }, randomHost);

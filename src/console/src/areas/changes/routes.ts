@@ -1,8 +1,10 @@
 import type { Route } from "@/lib/router";
+import { lazy } from "@/ui";
 import { ChangePage } from "./ChangePage";
 import { ChangesPage } from "./ChangesPage";
-import { PoliciesPage } from "./PoliciesPage";
 import "./changes.css";
+
+const PoliciesPage = lazy(async () => (await import("./PoliciesPage")).PoliciesPage);
 
 export const routes: Route[] = [
   { path: "ns/:namespace/changes", page: ChangesPage, section: "changes" },
