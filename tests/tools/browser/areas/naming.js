@@ -116,7 +116,7 @@ module.exports = {
       await see("Subscriptions that have acknowledged the new list: 1 of 1");
       assert.equal(portsOf(client, "orders"), "");
       await page.keyboard.press("Escape");
-      await rowOf(page, "Drained").waitFor();
+      await rowOf(page, "Drained").getByText("Last edited by nacos").waitFor();
 
       await tab.goTo("Services", "Drains");
       await see("All, also later instances");

@@ -31,6 +31,7 @@ import {
   showMetadata,
   type Target,
 } from "./instanceActions";
+import { LastEdit, useLastEdits } from "./editors";
 import { MetadataSummary } from "./metadata";
 import { InstanceHealth } from "./status";
 import { t } from "./texts";
@@ -176,6 +177,7 @@ export function InstancesTab({
       .filter((it) => it.groupName === service.group && it.serviceName === service.name)
       .map(addressOf),
   );
+  const lastEditOf = useLastEdits(service, page.rows);
   const columns: (Column<Instance> | false)[] = [
     {
       header: t.address,
@@ -187,7 +189,10 @@ export function InstancesTab({
       header: common.status,
       width: "212px",
       cell: (instance) => (
-        <InstanceHealth isDrained={drained.has(addressOf(instance))} instance={instance} />
+        <>
+          <InstanceHealth isDrained={drained.has(addressOf(instance))} instance={instance} />
+          <LastEdit event={lastEditOf(instance)} />
+        </>
       ),
     },
     hasClusters && {

@@ -8,6 +8,7 @@ export const t = defineTexts(
   {
     services: "Services",
     service: "Service",
+    lastEditedBy: (user: string) => `Last edited by ${user}`,
     servicesInAll: "Services registered in all namespaces",
     servicesIn: (namespace: string) => `Services registered in ${namespace}`,
     serviceName: "Service name",
@@ -223,6 +224,7 @@ export const t = defineTexts(
   {
     services: "服务",
     service: "服务",
+    lastEditedBy: (user) => `最近由 ${user} 修改`,
     servicesInAll: "注册在全部命名空间中的服务",
     servicesIn: (namespace) => `注册在 ${namespace} 中的服务`,
     serviceName: "服务名",
