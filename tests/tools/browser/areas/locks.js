@@ -4,7 +4,18 @@ const assert = require("node:assert/strict");
 
 module.exports = {
   "a lock is listed with its holder and waiters until it is free": {
-    async run({ page, server, open, see, fill, goTo, shot, checkAccessibility, checkPhone }) {
+    async run({
+      page,
+      server,
+      open,
+      see,
+      fill,
+      click,
+      goTo,
+      shot,
+      checkAccessibility,
+      checkPhone,
+    }) {
       const client = await server.client({ labels: { module: "lock" } });
       const call = async (lockOperationEnum, owner, waitTime = -1) => {
         const lock = { key: "jobs/nightly", lockType: "REENTRANT", expiredTime: 600_000 };

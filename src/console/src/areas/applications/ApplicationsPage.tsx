@@ -20,6 +20,7 @@ import {
   Toolbar,
   namespaceColumn,
 } from "@/ui";
+import { ConnectNamespace } from "../connect";
 import { applicationUrl, listApplications, REFRESH, REFRESH_ALL } from "./api";
 import { ApplicationLink, Gaps } from "./parts";
 import { t } from "./texts";
@@ -86,6 +87,7 @@ export function ApplicationsPage({ scope, query }: PageProps) {
           )}
         </Async>
       </Card>
+      {!coverage.isAll && loaded.data?.rows.length === 0 && <ConnectNamespace namespace={scope} />}
     </Page>
   );
 }

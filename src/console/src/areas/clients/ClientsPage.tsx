@@ -75,7 +75,12 @@ export function ClientsPage({ scope, query }: PageProps) {
   const [text, from] = [query.get("text") ?? "", query.get("from")];
   const stalled = query.has("stuck") || query.has("stalled");
   const clients = useQuery(
-    (signal) => listClients({ text, doesNotRead: stalled }, namespaceFilter(scope), from, signal),
+    (signal) =>
+      listClients(
+        { text, doesNotRead: stalled, namespaceId: namespaceFilter(scope) },
+        from,
+        signal,
+      ),
     [text, stalled, scope, from],
     { live: true },
   );

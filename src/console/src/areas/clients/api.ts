@@ -24,8 +24,7 @@ const NAMESPACE_ROWS_MIN = 50;
 
 /** The next clients that match. Follows the cursor past ranges without a match. */
 export async function listClients(
-  filter: Values,
-  namespace: string | undefined,
+  { namespaceId: namespace, ...filter }: Values,
   from: string | null,
   signal: AbortSignal,
 ): Promise<ClientPage> {

@@ -44,6 +44,7 @@ import {
   namespaceColumn,
 } from "@/ui";
 import { useNeedsApproval } from "../changes/policies";
+import { ConnectNamespace } from "../connect";
 import { ReasonText } from "../reasons/onDemand";
 import { LinkedPreview } from "../sharing/LinkedPage";
 import { confirmDelete } from "./DeleteDialog";
@@ -413,6 +414,9 @@ export function ListPage({ scope, query }: PageProps) {
       {!list.error && !isAll && <Orphans namespace={scope} />}
       {!list.error && !isAll && (
         <LinkedPreview kind="config" namespace={scope} search={query.get("name") ?? ""} />
+      )}
+      {!isAll && !isFiltered && list.data?.totalCount === 0 && (
+        <ConnectNamespace namespace={scope} />
       )}
       {rows.length > 0 && (
         <div class="config-selection">

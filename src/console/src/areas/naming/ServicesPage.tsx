@@ -37,6 +37,7 @@ import {
   inOneNamespace,
   namespaceColumn,
 } from "@/ui";
+import { ConnectNamespace } from "../connect";
 import { problemsUrl, useProblems } from "../diagnosis/api";
 import { ProblemsPreview } from "../diagnosis/Problems";
 import { LinkedPreview } from "../sharing/LinkedPage";
@@ -162,18 +163,19 @@ export function ServicesPage({ scope, query }: PageProps) {
       ),
     },
   ];
-  const empty =
-    name || group || unhealthy || hideEmpty ? (
-      <NoResults
-        onClear={() => filter({ name: null, group: null, unhealthy: null, hideEmpty: null })}
-      >
-        <AllNamespacesButton scope={scope} />
-      </NoResults>
-    ) : (
-      <Empty icon={Server} title={t.noServices}>
-        {t.noServicesHint}
-      </Empty>
-    );
+  const isFiltered = Boolean(name || group || unhealthy || hideEmpty);
+  const isNew = !coverage.isAll && !isFiltered && services.data?.totalCount === 0;
+  const empty = isFiltered ? (
+    <NoResults
+      onClear={() => filter({ name: null, group: null, unhealthy: null, hideEmpty: null })}
+    >
+      <AllNamespacesButton scope={scope} />
+    </NoResults>
+  ) : (
+    <Empty icon={Server} title={t.noServices}>
+      {t.noServicesHint}
+    </Empty>
+  );
   const writable = (coverage.isAll ? me.namespaceIds : [scope]).filter((id) =>
     me.canWriteIn(id, "services"),
   );
@@ -227,6 +229,7 @@ export function ServicesPage({ scope, query }: PageProps) {
       {!services.error && !coverage.isAll && (
         <LinkedPreview kind="service" namespace={scope} search={name} />
       )}
+      {isNew && <ConnectNamespace namespace={scope} />}
     </Page>
   );
 }
