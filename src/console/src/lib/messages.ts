@@ -345,7 +345,20 @@ export interface ProcessCoverage {
 /**
  * One row of the timeline. Texts and lists that do not apply to its kind are empty.
  */
+export interface TimelineAction {
+  access: string;
+  addressCount: number;
+  addresses: string[];
+  enabled: boolean | null;
+  healthy: boolean | null;
+  name: string;
+  operation: string;
+  user: string;
+  value: string;
+  weight: number | null;
+}
 export interface TimelineEvent {
+  action: TimelineAction | null;
   /**
    * The numbers of instances that a deployment has added and removed.
    */
@@ -3799,7 +3812,7 @@ export interface WaitingChange {
   lastEvent: ChangeEvent | null;
   modifyTime: number | null;
   namespaceId: string;
-  needs: "approval" | "publish" | "paused" | "rolled-back";
+  needs: "approval" | "publish" | "paused" | "rolled-back" | "rejected";
   plan: RolloutPlan | null;
   policies: string[];
   /**

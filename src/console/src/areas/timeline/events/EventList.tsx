@@ -1,5 +1,7 @@
 import type { TimelineEvent } from "@/lib/messages";
+import { configUrl } from "@/lib/router";
 import { formatSpan } from "../clock";
+import { keyOf } from "../outages/store";
 import { findFlapping } from "./describe";
 import { EventText, EventTime, KindBadge } from "./EventText";
 import { t } from "./texts";
@@ -9,11 +11,20 @@ interface EventListProps {
   namespace?: string;
   /** Earlier events state how long before this time they happened. */
   origin?: number;
+  /** For events that are newest first: a config's latest one can be rolled back. */
+  offersRollback?: boolean;
 }
 
+const configsOf = ({ kind, detail, namespaceId, configs }: TimelineEvent) =>
+  kind.startsWith("config-") && !detail
+    ? configs.map((it) => configUrl(keyOf(namespaceId, it)))
+    : [];
+
 /** A few events inside a card or a row. */
-export function EventList({ events, namespace, origin = 0 }: EventListProps) {
+export function EventList({ events, namespace, origin = 0, offersRollback }: EventListProps) {
   const flapping = findFlapping(events);
+  const isLatest = (event: TimelineEvent) =>
+    events.find((other) => configsOf(other).includes(configsOf(event)[0] ?? "")) === event;
   return (
     <ol class="timeline-list">
       {events.map((event) => (
@@ -25,7 +36,12 @@ export function EventList({ events, namespace, origin = 0 }: EventListProps) {
             )}
           </div>
           <KindBadge event={event} />
-          <EventText event={event} namespace={namespace} isFlapping={flapping.has(event.id)} />
+          <EventText
+            event={event}
+            namespace={namespace}
+            isFlapping={flapping.has(event.id)}
+            offersRollback={offersRollback && isLatest(event)}
+          />
         </li>
       ))}
     </ol>

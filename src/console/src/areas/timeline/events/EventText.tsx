@@ -1,18 +1,16 @@
 // The three parts of an event's row: when, what, and the details with their links.
 
-import { type ComponentChildren, Fragment } from "preact";
-import { useState } from "preact/hooks";
+import type { ComponentChildren } from "preact";
 import { formatClock, formatTime } from "@/lib/format";
-import type { TimelineEvent, TimelineName } from "@/lib/messages";
-import { configUrl } from "@/lib/router";
+import type { TimelineEvent } from "@/lib/messages";
 import { useMe } from "@/lib/session";
-import { Badge, Name, toast } from "@/ui";
+import { Badge, toast } from "@/ui";
 import { changeUrl } from "../../changes/api";
 import { serverNow } from "../clock";
 import { keyOf } from "../outages/store";
 import { Disclosure } from "../parts";
 import { around, formatDate, rangeIncluding } from "../range";
-import { serviceTimelineUrl, timelineUrl } from "../urls";
+import { timelineUrl } from "../urls";
 import {
   type Classified,
   causeOf,
@@ -22,10 +20,11 @@ import {
   titleOf,
   toneOf,
 } from "./describe";
+import { Address, Addresses, Joined, Subjects, UserLink } from "./links";
+import { Sentence, sentenceKey } from "./Sentence";
+import { SENTENCES } from "./sentences";
 import { t } from "./texts";
 import { openVersion } from "./version";
-
-const NAMES_SHOWN = 3;
 
 /** Links to everything that happened at about the same time. */
 export function EventTime({ time }: { time: number }) {
@@ -40,71 +39,10 @@ export function EventTime({ time }: { time: number }) {
 }
 
 export function KindBadge({ event }: { event: Classified & { byApplication?: boolean } }) {
-  const title = event.byApplication ? t.clientAction : titleOf(event.kind);
+  const title =
+    event.byApplication && event.kind === "operator-action" ? t.clientAction : titleOf(event.kind);
   if (event.kind === "service-down") return <span class="badge outage-badge">{title}</span>;
   return <Badge tone={toneOf(event)}>{title}</Badge>;
-}
-
-function Joined({ items, by }: { items: ComponentChildren[]; by: string }) {
-  return (
-    <>
-      {items.filter(Boolean).map((item, index) => (
-        <Fragment key={index}>
-          {index > 0 && by}
-          {item}
-        </Fragment>
-      ))}
-    </>
-  );
-}
-
-/** The first items, and the others on request. The server lists only some of `total`. */
-function Some({ items, total = items.length }: { items: ComponentChildren[]; total?: number }) {
-  const [isOpen, setOpen] = useState(false);
-  const shown = isOpen ? items : items.slice(0, NAMES_SHOWN);
-  const more = t.more(total - shown.length);
-  return (
-    <>
-      <Joined items={shown} by=", " />
-      {shown.length === items.length && total > shown.length && ` ${more}`}{" "}
-      {items.length > NAMES_SHOWN && (
-        <button type="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          {isOpen ? t.fewer : more}
-        </button>
-      )}
-    </>
-  );
-}
-
-/** Links to the events of the whole host. */
-function Address({ address, time }: { address: string; time: number }) {
-  const host = address.replace(/:\d+$/, "").replace(/^\[(.*)\]$/, "$1");
-  return (
-    <a href={timelineUrl({ address: host, ...rangeIncluding(time) })} title={t.eventsOf(host)}>
-      {address}
-    </a>
-  );
-}
-
-function subjectsOf(event: TimelineEvent): ComponentChildren[] {
-  const { namespaceId, services, configs, changeId, node, object, time } = event;
-  const link = ({ groupName, name }: TimelineName, href: string) => (
-    <a href={href}>
-      <Name>{groupName === "DEFAULT_GROUP" ? name : `${groupName} / ${name}`}</Name>
-    </a>
-  );
-  const range = rangeIncluding(time);
-  const service = (it: TimelineName) => link(it, serviceTimelineUrl(keyOf(namespaceId, it), range));
-  const config = (it: TimelineName) => link(it, configUrl(keyOf(namespaceId, it)));
-  return [
-    isAboutNode(event) && node && <a href={timelineUrl({ address: node, ...range })}>{node}</a>,
-    changeId !== null && (
-      <a href={changeUrl({ namespaceId, id: changeId })}>{t.change(changeId)}</a>
-    ),
-    services.length > 0 && <Some items={services.map(service)} total={event.serviceCount} />,
-    configs.length > 0 && <Some items={configs.map(config)} total={event.configCount} />,
-    object && <code>{object}</code>,
-  ];
 }
 
 function Steps({ event: { steps, endTime } }: { event: TimelineEvent }) {
@@ -126,52 +64,91 @@ function Steps({ event: { steps, endTime } }: { event: TimelineEvent }) {
   );
 }
 
+/** The headline of an event that has no sentence. */
+function phrasesOf(event: TimelineEvent): ComponentChildren[] {
+  const { namespaceId, changeId, node, user, time } = event;
+  return [
+    isAboutNode(event) && node && (
+      <a href={timelineUrl({ address: node, ...rangeIncluding(time) })}>{node}</a>
+    ),
+    changeId !== null && (
+      <a href={changeUrl({ namespaceId, id: changeId })}>{t.change(changeId)}</a>
+    ),
+    event.serviceCount + event.configCount > 0 && <Subjects event={event} />,
+    ...factsOf(event),
+    user && (
+      <>
+        {t.by} <UserLink user={user} time={time} />
+      </>
+    ),
+  ];
+}
+
+function sentenceOf(event: TimelineEvent, template: string): ComponentChildren[] {
+  const { action, kind, user, count, total, addressCount, serviceCount } = event;
+  const isOfChange = action && kind.startsWith("config-");
+  return [
+    <Sentence key="sentence" event={event} template={template} />,
+    serviceCount > 0 && !template.includes("{subject}") && <Subjects event={event} />,
+    total !== null && t.instancesOf(addressCount, total),
+    kind === "operator-action" && action?.enabled != null && action.weight !== null
+      ? t.weight(String(action.weight))
+      : null,
+    isOfChange && action.operation === "change.bypass" && t.withoutApproval,
+    isOfChange && user !== action.user && t.proposedBy(user),
+    count !== null && t.listeners(count),
+  ];
+}
+
 interface EventTextProps {
   event: TimelineEvent;
   /** The namespace that the page is about, which is not repeated. */
   namespace?: string;
   isFlapping?: boolean;
+  /** Adds a button that rolls the event's config back, if the user may write it. */
+  offersRollback?: boolean;
 }
 
-export function EventText({ event, namespace, isFlapping }: EventTextProps) {
+export function EventText({ event, namespace, isFlapping, offersRollback }: EventTextProps) {
   const me = useMe();
-  const { kind, namespaceId, time, user, source, addresses, subscribers, configs } = event;
+  const { kind, action, namespaceId, time, source, addresses, subscribers, configs } = event;
+  const template = SENTENCES[sentenceKey(event) ?? ""];
   const isAboutInstances = kind.startsWith("instance-") || kind === "deployment";
-  const config = kind.startsWith("config-") && configs.length === 1 && configs[0];
-  const granted = event.permissionNamespaceId;
+  const [name, another] = kind.startsWith("config-") ? configs : [];
+  const config = name && !another && keyOf(namespaceId, name);
+  const undo = kind === "config-removed" ? t.restore : t.rollBack;
+  // An earlier release has stored the values only as the audit log's text.
+  const hasOnlyText =
+    kind === "operator-action" && event.detail && !action?.value && !action?.addressCount;
 
   const headline = [
-    ...subjectsOf(event),
-    ...factsOf(event),
-    user && (
-      <>
-        {t.by} <a href={timelineUrl({ user, ...rangeIncluding(time) })}>{user}</a>
-      </>
-    ),
+    ...(template ? sentenceOf(event, template) : phrasesOf(event)),
     config && (
+      <button type="button" onClick={() => void openVersion(config, event).catch(toast.error)}>
+        {t.viewDiff}
+      </button>
+    ),
+    config && offersRollback && !event.detail && me.canWrite(config, "configs") && (
       <button
         type="button"
-        onClick={() => void openVersion(keyOf(namespaceId, config), event).catch(toast.error)}
+        aria-label={`${undo} ${config.name}`}
+        onClick={() => void openVersion(config, event, { undo: true }).catch(toast.error)}
       >
-        {t.viewDiff}
+        {undo}
       </button>
     ),
   ];
   const details = [
-    namespaceId && namespaceId !== namespace && me.namespaceName(namespaceId),
-    granted && granted !== namespaceId && me.namespaceName(granted),
-    addresses.length > 0 && kind !== "deployment" && (
-      <Some
-        items={addresses.map((address) => (
-          <Address key={address} address={address} time={time} />
-        ))}
-        total={event.addressCount}
-      />
+    namespaceId &&
+      namespaceId !== namespace &&
+      !template?.includes("{namespace}") &&
+      me.namespaceName(namespaceId),
+    addresses.length > 0 && kind !== "deployment" && !template && (
+      <Addresses addresses={addresses} total={event.addressCount} time={time} />
     ),
     subscribers.length > 0 && t.affected(subscribers.join(", ")),
     source && !isAboutInstances && t.source(source),
     event.cause === "node-lost" && event.node && t.node(event.node),
-    kind === "operator-action" && event.detail && <code>{event.detail}</code>,
     hintOf(event),
   ];
   return (
@@ -183,6 +160,11 @@ export function EventText({ event, namespace, isFlapping }: EventTextProps) {
       <p class="muted small">
         <Joined items={details} by=" · " />
       </p>
+      {hasOnlyText && (
+        <Disclosure label={t.recordedValues}>
+          <code>{event.detail}</code>
+        </Disclosure>
+      )}
       {event.steps.length > 0 && <Steps event={event} />}
     </div>
   );

@@ -76,13 +76,8 @@ function optionalFacts(event: TimelineEvent): (string | false)[] {
       return [t.after(duration)];
     case "service-retired":
       return [event.cause === "operator" ? t.dismissed(duration) : t.retired(duration)];
-    case "config-published":
-    case "config-removed":
-      return [detail && t.gray(detail), listeners];
     case "rollout-step":
       return [...rolloutFacts(event), listeners];
-    case "operator-action":
-      return [t.operations[event.operation] ?? event.operation];
     case "node-started":
       return [causeOf(event), detail && t.version(detail)];
     case "gap":

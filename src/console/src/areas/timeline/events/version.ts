@@ -9,8 +9,12 @@ const PAGES_MAX = 10;
 /** An event and its history entry are stamped separately, and a database may drop milliseconds. */
 const TOLERANCE_MS = 5000;
 
-/** Opens the history entry of a configuration's event. Rejects if there is none. */
-export async function openVersion(config: ResourceKey, event: TimelineEvent): Promise<void> {
+/** Opens the history entry of a configuration's event, and with `undo` its rollback. Rejects without one. */
+export async function openVersion(
+  config: ResourceKey,
+  event: TimelineEvent,
+  { undo = false } = {},
+): Promise<void> {
   const distance = (row: HistoryRow) => Math.abs(row.modifyTime - event.time);
   const matches = (row: HistoryRow) =>
     distance(row) <= TOLERANCE_MS &&
@@ -26,5 +30,5 @@ export async function openVersion(config: ResourceKey, event: TimelineEvent): Pr
 
   const [nearest] = candidates.sort((one, other) => distance(one) - distance(other));
   if (!nearest) throw new Error(t.versionNotFound);
-  navigate(`${configUrl(config)}/versions?version=${nearest.id}`);
+  navigate(`${configUrl(config)}/versions?version=${nearest.id}${undo ? "&undo=true" : ""}`);
 }
