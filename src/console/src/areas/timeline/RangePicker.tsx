@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import Calendar from "~icons/calendar";
 import ChevronLeft from "~icons/chevron-left";
@@ -50,7 +51,8 @@ function PeriodDialog({ initial, close }: { initial: Period; close: () => void }
   );
 }
 
-export function RangePicker({ range }: { range: Range }) {
+/** `children` are further controls of the toolbar. */
+export function RangePicker({ range, children }: { range: Range; children?: ComponentChildren }) {
   const period = periodOf(range);
   const presets = Object.entries(t.presets).map(([value, label]) => ({ value, label }));
   const isPreset = !range.until && presets.some(({ value }) => value === range.since);
@@ -66,7 +68,7 @@ export function RangePicker({ range }: { range: Range }) {
   const edit = () =>
     void openDialog((close) => <PeriodDialog initial={periodOf(range)} close={() => close()} />);
   return (
-    <>
+    <div class="timeline-range">
       <Toolbar>
         <SelectField
           inline
@@ -88,9 +90,12 @@ export function RangePicker({ range }: { range: Range }) {
             onClick={() => move(1, 1)}
           />
         </span>
-        <span class="muted small">{t.zone(formatZone(period.until))}</span>
+        {children}
+        <span class="muted small" title={t.zone(formatZone(period.until))}>
+          {formatZone(period.until)}
+        </span>
       </Toolbar>
       {range.isFallback && <Alert tone="warning">{t.invalidRange}</Alert>}
-    </>
+    </div>
   );
 }

@@ -17,9 +17,19 @@ const WEEK = { since: "7d", until: null };
 /** A search of a whole week is too costly for the usual interval. */
 const POLL_MS = 15_000;
 
-function RecentEvents({ title, filter }: { title: string; filter: Filter }) {
+/** What people and deployments have changed, without the instances that merely come and go. */
+const OVERVIEW = { kind: "config,operator,outage,node,deployment,instance-updated", pageSize: 8 };
+
+interface RecentEventsProps {
+  title: string;
+  filter: Filter;
+  isOverview?: boolean;
+}
+
+function RecentEvents({ title, filter, isOverview }: RecentEventsProps) {
+  const request = { ...filter, pageSize: SHOWN, ...(isOverview && OVERVIEW) };
   const query = useQuery(
-    (signal) => listEvents({ ...filter, since: periodOf(WEEK).since, pageSize: SHOWN }, signal),
+    (signal) => listEvents({ ...request, since: periodOf(WEEK).since }, signal),
     [JSON.stringify(filter)],
     { live: POLL_MS },
   );
@@ -32,7 +42,7 @@ function RecentEvents({ title, filter }: { title: string; filter: Filter }) {
         {({ rows, next, silent }) => (
           <>
             {rows.length > 0 ? (
-              <EventList events={rows} namespace={filter.namespaceId} />
+              <EventList events={rows} namespace={filter.namespaceId} offersRollback={isOverview} />
             ) : (
               <p class="muted">{next ? t.noEventsYet : t.noEventsInWeek}</p>
             )}
@@ -44,34 +54,39 @@ function RecentEvents({ title, filter }: { title: string; filter: Filter }) {
   );
 }
 
+/** Without a namespace, the events of all. */
+export const OverviewEvents = ({ namespaceId }: { namespaceId?: string }) => (
+  <RecentEvents isOverview title={t.title} filter={{ namespaceId }} />
+);
+
 export function ConfigEvents({ config }: { config: ResourceKey }) {
   if (!useStore(timelineEnabled)) return null;
   const filter = { namespaceId: config.namespace, groupName: config.group, dataId: config.name };
-  return <RecentEvents title={t.recentEvents} filter={filter} />;
+  return <RecentEvents title={t.title} filter={filter} />;
 }
 
 export function AddressEvents({ address }: { address?: string }) {
   if (!useStore(timelineEnabled) || !address) return null;
-  return <RecentEvents title={t.recentEventsOf(address)} filter={{ address }} />;
+  return <RecentEvents title={t.timelineOf(address)} filter={{ address }} />;
 }
 
 /** The latest outages that have ended. Renders nothing if there were none. */
-export function EndedOutages() {
+export function EndedOutages({ namespaceId }: { namespaceId?: string }) {
   const isEnabled = useStore(timelineEnabled);
-  const request = { kind: "service-recovered", pageSize: SHOWN };
+  const request = { namespaceId, kind: "service-recovered", pageSize: SHOWN };
   const { data } = useQuery(
     async (signal) =>
       isEnabled ? listEvents({ ...request, since: serverNow() - DAY }, signal) : null,
-    [isEnabled],
+    [isEnabled, namespaceId],
     { live: MINUTE },
   );
   if (!data?.rows.length) return null;
   return (
     <Card
       title={t.endedOutages}
-      actions={<a href={timelineUrl({ kind: "outage" })}>{t.openTimeline}</a>}
+      actions={<a href={timelineUrl({ namespaceId, kind: "outage" })}>{t.openTimeline}</a>}
     >
-      <EventList events={data.rows} />
+      <EventList events={data.rows} namespace={namespaceId} />
     </Card>
   );
 }

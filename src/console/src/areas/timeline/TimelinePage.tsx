@@ -1,9 +1,10 @@
-import { useLayoutEffect } from "preact/hooks";
-import { type PageProps, setQuery } from "@/lib/router";
-import { useMe } from "@/lib/session";
+import { useLayoutEffect, useState } from "preact/hooks";
+import ChartColumn from "~icons/chart-column";
+import ListFilter from "~icons/list-filter";
+import { type PageProps, namespaceFilter, setQuery } from "@/lib/router";
 import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
-import { Button, Card, Checkbox, Page, SearchField, SelectField, Toolbar } from "@/ui";
+import { Badge, Button, Card, Checkbox, Page, SearchField, Toolbar } from "@/ui";
 import { CATEGORIES, EventChart } from "./charts/EventChart";
 import { titleOf } from "./events/describe";
 import { EventTable } from "./events/EventTable";
@@ -13,38 +14,66 @@ import { useRange } from "./range";
 import { RangePicker } from "./RangePicker";
 import { RollbackButton } from "./rollback/RollbackDialog";
 import { t } from "./texts";
-import { FILTER_NAMES, type Filter } from "./urls";
+import type { Filter } from "./urls";
 
 const TEXT_FILTERS = ["serviceName", "dataId", "groupName", "address", "user"] as const;
 
+/** The page's own filters. The namespace is that of the top bar. */
+const FILTERS = [...TEXT_FILTERS, "kind"] as const;
+
+/** An IPv4 or IPv6 address, with or without a port. */
+const IP_ADDRESS = /^(\d+(\.\d+){3}(:\d+)?|\[?[\da-f]*(:[\da-f]*){2,}(\]:\d+)?)$/i;
+
 const change = (values: Parameters<typeof setQuery>[0]) => setQuery(values, { replace: true });
 
-const clearFilters = () => setQuery(Object.fromEntries(FILTER_NAMES.map((name) => [name, null])));
+const clearFilters = () => setQuery(Object.fromEntries(FILTERS.map((name) => [name, null])));
 
 function filterOf(query: URLSearchParams): Filter {
-  const entries = FILTER_NAMES.map((name) => [name, query.get(name)?.trim()] as const);
+  const entries = FILTERS.map((name) => [name, query.get(name)?.trim()] as const);
   return Object.fromEntries(entries.filter(([, value]) => value));
 }
 
-function NamespaceFilter({ selected = "" }: { selected?: string }) {
-  const me = useMe();
-  const ids = new Set(["", ...me.namespaceIds, selected]);
-  const labelOf = (id: string) => (id ? me.namespaceName(id) : t.allNamespaces);
+const kindLabel = (name: string) => (t.categories as Record<string, string>)[name] ?? titleOf(name);
+
+/** A name selects both the service and the config that have it. */
+function Search({ query }: { query: URLSearchParams }) {
+  const name = query.get("serviceName") || query.get("dataId");
+  const address = query.get("address") ?? "";
+  const showsAddress = !name && IP_ADDRESS.test(address.trim());
+  const search = (text: string) =>
+    IP_ADDRESS.test(text.trim())
+      ? change({ address: text, serviceName: null, dataId: null })
+      : change({ serviceName: text, dataId: text, ...(showsAddress && { address: null }) });
   return (
-    <SelectField
-      inline
-      label={t.namespaceFilter}
-      value={selected}
-      options={[...ids].map((id) => ({ value: id, label: labelOf(id) }))}
-      onChange={(namespaceId) => change({ namespaceId })}
-    />
+    <SearchField label={t.search} value={showsAddress ? address : (name ?? "")} onChange={search} />
+  );
+}
+
+/** Lists the filters, because their fields may be folded. */
+function ActiveFilters({ filter }: { filter: Filter }) {
+  const { serviceName, dataId, kind } = filter;
+  const isOneName = serviceName === dataId;
+  const shown = TEXT_FILTERS.filter((name) => filter[name] && !(isOneName && name === "dataId"));
+  return (
+    <Toolbar>
+      {shown.map((name) => (
+        <span key={name} class="badge badge-wrap tone-neutral">
+          {isOneName && name === "serviceName" ? t.name : t.filters[name]}: {filter[name]}
+        </span>
+      ))}
+      {kind?.split(",").map((name) => (
+        <Badge key={name}>{kindLabel(name)}</Badge>
+      ))}
+      <Button small variant="ghost" onClick={clearFilters}>
+        {common.clearFilters}
+      </Button>
+    </Toolbar>
   );
 }
 
 /** Offers the categories, and any single kind that the URL names. */
 function KindFilter({ kind = "" }: { kind?: string }) {
   const selected = kind.split(",").filter(Boolean);
-  const labels: Record<string, string> = t.categories;
   const toggle = (name: string, isChecked: boolean) => {
     const next = isChecked ? [...selected, name] : selected.filter((other) => other !== name);
     change({ kind: next.join(",") });
@@ -55,7 +84,7 @@ function KindFilter({ kind = "" }: { kind?: string }) {
       {[...new Set([...CATEGORIES, ...selected])].map((name) => (
         <Checkbox
           key={name}
-          label={labels[name] ?? titleOf(name)}
+          label={kindLabel(name)}
           checked={selected.includes(name)}
           onChange={(isChecked) => toggle(name, isChecked)}
         />
@@ -64,9 +93,12 @@ function KindFilter({ kind = "" }: { kind?: string }) {
   );
 }
 
-export function TimelinePage({ query }: PageProps) {
+export function TimelinePage({ query, scope }: PageProps) {
   const range = useRange(query);
-  const filter = filterOf(query);
+  const own = filterOf(query);
+  const filter = { ...own, namespaceId: namespaceFilter(scope) };
+  const [showsFilters, setShowsFilters] = useState(false);
+  const showsChart = query.has("chart");
   const oldestFirst = query.has("oldestFirst");
 
   // A link in a row changes only the query, and the new filters must be in view.
@@ -83,41 +115,48 @@ export function TimelinePage({ query }: PageProps) {
     );
   }
 
-  const clear = Object.keys(filter).length > 0 && (
-    <Button onClick={clearFilters}>{common.clearFilters}</Button>
-  );
-  const actions = (
-    <>
-      {clear}
-      <RollbackButton filter={filter} range={range} />
-    </>
-  );
   return (
-    <Page title={t.title} actions={actions}>
+    <Page title={t.title} actions={<RollbackButton filter={filter} range={range} />}>
       <Card flush>
-        <RangePicker range={range} />
-        <EventChart filter={filter} range={range} />
-      </Card>
-      <Card flush>
-        <Toolbar>
-          <div class="timeline-filters">
-            <NamespaceFilter selected={filter.namespaceId} />
-            {TEXT_FILTERS.map((name) => (
-              <SearchField
-                key={name}
-                label={t.filters[name]}
-                value={query.get(name) ?? ""}
-                onChange={(value) => change({ [name]: value })}
-              />
-            ))}
-          </div>
-          <KindFilter kind={filter.kind} />
-          <Checkbox
-            label={t.oldestFirst}
-            checked={oldestFirst}
-            onChange={(oldestFirst) => change({ oldestFirst })}
-          />
-        </Toolbar>
+        <RangePicker range={range}>
+          <Search query={query} />
+          <Button
+            icon={ListFilter}
+            pressed={showsFilters}
+            onClick={() => setShowsFilters(!showsFilters)}
+          >
+            {t.moreFilters}
+          </Button>
+          <Button
+            icon={ChartColumn}
+            pressed={showsChart}
+            onClick={() => change({ chart: !showsChart })}
+          >
+            {t.chart}
+          </Button>
+        </RangePicker>
+        {showsFilters && (
+          <Toolbar>
+            <div class="timeline-filters">
+              {TEXT_FILTERS.map((name) => (
+                <SearchField
+                  key={name}
+                  label={t.filters[name]}
+                  value={query.get(name) ?? ""}
+                  onChange={(value) => change({ [name]: value })}
+                />
+              ))}
+            </div>
+            <KindFilter kind={filter.kind} />
+            <Checkbox
+              label={t.oldestFirst}
+              checked={oldestFirst}
+              onChange={(oldestFirst) => change({ oldestFirst })}
+            />
+          </Toolbar>
+        )}
+        {Object.keys(own).length > 0 && <ActiveFilters filter={own} />}
+        {showsChart && <EventChart filter={filter} range={range} />}
         <EventTable
           filter={filter}
           range={range}

@@ -8,4 +8,5 @@ export const TimelinePage = lazy(() => views().then((module) => module.TimelineP
 export const ServiceTimeline = lazy(() => views().then((module) => module.ServiceTimeline));
 export const ConfigEvents = lazy(() => views().then((module) => module.ConfigEvents));
 export const AddressEvents = lazy(() => views().then((module) => module.AddressEvents));
-export const EndedOutages = lazy<object>(() => views().then((module) => module.EndedOutages));
+export const OverviewEvents = lazy(() => views().then((module) => module.OverviewEvents));
+export const EndedOutages = lazy(() => views().then((module) => module.EndedOutages));

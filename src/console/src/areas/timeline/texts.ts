@@ -32,8 +32,10 @@ export const t = defineTexts(
     endsBeforeStart: "The end must be after the start.",
     invalidRange: "The time range in the URL is invalid. These are the last 24 hours.",
 
-    namespaceFilter: "Filter by namespace",
-    allNamespaces: "All namespaces",
+    search: "Service, data ID or IP address",
+    name: "Name",
+    moreFilters: "Filters",
+    chart: "Chart",
     filters: {
       serviceName: "Service",
       dataId: "Data ID",
@@ -45,7 +47,7 @@ export const t = defineTexts(
     oldestFirst: "Oldest first",
     categories: {
       outage: "Outages",
-      config: "Configurations",
+      config: "Configs",
       operator: "Operators",
       instance: "Instances",
       node: "Nodes",
@@ -66,11 +68,11 @@ export const t = defineTexts(
     legend: {
       available: "Fewest available",
       outage: "Outage",
-      change: "Configuration change",
+      change: "Config publish",
       unknown: "Not recorded",
     },
     markedChanges: (n: number) =>
-      `${plural(n, "change")} to configurations that its providers listened to`,
+      `${plural(n, "change")} to configs that its providers listened to`,
 
     events: "Events",
     time: "Time",
@@ -85,21 +87,20 @@ export const t = defineTexts(
     resume: "Resume live updates",
     recordedSince: (time: string) => `Nothing is recorded before ${time}.`,
     endedOutages: "Outages that ended in the last 24 hours",
-    recentEvents: "Recent events",
-    recentEventsOf: (address: string) => `Recent events of ${address}`,
+    timelineOf: (address: string) => `Timeline of ${address}`,
     openTimeline: "Open in the timeline",
     everything: "All events of this period",
 
     beforeOutage: "Before the outage",
     changesBefore: (n: number, span: string) =>
-      `In the ${span} before, configurations that its providers listened to had ${plural(n, "change")}.`,
+      `In the ${span} before, configs that its providers listened to had ${plural(n, "change")}.`,
     noChangesBefore: (span: string) =>
-      `In the ${span} before, no change is recorded to a configuration that its providers listened to and that you may read.`,
-    changesUnknown: "It is unknown whether a configuration of its providers changed before.",
+      `In the ${span} before, no change is recorded to a config that its providers listened to and that you may read.`,
+    changesUnknown: "It is unknown whether a config of its providers changed before.",
     orderIsNoCause: "This is the order of events. It does not prove a cause.",
     onlyLatest: "Of the service's own events, only the last ones are listed.",
     uncertainChanges: (n: number) => `${plural(n, "change")} that may have reached its providers`,
-    uncertainHint: "Not all listeners of these configurations were recorded.",
+    uncertainHint: "Not all listeners of these configs were recorded.",
     changesTruncated: "There were too many changes or providers to check them all.",
   },
   {
@@ -131,8 +132,10 @@ export const t = defineTexts(
     endsBeforeStart: "结束时间必须晚于开始时间。",
     invalidRange: "链接中的时间范围无效，已改为显示最近 24 小时。",
 
-    namespaceFilter: "按命名空间筛选",
-    allNamespaces: "全部命名空间",
+    search: "服务名、Data ID 或 IP 地址",
+    name: "名称",
+    moreFilters: "筛选",
+    chart: "图表",
     filters: {
       serviceName: "服务名",
       dataId: "Data ID",
@@ -165,7 +168,7 @@ export const t = defineTexts(
     legend: {
       available: "最少可用数",
       outage: "服务中断",
-      change: "配置变更",
+      change: "配置发布",
       unknown: "没有记录",
     },
     markedChanges: (n) => `提供者监听的配置有 ${n} 次变更`,
@@ -183,8 +186,7 @@ export const t = defineTexts(
     resume: "恢复实时更新",
     recordedSince: (time) => `${time} 之前没有记录。`,
     endedOutages: "最近 24 小时内已恢复的服务中断",
-    recentEvents: "最近事件",
-    recentEventsOf: (address) => `${address} 的最近事件`,
+    timelineOf: (address) => `${address} 的时间线`,
     openTimeline: "在时间线中查看",
     everything: "此时段的全部事件",
 

@@ -1,17 +1,12 @@
-import { type ResourceKey, serviceUrl } from "@/lib/router";
+import { type ResourceKey, parseHash, serviceUrl } from "@/lib/router";
 
 /** The parameters that select events. The page and the API use the same names. */
-export const FILTER_NAMES = [
-  "namespaceId",
-  "groupName",
-  "serviceName",
-  "dataId",
-  "address",
-  "user",
-  "kind",
-] as const;
-
-export type Filter = Partial<Record<(typeof FILTER_NAMES)[number], string>>;
+export type Filter = Partial<
+  Record<
+    "namespaceId" | "groupName" | "serviceName" | "dataId" | "address" | "user" | "kind",
+    string
+  >
+>;
 
 /** A time range as a URL has it: Unix milliseconds, ISO 8601, or a duration before now. */
 export interface RangeParams {
@@ -24,7 +19,12 @@ function search(values: object): URLSearchParams {
   return new URLSearchParams(present.map(([name, value]) => [name, String(value)]));
 }
 
-export const timelineUrl = (params: Filter & RangeParams) => `#/timeline?${search(params)}`;
+/** A link from the timeline to itself stays in its namespace. */
+export function timelineUrl(params: Filter & RangeParams): string {
+  const { path, query } = parseHash(location.hash);
+  const namespaceId = path === "timeline" ? query.get("namespaceId") : null;
+  return `#/timeline?${search({ namespaceId, ...params })}`;
+}
 
 export const serviceTimelineUrl = (service: ResourceKey, range?: RangeParams) =>
   `${serviceUrl(service)}?${search({ tab: "timeline", ...range })}`;

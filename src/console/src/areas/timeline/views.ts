@@ -1,5 +1,5 @@
 import "./timeline.css";
 
-export { AddressEvents, ConfigEvents, EndedOutages } from "./RecentEvents";
+export { AddressEvents, ConfigEvents, EndedOutages, OverviewEvents } from "./RecentEvents";
 export { ServiceTimeline } from "./ServiceTimeline";
 export { TimelinePage } from "./TimelinePage";

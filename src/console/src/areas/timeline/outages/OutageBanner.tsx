@@ -1,6 +1,7 @@
 import { useRef } from "preact/hooks";
 import Siren from "~icons/siren";
 import type { OpenOutage } from "@/lib/messages";
+import { ALL_NAMESPACES } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Button, Name } from "@/ui";
 import { formatSpan, useNow } from "../clock";
@@ -25,13 +26,16 @@ function Item({ outage, now }: { outage: OpenOutage; now: number }) {
   );
 }
 
-/** The outages of all readable namespaces, those of `namespace` first. */
+/** The outages of all readable namespaces. `namespace` is the top bar's selection, and comes first. */
 export function OutageBanner({ namespace }: { namespace: string }) {
   useOutagePolling();
   const now = useNow();
-  const isHere = (outage: OpenOutage) => Number(outage.namespaceId === namespace);
+  const isHere = (outage: OpenOutage) =>
+    Number([ALL_NAMESPACES, outage.namespaceId].includes(namespace));
   const rows = useOutages().rows.toSorted((one, other) => isHere(other) - isHere(one));
   const [first] = rows;
+  const elsewhere = rows.filter((outage) => !isHere(outage)).length;
+  const overview = `#/?namespaceId=${elsewhere > 0 ? ALL_NAMESPACES : encodeURIComponent(namespace)}`;
 
   // Rows must not move under the pointer, so the banner then overlaps the page's heading instead.
   const slot = useRef<HTMLDivElement>(null);
@@ -42,13 +46,17 @@ export function OutageBanner({ namespace }: { namespace: string }) {
       {first && (
         <section class="outage-banner" aria-label={t.outages}>
           <Siren size={18} />
-          <strong role="alert">{t.headline(rows.length)}</strong>
+          <strong role="alert">
+            {elsewhere === rows.length
+              ? t.headlineElsewhere(elsewhere)
+              : t.headline(rows.length, elsewhere)}
+          </strong>
           <ul>
             {rows.slice(0, SHOWN).map((outage) => (
               <Item key={outageUrl(outage)} outage={outage} now={now} />
             ))}
           </ul>
-          <Button small href={rows.length > 1 ? "#/" : outageUrl(first)}>
+          <Button small href={rows.length > 1 ? overview : outageUrl(first)}>
             {rows.length > 1 ? t.viewAll : t.investigate}
           </Button>
         </section>

@@ -44,6 +44,9 @@ const outages = new Store(indexed([]));
 
 export const timelineEnabled = new Store(true);
 
+/** False until the server has responded, and while it cannot tell which services are down. */
+export const outagesKnown = new Store(false);
+
 export const useOutages = () => useStore(outages);
 
 export const hasOutages = (namespace: string) =>
@@ -65,11 +68,14 @@ function setRows(rows: OpenOutage[]): void {
 async function load(signal: AbortSignal): Promise<void> {
   const start = Date.now();
   try {
-    const { enabled, now, rows } = await send<OpenOutages>("GET", OUTAGES_URL, { signal });
+    const { enabled, now, rows, unknown } = await send<OpenOutages>("GET", OUTAGES_URL, { signal });
     observeServerTime(now, Date.now() - start);
     timelineEnabled.set(enabled);
+    // Without a timeline, the overview finds the services that are down by a scan.
+    outagesKnown.set(!unknown || !enabled);
     setRows(rows.filter(isShown));
   } catch (error) {
+    outagesKnown.set(false);
     // After any other failure the outages stay: it must not look like a recovery.
     if (error instanceof ApiError && error.isForbidden) setRows([]);
   }

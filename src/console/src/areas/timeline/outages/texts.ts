@@ -5,7 +5,12 @@ export const t = defineTexts(
     timeline: "Timeline",
     eventsOf: (host: string) => `Events of ${host}`,
     outages: "Current outages",
-    headline: (n: number) => (n === 1 ? "Service down" : plural(n, "outage")),
+    headline: (n: number, elsewhere: number) =>
+      n === 1
+        ? "Service down"
+        : plural(n, "outage") + (elsewhere ? `, ${elsewhere} of them elsewhere` : ""),
+    headlineElsewhere: (n: number) =>
+      n === 1 ? "Service down in another namespace" : `${plural(n, "outage")} in other namespaces`,
     downFor: (span: string) => `Down for ${span}`,
     lasting: (span: string) => `for ${span}`,
     since: (time: string) => `No available instance since ${time}`,
@@ -24,7 +29,12 @@ export const t = defineTexts(
     timeline: "时间线",
     eventsOf: (host) => `${host} 的事件`,
     outages: "当前的服务中断",
-    headline: (n) => (n === 1 ? "服务中断" : `${n} 起服务中断`),
+    headline: (n, elsewhere) =>
+      n === 1
+        ? "服务中断"
+        : `${n} 起服务中断${elsewhere ? `，其中 ${elsewhere} 起在其他命名空间` : ""}`,
+    headlineElsewhere: (n) =>
+      n === 1 ? "其他命名空间有服务中断" : `其他命名空间有 ${n} 起服务中断`,
     downFor: (span) => `已中断 ${span}`,
     lasting: (span) => `已持续 ${span}`,
     since: (time) => `自 ${time} 起没有可用实例`,
