@@ -6,10 +6,12 @@ import { listUrl, navigate } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Alert, Button, FormDialog, Menu, Name, openDialog } from "@/ui";
 import { CommentField, isCommentTooLong } from "../configs/comment";
+import { keyOfRow } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
 import { ItemKeys, OperationBadge } from "./EditDiff";
 import { GateLimits, PlanFields, toPlan, toPlanForm } from "./PlanFields";
 import { type Action, act, changeUrl, isEditable, isStale, nameOf, updateChange } from "./api";
+import { proposeAgain } from "./ProposeAgainDialog";
 import { EndsRollouts } from "./status";
 import { t } from "./texts";
 
@@ -125,8 +127,17 @@ export function Actions({ reload, ...props }: Props & { reload: () => void }) {
   const editPlan = () =>
     void openDialog((close) => <PlanDialog change={change} close={close} />).then(reload);
   const [primary] = offered(["publish", "approve", "resume"]);
+  const me = useMe();
+  const mayProposeAgain =
+    change.state === "rejected" &&
+    change.items.every((item) => me.canWrite(keyOfRow(change.namespaceId, item), "configs"));
   return (
     <>
+      {mayProposeAgain && (
+        <Button variant="primary" onClick={() => proposeAgain(change)}>
+          {t.proposeAgain}
+        </Button>
+      )}
       {isEditable(change) && <Button onClick={editPlan}>{t.editPlan}</Button>}
       {offered(BUTTONS).map((action) => (
         <Button

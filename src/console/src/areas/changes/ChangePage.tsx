@@ -22,6 +22,13 @@ function Interruption({ change: { state, events } }: { change: Change }) {
   const hasFailed = state === "rolled-back" || state === "rejected";
   if (!event || (state !== "paused" && !hasFailed && event.reason !== "bypass")) return null;
 
+  if (state === "rejected")
+    return (
+      <Alert tone="danger" title={t.rejectedBy(event.user)}>
+        <span class="config-comment">{detailOf(event)}</span>
+      </Alert>
+    );
+
   const resumes = state === "paused" && !MANUAL_PAUSES.includes(event.reason);
   return (
     <Alert
@@ -51,12 +58,6 @@ function Summary({ change }: { change: Change }) {
           reverts !== null && [
             t.reverts,
             <a href={changeUrl({ namespaceId, id: reverts })}>{t.change(reverts)}</a>,
-          ],
-          [
-            t.digest,
-            <span class="mono" title={change.digest}>
-              {change.digest.slice(0, 12)}
-            </span>,
           ],
         ]}
       />

@@ -42,7 +42,7 @@ export const editOf = (key: ResourceKey, before: Config | null, after: Version |
   after,
 });
 
-const hasEffect = ({ before, after }: Edit) =>
+export const hasEffect = ({ before, after }: Edit) =>
   before?.content !== after?.content || changedDetails(before, after ?? {}).length > 0;
 
 /** Deletions, and creations that override nothing, are applied only when a rollout completes. */

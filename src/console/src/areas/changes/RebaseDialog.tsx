@@ -19,7 +19,7 @@ import { canBeStaged, editOf } from "./ProposeDialog";
 import { type Edit, getEdits, nameOf, updateChange } from "./api";
 import { t } from "./texts";
 
-interface Rebase {
+export interface Rebase {
   /** The item on its new base, before the merge of the content. */
   edit: Edit;
   /** Absent if the base is current. `pieces` is `null` if the contents cannot be merged. */
@@ -52,7 +52,7 @@ async function rebase(namespace: string, edit: Edit): Promise<Rebase> {
 }
 
 /** `null` while a conflict has no choice. */
-function merged({ edit, stale }: Rebase, choices?: Choices): Edit | null {
+export function merged({ edit, stale }: Rebase, choices?: Choices): Edit | null {
   if (!stale?.pieces || !edit.after) return edit;
   const content = resolve(stale.pieces, choices);
   return content === null ? null : { ...edit, after: { ...edit.after, content } };
@@ -63,6 +63,29 @@ function Outcome({ edit: { before, after }, stale: { author, pieces } }: Require
   if (!pieces) return <Alert tone="danger">{configTexts.overwrites(author)}</Alert>;
   if (resolve(pieces) === null) return <Alert tone="warning">{t.conflicts(author)}</Alert>;
   return <Alert>{configTexts.merged(author)}</Alert>;
+}
+
+interface MergeProps extends Required<Rebase> {
+  changeId: number;
+  choices: Choices;
+  onChange: (choices: Choices) => void;
+}
+
+/** Tells what becomes of the newer content, and offers a choice for each conflict. */
+export function Merge({ changeId, edit, stale, choices, onChange }: MergeProps) {
+  const labels = {
+    mine: t.change(changeId),
+    theirs: configTexts.theirs(stale.author),
+    both: t.both,
+  };
+  return (
+    <>
+      <Outcome edit={edit} stale={stale} />
+      {stale.pieces && resolve(stale.pieces) === null && (
+        <Conflicts pieces={stale.pieces} labels={labels} choices={choices} onChange={onChange} />
+      )}
+    </>
+  );
 }
 
 function RebaseDialog({
@@ -98,19 +121,13 @@ function RebaseDialog({
           stale && (
             <section key={nameOf(edit)} class="change-edit">
               <EditHeading edit={edit} />
-              <Outcome edit={edit} stale={stale} />
-              {stale.pieces && resolve(stale.pieces) === null && (
-                <Conflicts
-                  pieces={stale.pieces}
-                  labels={{
-                    mine: t.change(change.id),
-                    theirs: configTexts.theirs(stale.author),
-                    both: t.both,
-                  }}
-                  choices={choices[index] ?? {}}
-                  onChange={(next) => setChoices({ ...choices, [index]: next })}
-                />
-              )}
+              <Merge
+                changeId={change.id}
+                edit={edit}
+                stale={stale}
+                choices={choices[index] ?? {}}
+                onChange={(next) => setChoices({ ...choices, [index]: next })}
+              />
               {result && (
                 <EditDiff
                   key={JSON.stringify(choices[index])}
@@ -126,8 +143,14 @@ function RebaseDialog({
   );
 }
 
-export async function openRebase(change: Change): Promise<void> {
+/** Puts each item of a change on the published content. */
+export async function rebaseItems(change: Change): Promise<Rebase[]> {
   const items: Rebase[] = [];
   for (const edit of await getEdits(change)) items.push(await rebase(change.namespaceId, edit));
+  return items;
+}
+
+export async function openRebase(change: Change): Promise<void> {
+  const items = await rebaseItems(change);
   await openDialog((close) => <RebaseDialog change={change} items={items} close={close} />);
 }

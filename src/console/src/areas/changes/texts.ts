@@ -7,7 +7,7 @@ export const t = defineTexts(
     changes: "Changes",
     changeHeader: "Change",
     change: (id: number | string) => `Change ${id}`,
-    configs: "Configurations",
+    configs: "Configs",
     views: {
       all: "All",
       open: "Open",
@@ -16,9 +16,9 @@ export const t = defineTexts(
     filter: "Data ID, author or comment",
     noChanges: "No changes",
     noChangesHint:
-      "Choose Propose change when you edit or delete configurations, or select differences on the Compare page.",
+      "Choose Propose change when you edit or delete configs, or select differences on the Compare page.",
     states: {
-      draft: "Proposed",
+      draft: "Draft",
       approved: "Approved",
       "rolling-out": "Rolling out",
       paused: "Paused",
@@ -27,13 +27,18 @@ export const t = defineTexts(
       "rolled-back": "Rolled back",
       rejected: "Rejected",
     },
-    waiting: "Open reviews and stopped rollouts",
+    waiting: "Waiting for you",
     waitingElsewhere: "In other namespaces",
+    nothingWaits: "Nothing waits for you",
+    nothingWaitsHere: "Nothing waits for you in this namespace",
+    moreWaiting: (n: number) => `Show ${n} more`,
+    rejectedBy: (user: string) => (user ? `Rejected by ${user}` : "Rejected"),
     needs: {
       approval: "Waits for your approval",
       publish: "Ready to publish",
       paused: "Paused",
       "rolled-back": "Rolled back",
+      rejected: "Rejected",
     },
     operations: {
       create: "Create",
@@ -46,22 +51,21 @@ export const t = defineTexts(
     approvedBy: "Approved by",
     approvalsMissing: (n: number) => `Needs ${plural(n, "approval")}`,
     ownChange: "You have edited this change, so another user must approve it.",
-    reverts: "Reverts",
-    revertOf: (id: number) => `Revert change ${id}`,
+    reverts: "Rolls back",
+    revertOf: (id: number) => `Roll back change ${id}`,
     revertNow: "The previous contents return for all clients immediately, without approval.",
-    revertsAll: (n: number) => `This reverts all ${n} configurations of the change.`,
+    revertsAll: (n: number) => `This rolls back all ${n} configs of the change.`,
     proposeInstead: "Request approval instead",
-    reverted: "Change reverted.",
-    notReverted: "Nothing was reverted yet: a configuration has changed, so this needs a review.",
-    digest: "Digest",
+    reverted: "Change rolled back.",
+    notReverted: "Nothing was rolled back yet: a config has changed, so this needs a review.",
     editedMeanwhile: (users: string) =>
       `${users} edited this change after you opened it. Review it again.`,
-    inDrafts: "Open changes include this configuration",
+    inDrafts: "Open changes include this config",
     inRollout:
-      "A rollout is serving other content to some clients. Publishing this configuration ends it.",
+      "A rollout is serving other content to some clients. Publishing this config ends it.",
     endsRollout: (name: string, id: number) =>
       `Change ${id} is rolling out ${name}. This write rolls back that whole change.`,
-    activity: "Activity",
+    activity: "Timeline",
     stageStarted: (n: number) => `Stage ${n} started`,
     events: {
       created: "Created",
@@ -84,7 +88,7 @@ export const t = defineTexts(
     } as Record<string, string>,
     reasons: {
       bypass: "Emergency bypass",
-      "base-changed": "A configuration was modified by another write",
+      "base-changed": "A config was modified by another write",
       "approver-removed": "An approver was removed or lost the approver role",
       "no-check": "No command is running the check",
       "check-failed": "The check failed",
@@ -109,8 +113,7 @@ export const t = defineTexts(
       },
       publish: {
         label: "Publish",
-        reach:
-          "All configurations are written atomically, and their listeners are notified immediately.",
+        reach: "All configs are written atomically, and their listeners are notified immediately.",
       },
       start: {
         label: "Start rollout",
@@ -146,18 +149,18 @@ export const t = defineTexts(
           "Selected clients immediately return to the published content, and the change is closed.",
       },
       revert: {
-        label: "Revert",
+        label: "Roll back",
         reach:
-          "A new change restores the previous contents for all clients immediately, without approval. If a configuration has changed since, the new change is only proposed.",
+          "A new change returns all clients to the previous contents immediately, without approval. If a config has changed since, the new change stays a draft.",
       },
       reject: {
         label: "Reject",
         reach:
-          "The change is closed and cannot be retried. If it is rolling out, selected clients immediately return to the published content.",
+          "The change is closed. Its author sees your comment, and can propose it again. If it is rolling out, selected clients immediately return to the published content.",
       },
       comment: {
         label: "Add comment",
-        reach: "The comment is added to the activity. Approvals stay valid.",
+        reach: "The comment is added to the change's timeline. Approvals stay valid.",
       },
       retry: {
         label: "Retry",
@@ -167,7 +170,7 @@ export const t = defineTexts(
       delete: {
         label: "Delete record",
         reach:
-          "The record, with its approvals and activity, is deleted and can no longer be reverted. Configurations do not change.",
+          "The record, with its approvals and timeline, is deleted and can no longer be rolled back. Configs do not change.",
       },
     },
 
@@ -182,7 +185,7 @@ export const t = defineTexts(
     noGrays: "A policy forbids gray releases here. Propose a change with a staged rollout instead.",
     graysStay: "A change does not affect gray releases: clients that match one keep its content.",
     importRejected:
-      "Configurations that require approval are not imported. Import them into another namespace, and propose them on the Compare page.",
+      "Configs that require approval are not imported. Import them into another namespace, and propose them on the Compare page.",
     deletes: (names: string) => `The change deletes ${names}.`,
     addTo: "Add to",
     newChange: "A new change",
@@ -191,9 +194,9 @@ export const t = defineTexts(
     submit: "Submit for approval",
     submitted: "Submitted for approval.",
     nothingToChange: "There is nothing to change.",
-    tooManyItems: (n: number) => `A change can include at most ${n} configurations.`,
+    tooManyItems: (n: number) => `A change can include at most ${n} configs.`,
     proposalOutdated:
-      "Nothing was saved, because a configuration or the change was edited meanwhile. Close this dialog and review again.",
+      "Nothing was saved, because a config or the change was edited meanwhile. Close this dialog and review again.",
     editVoids: "An edit voids all approvals, and you cannot approve a change that you have edited.",
     alreadyIncludes: (names: string) =>
       `already includes ${names}. To publish both edits together, make yours on its page. Otherwise, merge the second change after the first is published.`,
@@ -205,14 +208,21 @@ export const t = defineTexts(
     ciphertext: "The content is encrypted by a client plugin, so only that client can change it.",
     stale: "Stale base",
     staleHint:
-      "A configuration was modified after this change was proposed. The change must be merged with it before it can be approved or published.",
+      "A config was modified after this change was proposed. The change must be merged with it before it can be approved or published.",
     merge: "Merge",
     rebase: "Merge with the published content",
+    proposeAgain: "Edit and propose again",
+    proposeAgainTitle: (id: number) => `Propose change ${id} again`,
+    proposeAgainHint: "This creates a new change from the rejected one. Edit it below.",
+    include: "Include in the change",
+    showDiff: "Show the diff",
+    cannotMerge: (user: string) =>
+      `${user} has changed this config since, and the two versions cannot be merged. Including it replaces the newer content, as shown below.`,
     conflicts: (user: string) =>
-      `${user} published a change to the same lines. Choose a version for each conflict.`,
+      `${user} published an edit of the same lines. Choose a version for each conflict.`,
     both: "Both, the change first",
-    recreates: "The configuration was deleted. The change creates it again.",
-    alreadyDeleted: "The configuration is already deleted, so this item is removed.",
+    recreates: "The config was deleted. The change creates it again.",
+    alreadyDeleted: "The config is already deleted, so this item is removed.",
 
     // Rollouts.
     rollout: "Rollout",
@@ -289,16 +299,16 @@ export const t = defineTexts(
     exemptHint:
       "Comma-separated. For programs that publish through an SDK, such as Dubbo. An API token is api-token:NAME.",
     policyReach:
-      "Direct writes to matching configurations are rejected from now on, except for exempt users. This includes SDKs, imports, synchronization and gray releases.",
+      "Direct writes to matching configs are rejected from now on, except for exempt users. This includes SDKs, imports, synchronization and gray releases.",
     minimumPlan: "Minimum plan",
     requireStages: "Require at least these stages",
     policyEffect: (name: string, configs: number, users: number) =>
-      `Policy ${name} covers ${plural(configs, "configuration")}, and ${plural(users, "stored user")} can approve.`,
+      `Policy ${name} covers ${plural(configs, "config")}, and ${plural(users, "stored user")} can approve.`,
     policyExists: "A policy with this name already exists.",
     policySaved: "Policy saved.",
     deletePolicy: (name: string) => `Delete policy ${name}?`,
     deletePolicyReach:
-      "Its configurations and open changes can then be published without approval, unless another policy covers them.",
+      "Its configs and open changes can then be published without approval, unless another policy covers them.",
   },
   {
     // List and detail.
@@ -313,9 +323,9 @@ export const t = defineTexts(
     },
     filter: "Data ID、提交人或说明",
     noChanges: "暂无变更单",
-    noChangesHint: "编辑或删除配置时选择“提交变更单”，或在“配置对比”页面选择差异。",
+    noChangesHint: "编辑或删除配置时选择“提交审批”，或在“配置对比”页面选择差异。",
     states: {
-      draft: "已提交",
+      draft: "草稿",
       approved: "已批准",
       "rolling-out": "发布中",
       paused: "已暂停",
@@ -324,13 +334,18 @@ export const t = defineTexts(
       "rolled-back": "已回滚",
       rejected: "已驳回",
     },
-    waiting: "待处理的审批和已停止的发布",
+    waiting: "待您处理",
     waitingElsewhere: "其他命名空间",
+    nothingWaits: "没有待您处理的变更单",
+    nothingWaitsHere: "此命名空间没有待您处理的变更单",
+    moreWaiting: (n) => `显示另外 ${n} 个`,
+    rejectedBy: (user) => (user ? `已被 ${user} 驳回` : "已驳回"),
     needs: {
       approval: "等待您审批",
       publish: "可以发布",
       paused: "已暂停",
       "rolled-back": "已回滚",
+      rejected: "已驳回",
     },
     operations: {
       create: "创建",
@@ -343,19 +358,18 @@ export const t = defineTexts(
     approvedBy: "批准人",
     approvalsMissing: (n) => `还需 ${n} 人批准`,
     ownChange: "您编辑过此变更单，需要由其他用户批准。",
-    reverts: "还原对象",
-    revertOf: (id) => `还原变更单 ${id}`,
-    revertNow: "无需审批，立即为所有客户端恢复原内容。",
-    revertsAll: (n) => `将还原此变更单的全部 ${n} 个配置。`,
+    reverts: "回滚对象",
+    revertOf: (id) => `回滚变更单 ${id}`,
+    revertNow: "无需审批，立即将所有客户端回滚到原内容。",
+    revertsAll: (n) => `将回滚此变更单的全部 ${n} 个配置。`,
     proposeInstead: "改为提交审批",
-    reverted: "变更单已还原。",
-    notReverted: "尚未还原：有配置已被修改，需要先审批。",
-    digest: "摘要",
+    reverted: "变更单已回滚。",
+    notReverted: "尚未回滚：有配置已被修改，需要先审批。",
     editedMeanwhile: (users) => `您打开此页面后，${users} 修改了变更单。请重新查看。`,
     inDrafts: "有进行中的变更单包含此配置",
     inRollout: "正在分批发布，部分客户端使用的是新内容。发布此配置会终止分批发布。",
     endsRollout: (name, id) => `变更单 ${id} 正在分批发布 ${name}。此操作将回滚整个变更单。`,
-    activity: "动态",
+    activity: "时间线",
     stageStarted: (n) => `第 ${n} 批开始`,
     events: {
       created: "已创建",
@@ -432,17 +446,18 @@ export const t = defineTexts(
         reach: "已选中的客户端将立即恢复为正式内容，变更单随即关闭。",
       },
       revert: {
-        label: "还原",
+        label: "回滚",
         reach:
-          "将创建新的变更单，无需审批，立即为所有客户端恢复原内容。若配置此后又被修改过，则只提交变更单，不会发布。",
+          "将创建新的变更单，无需审批，立即将所有客户端回滚到原内容。若配置此后又被修改过，则只创建草稿，不会发布。",
       },
       reject: {
         label: "驳回",
-        reach: "变更单将被关闭且不能重试。若正在分批发布，已选中的客户端将立即恢复为正式内容。",
+        reach:
+          "变更单将被关闭。提交人会看到您的说明，并可以重新提交。若正在分批发布，已选中的客户端将立即恢复为正式内容。",
       },
       comment: {
         label: "添加评论",
-        reach: "评论将记入动态，已有的批准仍然有效。",
+        reach: "评论将记入变更单的时间线，已有的批准仍然有效。",
       },
       retry: {
         label: "重试",
@@ -450,12 +465,12 @@ export const t = defineTexts(
       },
       delete: {
         label: "删除记录",
-        reach: "将删除此记录及其审批和动态，之后无法再还原此变更。配置本身不受影响。",
+        reach: "将删除此记录及其审批和时间线，之后无法再回滚此变更。配置本身不受影响。",
       },
     },
 
     // Drafts.
-    propose: "提交变更单",
+    propose: "提交审批",
     proposeIn: (namespace) => `向 ${namespace} 提交变更单`,
     reviewAndPropose: "预览并提交",
     approvalRequired: "需要审批",
@@ -488,6 +503,13 @@ export const t = defineTexts(
     staleHint: "变更单创建后有配置被修改。必须先合并，才能批准或发布。",
     merge: "合并",
     rebase: "与已发布的内容合并",
+    proposeAgain: "修改并重新提交",
+    proposeAgainTitle: (id) => `重新提交变更单 ${id}`,
+    proposeAgainHint: "将根据被驳回的变更单创建新的变更单，您可以在下方修改。",
+    include: "加入变更单",
+    showDiff: "查看差异",
+    cannotMerge: (user) =>
+      `${user} 此后修改过此配置，且无法自动合并。加入后将覆盖较新的内容，差异如下。`,
     conflicts: (user) => `${user} 发布的版本修改了相同的行。请为每处冲突选择一个版本。`,
     both: "都保留，变更单在前",
     recreates: "此配置已被删除，变更单将重新创建它。",
