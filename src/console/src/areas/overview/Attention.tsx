@@ -1,14 +1,15 @@
 import { useState } from "preact/hooks";
-import CircleCheck from "~icons/circle-check";
 import { readDenial } from "@/lib/errors";
 import { formatNumber } from "@/lib/format";
-import { listUrl, serviceUrl } from "@/lib/router";
+import type { Query } from "@/lib/query";
+import { ALL_NAMESPACES, listUrl, serviceUrl } from "@/lib/router";
 import { useMe } from "@/lib/session";
+import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
-import { Alert, Badge, Button, Card, Empty, ErrorState, Name, Table } from "@/ui";
+import { Alert, Badge, Button, Card, ErrorState, Loading, Name, Table } from "@/ui";
 import { problemsUrl } from "../diagnosis/api";
 import { DownBadge } from "../timeline/outages/DownBadge";
-import { outageUrl } from "../timeline/outages/store";
+import { outageUrl, outagesKnown } from "../timeline/outages/store";
 import { t as outageTexts } from "../timeline/outages/texts";
 import { type AttentionRow, useAttentionRows } from "./attentionRows";
 import type { Overview, Trouble } from "./data";
@@ -32,11 +33,11 @@ function TroubleBadge({ trouble, healthy, instances }: Trouble) {
   );
 }
 
-function Service({ service, outage }: AttentionRow) {
+function Service({ service, outage, scope }: AttentionRow & { scope: string }) {
   const me = useMe();
   const others = (outage?.services.length ?? 1) - 1;
   const details = [
-    outage && me.namespaceName(service.namespace),
+    scope === ALL_NAMESPACES && me.namespaceName(service.namespace),
     service.group,
     outage?.subscribers.length && t.affected(outage.subscribers.join(", ")),
   ];
@@ -51,21 +52,19 @@ function Service({ service, outage }: AttentionRow) {
   );
 }
 
-export function Attention({
-  data,
-  namespace,
-  isHealthy,
-  hasProblems,
-}: {
-  data?: Overview;
-  namespace: string;
-  isHealthy: boolean;
-  hasProblems: boolean;
-}) {
+interface AttentionProps {
+  query: Query<Overview>;
+  scope: string;
+  /** What the page shows below this card: nothing, problems, or that a check has failed. */
+  rest: "clear" | "problems" | "unknown" | "loading";
+}
+
+export function Attention({ query: { data, error }, scope, rest }: AttentionProps) {
   const me = useMe();
+  const knowsOutages = useStore(outagesKnown);
   const down = data?.nodes?.filter((node) => !node.isUp) ?? [];
   const silent = data?.troubles?.silent ?? [];
-  const { outages, others, otherCount, elsewhere } = useAttentionRows(namespace, data?.troubles);
+  const { outages, others, otherCount, elsewhere } = useAttentionRows(scope, data?.troubles);
   const [outagesShown, setOutagesShown] = useState(SHOWN);
   const unhealthyUrl = (id: string) => `${listUrl(id, "services")}?unhealthy=true`;
   const isListed = (id: string) => me.namespaces.some((each) => each.namespace === id);
@@ -75,23 +74,31 @@ export function Attention({
       {t.needsAttention} {total > 0 && <Badge tone="danger">{formatNumber(total)}</Badge>}
     </>
   );
+  const hasServices = me.isEnabled("services");
   const denial =
-    me.isEnabled("services") &&
-    !me.canReadIn(namespace, "services") &&
-    readDenial(`${namespace}:*:naming/*`);
-  const allWell = total + silent.length === 0 && isHealthy && (
-    <Empty icon={CircleCheck} tone="success" title={hasProblems ? t.servicesHealthy : t.allHealthy}>
-      {t.allHealthyHint}
-    </Empty>
-  );
+    hasServices &&
+    scope !== ALL_NAMESPACES &&
+    !me.canReadIn(scope, "services") &&
+    readDenial(`${scope}:*:naming/*`);
+  const isKnown =
+    data && !error && rest !== "unknown" && (!hasServices || (data.troubles && knowsOutages));
+  const verdict =
+    total + silent.length === 0 &&
+    ((!data && !error) || rest === "loading" ? (
+      <Loading rows={1} />
+    ) : !isKnown ? (
+      <Alert tone="warning">{t.attentionUnknown}</Alert>
+    ) : rest === "clear" ? (
+      <Alert tone="success">{t.allHealthy}</Alert>
+    ) : (
+      <Alert tone="neutral">{t.seeBelow}</Alert>
+    ));
   return (
     <Card
       flush
       title={title}
       actions={
-        otherCount > Math.min(others.length, SHOWN) && (
-          <a href={unhealthyUrl(namespace)}>{t.viewAll}</a>
-        )
+        otherCount > Math.min(others.length, SHOWN) && <a href={unhealthyUrl(scope)}>{t.viewAll}</a>
       }
     >
       {down.map(({ address }) => (
@@ -105,9 +112,9 @@ export function Attention({
         rows={[...outages.slice(0, outagesShown), ...others.slice(0, SHOWN)]}
         rowKey={(row) => serviceUrl(row.service)}
         rowClass={(row) => row.outage && "outage-row"}
-        empty={denial ? <ErrorState error={denial} /> : <>{allWell}</>}
+        empty={denial ? <ErrorState error={denial} /> : <>{verdict}</>}
         columns={[
-          { header: t.service, kind: "name", cell: (row) => <Service {...row} /> },
+          { header: t.service, kind: "name", cell: (row) => <Service {...row} scope={scope} /> },
           {
             header: common.status,
             cell: ({ service, trouble }) =>

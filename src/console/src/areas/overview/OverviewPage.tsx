@@ -1,3 +1,4 @@
+import { useRef } from "preact/hooks";
 import Boxes from "~icons/boxes";
 import FileCog from "~icons/file-cog";
 import Layers from "~icons/layers";
@@ -5,28 +6,28 @@ import Server from "~icons/server";
 import { api } from "@/lib/api";
 import type { ClusterHealth, HealthFinding } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
-import { type PageProps, listUrl } from "@/lib/router";
+import { type PageProps, listUrl, namespaceFilter } from "@/lib/router";
 import { useMe } from "@/lib/session";
-import { Alert, Async, Page, Stat, Stats, Time } from "@/ui";
+import { useStore } from "@/lib/store";
+import { Alert, Async, Page, Stat, Stats } from "@/ui";
 import { FindingText } from "../reasons/onDemand";
 import { WaitingChanges } from "../changes/WaitingChanges";
-import { useProblems } from "../diagnosis/api";
+import { ConnectNamespace } from "../connect";
 import { ProblemsPreview } from "../diagnosis/Problems";
-import { EndedOutages } from "../timeline";
-import { useOutages, useWithoutOutages } from "../timeline/outages/store";
+import { EndedOutages, OverviewEvents } from "../timeline";
+import { timelineEnabled } from "../timeline/outages/store";
 import { Attention } from "./Attention";
-import { Charts } from "./Charts";
 import { Expiries, ExpiryWarning, needsRenewal } from "./Expiries";
 import { type Overview, loadOverview } from "./data";
-import { GettingStarted } from "./GettingStarted";
-import { RecentChanges } from "./RecentChanges";
+import { LatestVersions } from "./LatestVersions";
+import { useProblemsIn } from "./problems";
 import { t } from "./texts";
 import { Warnings, isWarning } from "./Warnings";
 import "./overview.css";
 
 function Summary({ data, namespace }: { data: Overview; namespace: string }) {
   const me = useMe();
-  const { services, configs, troubles, changes, nodes } = data;
+  const { services, configs, troubles, nodes } = data;
   const down = nodes?.filter((node) => !node.isUp).length ?? 0;
   const troubled = troubles?.count ?? 0;
   return (
@@ -38,7 +39,7 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
           value={services}
           href={listUrl(namespace, "services")}
           tone={troubled > 0 ? "danger" : undefined}
-          hint={troubled > 0 ? t.troubledServices(troubled) : t.noneUnhealthy}
+          hint={troubled > 0 && t.troubledServices(troubled)}
         />
       )}
       {configs !== null && (
@@ -47,15 +48,6 @@ function Summary({ data, namespace }: { data: Overview; namespace: string }) {
           icon={FileCog}
           value={configs}
           href={listUrl(namespace, "configs")}
-          hint={
-            changes?.[0] ? (
-              <>
-                {t.lastChange} <Time value={changes[0].modifyTime} />
-              </>
-            ) : (
-              t.noChanges
-            )
-          }
         />
       )}
       <Stat
@@ -104,51 +96,50 @@ function Findings({ query }: { query: Query<ClusterHealth> }) {
   );
 }
 
-export function OverviewPage({ namespace }: PageProps) {
+export function OverviewPage({ scope, namespace }: PageProps) {
   const me = useMe();
-  const query = useQuery((signal) => loadOverview(namespace, me, signal), [me.onCall], {
-    live: true,
-  });
-  // Of all namespaces: a client that uses the wrong one is not in the selected one.
-  const problems = useWithoutOutages(useProblems());
-  const hasOutages = useOutages().rows.length > 0;
+  const namespaceId = namespaceFilter(scope);
+  const hasTimeline = useStore(timelineEnabled);
+  const query = useQuery((signal) => loadOverview(scope, me, signal), [me.onCall], { live: true });
+  const { problems, isComplete } = useProblemsIn(namespaceId);
   const health = useQuery(
     (signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }),
     [],
     { live: true },
   );
-  const { findings = [], expiry = [] } = health.data ?? {};
-  const hasWarnings = findings.some(isWarning) || expiry.some(needsRenewal);
-  const attention = (
-    <Attention
-      data={query.data}
-      namespace={namespace}
-      isHealthy={!health.error && health.data?.verdict === "yes"}
-      hasProblems={Boolean(problems.data?.total) || hasWarnings}
-    />
-  );
+
+  // The snippets stay when the first client arrives, to report it.
+  const wasEmpty = useRef(false);
+  const { services = null, configs = null } = query.data ?? {};
+  wasEmpty.current ||= (services ?? configs) === 0 && !configs && !me.mirrorOf(namespace);
+
+  function summarizeRest() {
+    const { verdict, findings = [], expiry = [] } = health.data ?? {};
+    const hasWarnings = findings.some(isWarning) || expiry.some(needsRenewal);
+    if (health.loading || problems.loading) return "loading";
+    if (verdict === "no" || hasWarnings || problems.data?.total) return "problems";
+    return verdict === "yes" && !health.error && isComplete ? "clear" : "unknown";
+  }
   return (
-    <Page title={t.title} subtitle={t.subtitle(me.namespaceTitle(namespace))}>
-      {hasOutages && attention}
+    <Page
+      title={t.title}
+      subtitle={namespaceId ? t.subtitle(me.namespaceTitle(scope)) : t.allNamespaces}
+    >
+      <div class="overview-lists">
+        <Attention query={query} scope={scope} rest={summarizeRest()} />
+        {me.isEnabled("configs") && <WaitingChanges scope={scope} />}
+      </div>
       <Findings query={health} />
       <ProblemsPreview query={problems} href="#/problems" />
-      <Async query={query}>
-        {(data) => (
-          <>
-            <Summary data={data} namespace={namespace} />
-            {!hasOutages && data.services === 0 && data.configs === 0 && (
-              <GettingStarted namespace={namespace} />
-            )}
-            {me.isEnabled("configs") && <WaitingChanges />}
-            <Charts />
-            <div class="overview-lists">
-              {!hasOutages && (data.troubles || data.nodes) && attention}
-              {data.changes && <RecentChanges changes={data.changes} namespace={namespace} />}
-            </div>
-            <EndedOutages />
-          </>
-        )}
-      </Async>
+      {wasEmpty.current && <ConnectNamespace namespace={namespace} />}
+      {hasTimeline ? (
+        <OverviewEvents namespaceId={namespaceId} />
+      ) : (
+        me.isEnabled("configs") &&
+        me.canReadIn(namespace, "configs") && <LatestVersions namespace={namespace} />
+      )}
+      <EndedOutages namespaceId={namespaceId} />
+      <Async query={query}>{(data) => <Summary data={data} namespace={namespace} />}</Async>
       {health.data && <Expiries {...health.data} />}
     </Page>
   );

@@ -1,5 +1,5 @@
 import type { OpenOutage } from "@/lib/messages";
-import type { ResourceKey } from "@/lib/router";
+import { ALL_NAMESPACES, type ResourceKey } from "@/lib/router";
 import { mainService, useOutages } from "../timeline/outages/store";
 import type { Trouble, Troubles } from "./data";
 
@@ -11,30 +11,37 @@ export interface AttentionRow {
   trouble?: Trouble;
 }
 
-/** The outages of all namespaces, and the troubled services that are part of none. */
-export function useAttentionRows(namespace: string, troubles: Troubles | null | undefined) {
+/** The outages in a scope, and its troubled services that are part of none. */
+export function useAttentionRows(scope: string, troubles: Troubles | null | undefined) {
   const open = useOutages();
   const { count = 0, rows = [], elsewhere = {} } = troubles ?? {};
-  const downIn = (id: string) =>
-    open.rows.filter((row) => row.namespaceId === id).flatMap((row) => row.services).length;
 
-  const outages = open.rows.map((outage): AttentionRow => ({
-    service: mainService(outage),
-    subscribers: outage.subscriberCount,
-    outage,
-  }));
+  const outages = open.rows
+    .filter(({ namespaceId }) => scope === ALL_NAMESPACES || namespaceId === scope)
+    .map((outage): AttentionRow => ({
+      service: mainService(outage),
+      subscribers: outage.subscriberCount,
+      outage,
+    }));
   const others = rows
     .map((trouble): AttentionRow => ({
-      service: { namespace, group: trouble.groupName, name: trouble.serviceName },
+      service: {
+        namespace: trouble.namespaceId,
+        group: trouble.groupName,
+        name: trouble.serviceName,
+      },
       subscribers: trouble.subscribers,
       trouble,
     }))
     .filter(({ service }) => !open.of(service));
 
+  const down = outages.flatMap(({ outage }) => outage?.services ?? []).length;
+  const downIn = (id: string) =>
+    open.rows.filter((row) => row.namespaceId === id).flatMap((row) => row.services).length;
   return {
     outages,
     others,
-    otherCount: Math.max(others.length, count - downIn(namespace)),
+    otherCount: Math.max(others.length, count - down),
     elsewhere: Object.entries(elsewhere)
       .map(([id, number]) => [id, number - downIn(id)] as const)
       .filter(([, number]) => number > 0),

@@ -1,10 +1,14 @@
 import { type Paged, api, orIfForbidden } from "@/lib/api";
 import type * as messages from "@/lib/messages";
+import { ALL_NAMESPACES } from "@/lib/router";
 import type { Me } from "@/lib/session";
 import { loadNodes } from "../cluster/data";
 import { listServices } from "../naming/api";
 
-const CHANGES = 8;
+const VERSIONS = 8;
+
+/** With all namespaces selected, the troubled services of further ones are only counted. */
+const NAMESPACES_MAX = 8;
 
 export type Trouble = messages.TroubledService;
 export type Troubles = messages.TroubledServices;
@@ -21,34 +25,52 @@ export interface Change {
   modifyTime: number;
 }
 
-/** Parts that the user may not read, or that are disabled, are `null`. */
-export async function loadOverview(namespaceId: string, me: Me, signal: AbortSignal) {
-  const get = <T>(isEnabled: boolean, path: string, query = {}) =>
-    isEnabled
-      ? api
-          .get<T>(`console/${path}`, { namespaceId, pageNo: 1, pageSize: 1, ...query }, { signal })
-          .catch(orIfForbidden(null))
-      : null;
-  const configsPath = me.readsPartly(namespaceId, "configs") ? "nacre/configs" : "cs/config/list";
-  const [hasServices, hasConfigs] = [me.isEnabled("services"), me.isEnabled("configs")];
-  const [services, troubles, configs, changes, nodes] = await Promise.all([
-    hasServices
-      ? listServices(namespaceId, { pageNo: 1, pageSize: 1 }, signal).catch(orIfForbidden(null))
-      : null,
-    get<Troubles>(hasServices, "nacre/troubles", { pageNo: null, pageSize: null }),
-    get<Paged<unknown>>(hasConfigs, configsPath, {
-      search: "blur",
-      dataId: "",
-      groupName: "",
-    }),
-    get<Change[]>(hasConfigs, "cs/history/recent", { pageSize: CHANGES }),
-    me.onCall ? loadNodes(signal).catch(orIfForbidden(null)) : null,
+export const loadVersions = (namespaceId: string, signal: AbortSignal) =>
+  api.get<Change[]>(
+    "console/cs/history/recent",
+    { namespaceId, pageNo: 1, pageSize: VERSIONS },
+    { signal },
+  );
+
+/** The troubled services of a scope. `elsewhere` counts those of the namespaces that `rows` omits. */
+async function loadTroubles(scope: string, signal: AbortSignal): Promise<Troubles> {
+  const load = (namespaceId: string) =>
+    api.get<Troubles>("console/nacre/troubles", { namespaceId }, { signal });
+  if (scope !== ALL_NAMESPACES) return load(scope);
+
+  const first = await load("public");
+  const others = Object.entries(first.elsewhere);
+  const rest = await Promise.all(others.slice(0, NAMESPACES_MAX).map(([id]) => load(id)));
+  return {
+    ...first,
+    count: rest.reduce((sum, { count }) => sum + count, first.count),
+    rows: [first, ...rest].flatMap(({ rows }) => rows).sort((one, other) => one.rank - other.rank),
+    elsewhere: Object.fromEntries(others.slice(NAMESPACES_MAX)),
+  };
+}
+
+function countConfigs(namespaceId: string, me: Me, signal: AbortSignal) {
+  const path = me.readsPartly(namespaceId, "configs") ? "nacre/configs" : "cs/config/list";
+  const query = { namespaceId, pageNo: 1, pageSize: 1, search: "blur", dataId: "", groupName: "" };
+  return api.get<Paged<unknown>>(`console/${path}`, query, { signal });
+}
+
+/** Parts that the user may not read, that are disabled, or that need one namespace are `null`. */
+export async function loadOverview(scope: string, me: Me, signal: AbortSignal) {
+  const loadIf = <T>(isWanted: boolean, load: () => Promise<T>) =>
+    isWanted ? load().catch(orIfForbidden(null)) : null;
+  const isOne = scope !== ALL_NAMESPACES;
+  const hasServices = me.isEnabled("services");
+  const [services, troubles, configs, nodes] = await Promise.all([
+    loadIf(isOne && hasServices, () => listServices(scope, { pageNo: 1, pageSize: 1 }, signal)),
+    loadIf(hasServices, () => loadTroubles(scope, signal)),
+    loadIf(isOne && me.isEnabled("configs"), () => countConfigs(scope, me, signal)),
+    loadIf(me.onCall, () => loadNodes(signal)),
   ]);
   return {
     services: services?.totalCount ?? null,
     configs: configs?.totalCount ?? null,
     troubles,
-    changes,
     nodes,
   };
 }
