@@ -152,7 +152,7 @@ function Summary({ configKey: key, config, change, canWrite }: PartProps & { con
               </Button>
               {canWrite && operationOf(change) === "U" && (
                 <Button small onClick={() => undoChange(key, change.id)}>
-                  {t.undo}
+                  {t.rollBack}
                 </Button>
               )}
             </span>,

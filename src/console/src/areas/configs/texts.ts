@@ -4,7 +4,7 @@ import type { Problem } from "./api";
 export const t = defineTexts(
   {
     // Lists and details.
-    configs: "Configurations",
+    configs: "Configs",
     dataId: "Data ID",
     content: "Content",
     format: "Format",
@@ -15,22 +15,22 @@ export const t = defineTexts(
     modified: "Modified",
     readOnly: "Read-only",
     empty: "(empty)",
-    create: "Create configuration",
-    noConfigs: "No configurations",
+    create: "Create config",
+    noConfigs: "No configs",
     noConfigsHint: "Create one, or import a ZIP file.",
     filterHint: "Application and tag must match in full.",
-    partialList: "Only the configurations that you may read are listed.",
+    partialList: "Only the configs that you may read are listed.",
     notWritable: "You do not have write permission for this group and data ID.",
     searchEverywhere: "Search all namespaces",
     actionsFor: (name: string) => `Actions for ${name}`,
     moreActions: "More actions",
     selected: (n: number) => `${n} selected`,
     showing: (n: number, total: number) => `Showing ${n} of ${total}`,
-    notFound: "Configuration not found",
-    wasDeleted: "This configuration was deleted.",
-    latestChange: "Latest change",
+    notFound: "Config not found",
+    wasDeleted: "This config was deleted.",
+    latestChange: "Latest version",
     viewChanges: "View diff",
-    viewConfig: "View configuration",
+    viewConfig: "View config",
     find: "Find",
     download: "Download",
 
@@ -78,7 +78,7 @@ export const t = defineTexts(
     tooLong: (n: number) => `Use at most ${n} characters.`,
     emptyContent: "The content must not be empty.",
     noWritePermission: (namespace: string) =>
-      `You need write permission for configurations in ${namespace}.`,
+      `You need write permission for configs in ${namespace}.`,
     findAndReplace: "Find and replace",
     editorHint: "Tab indents. Esc, then Tab leaves the editor.",
     editorPhrases: {
@@ -102,7 +102,7 @@ export const t = defineTexts(
     discard: "Discard",
     discardTitle: "Discard your changes?",
     discardReach: "They have not been published and cannot be recovered.",
-    taken: "A configuration with this data ID and group already exists.",
+    taken: "A config with this data ID and group already exists.",
     open: "Open",
 
     // Review and merge.
@@ -110,7 +110,7 @@ export const t = defineTexts(
     publish: "Publish",
     publishAnyway: "Publish with errors",
     publishTitle: (name: string, namespace: string) => `Publish ${name} to ${namespace}?`,
-    published: "Configuration published.",
+    published: "Config published.",
     comment: "Comment",
     commentPlaceholder: "Optional; shown in the history",
     commentNotStored:
@@ -122,7 +122,7 @@ export const t = defineTexts(
       "Nothing was published: the content is encrypted by a client plugin, and only that client can change it.",
     replacesCiphertext:
       "The current content is encrypted by a client plugin. This version is not, and replaces it.",
-    changes: "Changes",
+    changes: "Diff",
     linesChanged: (added: number, removed: number) =>
       `${plural(added, "line")} added, ${removed} removed`,
     noNewline: "No newline at end of file",
@@ -133,8 +133,8 @@ export const t = defineTexts(
     publishedMeanwhile: (user: string) =>
       `${user} has published another version. The review merges it.`,
     changedMeanwhile:
-      "Nothing was published, because the configuration changed meanwhile. Review it again.",
-    deletedMeanwhile: "The configuration was deleted while you were editing it.",
+      "Nothing was published, because the config changed meanwhile. Review it again.",
+    deletedMeanwhile: "The config was deleted while you were editing it.",
     overwrites: (user: string) =>
       `${user} published changes that cannot be merged automatically. Publishing overwrites them as shown below.`,
     merged: (user: string) => `Merged with the changes that ${user} published meanwhile.`,
@@ -176,31 +176,31 @@ export const t = defineTexts(
     grayPublished: "Gray release published.",
     stoppedMeanwhile:
       "The gray release was stopped while you were editing it. Publishing starts it again.",
-    grayChanges: (name: string) => `Gray release ${name} compared with the configuration`,
-    promote: "Promote",
+    grayChanges: (name: string) => `Gray release ${name} compared with the config`,
+    promote: "Publish to all",
     promoteTitle: (name: string) => `Publish gray release ${name} to all clients?`,
     orphans: (n: number) =>
-      `Gray releases are still served for ${plural(n, "configuration")} that ${n === 1 ? "does" : "do"} not exist`,
+      `Gray releases are still served for ${plural(n, "config")} that ${n === 1 ? "does" : "do"} not exist`,
     graysStillServed:
-      "The configuration does not exist, but matching clients still receive these releases.",
+      "The config does not exist, but matching clients still receive these releases.",
     stopOrphanReach: "Clients that match this rule immediately lose its content:",
     grayNotStopped: (name: string) =>
       `Gray release ${name} was not stopped, because it changed after your review.`,
-    promoteNote: "Its changes are published to the configuration, and the gray release ends.",
+    promoteNote: "Its changes are published to the config, and the gray release ends.",
     promoteMerged: (user: string) =>
-      `${user} changed the configuration after this release began. Those changes are kept.`,
+      `${user} changed the config after this release began. Those changes are kept.`,
     promoteConflicts: (user: string) =>
       `${user} changed the same lines after this release began. Choose a version for each conflict. Other changes are kept.`,
     promoteReverts: (user: string) =>
-      `${user} changed the configuration after this release began, and the changes cannot be merged. Publishing reverts them as shown below.`,
-    promoteCreates: "The configuration does not exist, or was deleted. Publishing creates it.",
+      `${user} changed the config after this release began, and the changes cannot be merged. Publishing overwrites them as shown below.`,
+    promoteCreates: "The config does not exist, or was deleted. Publishing creates it.",
     bothGrayFirst: "Both, the gray release first",
     publishToAll: "Publish to all clients",
     stop: "Stop",
     stopRelease: "Stop gray release",
     stopTitle: (name: string) => `Stop gray release ${name}?`,
     stopReach:
-      "Clients that match this rule immediately return to the configuration, or to another release that they match:",
+      "Clients that match this rule immediately return to the config, or to another release that they match:",
     stopped: "Gray release stopped.",
 
     // History and deletion.
@@ -213,55 +213,53 @@ export const t = defineTexts(
     grayOperations: { I: "Gray started", U: "Gray updated", D: "Gray stopped" },
     changedBy: (user: string, address: string) =>
       user ? `By ${user} from ${address}` : `From ${address}`,
-    versionChanges: "Changes",
+    versionChanges: "Diff",
     comparedWithCurrent: "Compared with current",
     sameAsCurrent: "Same as current",
     noHistory: "No history",
     retentionHint: "History is kept for the period set by nacos.config.retention.days.",
-    undo: "Undo",
-    cannotUndo: "This change has no earlier version to return to.",
+    cannotUndo: "There is no earlier version to return to.",
     rollBack: "Roll back",
     rollBackToVersion: "Roll back to this version",
     rollBackTitle: (name: string) => `Roll back ${name}?`,
-    rolledBack: "Configuration rolled back.",
+    rolledBack: "Config rolled back.",
     restore: "Restore",
     restoreVersion: "Restore this version",
     restoreTitle: (name: string) => `Restore ${name}?`,
-    restored: "Configuration restored.",
+    restored: "Config restored.",
     recentlyDeleted: "Recently deleted",
     deletedAt: "Deleted",
-    noDeleted: "No deleted configurations",
+    noDeleted: "No deleted configs",
     deletedLimit: (n: number) => `Only the latest ${n} deletions are listed.`,
     deleteSelected: "Delete selected",
     deleteTitle: (name: string, namespace: string) => `Delete ${name} from ${namespace}?`,
-    deleteManyTitle: (n: number, namespace: string) =>
-      `Delete ${n} configurations from ${namespace}?`,
+    deleteManyTitle: (n: number, namespace: string) => `Delete ${n} configs from ${namespace}?`,
     deleteReach: (n: number, apps: string) =>
       n === 0
         ? "No client is listening now."
         : `${plural(n, "listener")}${apps && ` (${apps})`} will lose the content immediately.`,
     deleteStopsGrays: (n: number) => `This also stops ${plural(n, "gray release")}.`,
     deleteNote:
-      "Deleted configurations can be restored under Recently deleted while their history is kept.",
-    deletedCount: (n: number) => `${plural(n, "configuration")} deleted.`,
+      "Deleted configs can be restored under Recently deleted while their history is kept.",
+    deletedCount: (n: number) => `${plural(n, "config")} deleted.`,
 
     // Export, import and clone.
-    exportAll: "Export all",
-    exportResults: "Export results",
-    exportSelected: "Export selected",
+    exportAll: "Download all",
+    exportResults: "Download results",
+    exportSelected: "Download selected",
     exportTooMany: (n: number) =>
-      `With a content filter, at most ${n} configurations can be exported. Narrow the filters.`,
+      `With a content filter, at most ${n} configs can be downloaded. Narrow the filters.`,
     import: "Import",
     importTitle: (namespace: string) => `Import into ${namespace}`,
     zipFile: "ZIP file",
-    zipHint: "An export from nacre or Nacos.",
-    policy: "If a configuration exists",
+    zipHint: "An archive from nacre or Nacos.",
+    policy: "If a config exists",
     policies: { ABORT: "Abort", SKIP: "Skip", OVERWRITE: "Overwrite" },
     abortHint: "Stops at the first one that exists. Those before it are published.",
     notCompared: "It is overwritten too, but its differences are not shown.",
     clone: "Clone",
     cloneSelected: "Clone selected",
-    cloneTitle: (n: number) => `Clone ${plural(n, "configuration")}`,
+    cloneTitle: (n: number) => `Clone ${plural(n, "config")}`,
     targetNamespace: "Target namespace",
     selectNamespace: "Select a namespace",
     source: "Source",
@@ -271,14 +269,14 @@ export const t = defineTexts(
       `${name} is a source. Change its data ID or group, or select another namespace.`,
     cloneDuplicate: (name: string) => `Two clones are named ${name}.`,
     cloneReviewHint: "You review the differences before anything is overwritten.",
-    cloneReviewTitle: "Overwrite existing configurations?",
+    cloneReviewTitle: "Overwrite existing configs?",
     cloneOverwrites: (n: number, created: number, namespace: string) =>
-      `This overwrites ${plural(n, "configuration")} in ${namespace}${created > 0 ? `, and creates ${created}` : ""}. Listeners are notified immediately. A configuration that changes after this review is not overwritten.`,
+      `This overwrites ${plural(n, "config")} in ${namespace}${created > 0 ? `, and creates ${created}` : ""}. Listeners are notified immediately. A config that changes after this review is not overwritten.`,
     back: "Back",
     reportTitle: { import: "Import report", clone: "Clone report" },
     reportCounts: (kind: "import" | "clone", done: number, skipped: number, failed: number) =>
       `${done} ${kind === "import" ? "imported" : "cloned"}, ${skipped} skipped, ${failed} failed`,
-    aborted: "Aborted at the first failure. Configurations before it were published.",
+    aborted: "Aborted at the first failure. Configs before it were published.",
     failed: "Failed",
     skipped: "Skipped",
     alreadyExists: "Already exists",
@@ -290,7 +288,7 @@ export const t = defineTexts(
 
     // Comparison.
     compare: "Compare namespaces",
-    compareHint: "Configurations whose content or format differs.",
+    compareHint: "Configs whose content or format differs.",
     compareEmpty: "Select a namespace to compare with",
     noOtherNamespace: "There is no other namespace",
     noDifferences: "No differences",
@@ -330,7 +328,7 @@ export const t = defineTexts(
     showing: (n, total) => `显示 ${n} 条，共 ${total} 条`,
     notFound: "配置不存在",
     wasDeleted: "此配置已被删除。",
-    latestChange: "最近变更",
+    latestChange: "最新版本",
     viewChanges: "查看差异",
     viewConfig: "查看配置",
     find: "查找",
@@ -427,7 +425,7 @@ export const t = defineTexts(
     ciphertextChanged: "未发布：配置内容由客户端插件加密，只能通过该客户端修改。",
     replacesCiphertext:
       "当前配置内容由客户端插件加密。此版本未经该插件加密，发布后将替换当前内容。",
-    changes: "变更内容",
+    changes: "差异",
     linesChanged: (added, removed) => `新增 ${added} 行，删除 ${removed} 行`,
     noNewline: "文件末尾没有换行符",
     sameContent: "配置内容相同。",
@@ -488,7 +486,7 @@ export const t = defineTexts(
     promoteConflicts: (user) =>
       `灰度开始后，${user} 修改过相同的行。请为每处冲突选择一个版本，其他修改会被保留。`,
     promoteReverts: (user) =>
-      `灰度开始后，${user} 修改过正式配置，且无法自动合并。发布将撤销这些修改，差异如下。`,
+      `灰度开始后，${user} 修改过正式配置，且无法自动合并。发布将覆盖这些修改，差异如下。`,
     promoteCreates: "正式配置不存在或已被删除。发布将创建该配置。",
     bothGrayFirst: "两者都保留，灰度在前",
     publishToAll: "发布到所有客户端",
@@ -507,13 +505,12 @@ export const t = defineTexts(
     operations: { I: "创建", U: "更新", D: "删除" },
     grayOperations: { I: "开始灰度", U: "更新灰度", D: "停止灰度" },
     changedBy: (user, address) => (user ? `操作人 ${user}，来源 ${address}` : `来源 ${address}`),
-    versionChanges: "本次变更",
+    versionChanges: "差异",
     comparedWithCurrent: "与当前版本对比",
     sameAsCurrent: "与当前版本相同",
     noHistory: "暂无历史版本",
     retentionHint: "历史版本的保留天数由 nacos.config.retention.days 设置。",
-    undo: "撤销",
-    cannotUndo: "此变更没有可回滚的更早版本。",
+    cannotUndo: "没有可回滚的更早版本。",
     rollBack: "回滚",
     rollBackToVersion: "回滚到此版本",
     rollBackTitle: (name) => `回滚 ${name}？`,
@@ -536,14 +533,14 @@ export const t = defineTexts(
     deletedCount: (n) => `已删除 ${n} 个配置。`,
 
     // Export, import and clone.
-    exportAll: "导出全部",
-    exportResults: "导出查询结果",
-    exportSelected: "导出选中的配置",
-    exportTooMany: (n) => `按配置内容筛选时最多导出 ${n} 个配置，请缩小筛选范围。`,
+    exportAll: "下载全部",
+    exportResults: "下载查询结果",
+    exportSelected: "下载选中的配置",
+    exportTooMany: (n) => `按配置内容筛选时最多下载 ${n} 个配置，请缩小筛选范围。`,
     import: "导入配置",
     importTitle: (namespace) => `导入到 ${namespace}`,
     zipFile: "ZIP 文件",
-    zipHint: "由 nacre 或 Nacos 导出的文件。",
+    zipHint: "从 nacre 或 Nacos 下载的文件。",
     policy: "相同配置",
     policies: { ABORT: "终止导入", SKIP: "跳过", OVERWRITE: "覆盖" },
     abortHint: "遇到第一个已存在的配置时终止，在它之前的配置仍会发布。",

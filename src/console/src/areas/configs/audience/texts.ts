@@ -8,7 +8,7 @@ export const t = defineTexts(
     withoutListeners: "Without listeners",
     withoutListenersHint:
       "No client is listening to these now. Stopped applications, clients that only read, and other sites may still need them.",
-    filterUnknown: "It is unknown which configurations have no listeners",
+    filterUnknown: "It is unknown which configs have no listeners",
     notFetched: "Notified, not fetched yet",
 
     receivedBy: "Received by",

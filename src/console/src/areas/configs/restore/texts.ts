@@ -3,13 +3,13 @@ import { defineTexts, plural } from "@/lib/i18n";
 export const t = defineTexts(
   {
     restoreSelected: "Restore selected",
-    title: (n: number) => `Restore ${plural(n, "configuration")}?`,
+    title: (n: number) => `Restore ${plural(n, "config")}?`,
     reach:
       "Each returns as it was when it was deleted, and its listeners are notified immediately. One that exists again is left unchanged.",
     exists: "Exists again",
     restored: "Restored",
-    restoredCount: (n: number) => `${plural(n, "configuration")} restored.`,
-    incomplete: (n: number) => `${plural(n, "configuration")} could not be restored.`,
+    restoredCount: (n: number) => `${plural(n, "config")} restored.`,
+    incomplete: (n: number) => `${plural(n, "config")} could not be restored.`,
     mixed:
       "A policy covers only some of these. They stay selected, and the others are restored first.",
   },
