@@ -37,7 +37,7 @@ function Arrival({ client, isKnown }: ArrivalProps) {
 
 export function ConnectSnippets({ namespace }: { namespace: string }) {
   const { data, error, loading } = useQuery(
-    (signal) => listClients({}, namespace, null, signal),
+    (signal) => listClients({ namespaceId: namespace }, null, signal),
     [namespace],
     { live: true },
   );
