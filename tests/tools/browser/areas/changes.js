@@ -8,7 +8,7 @@ const ORDERS = "datasource:\n  url: jdbc:mysql://db1/orders\n  password: s3cret\
 
 const withPool = (size) => ORDERS.replace("10", size);
 
-/** A production namespace with one configuration, which ann and bob may write. */
+/** A production namespace with one config, which ann and bob may write. */
 async function setUp(tab) {
   const { page, server, click, see } = tab;
   const config = (dataId = "orders.yaml") =>
@@ -201,7 +201,7 @@ async function approver({
   await shot("change-rolled-back");
 
   await open("#/");
-  await click("Production · Change 1", "link");
+  await click("Change 1", "link");
   await act("Retry");
   await updated(1);
 }
@@ -234,8 +234,92 @@ async function rejection({
     await submit(action);
     await see(comment);
   }
-  await see("Rejected · bob");
+  await see("Rejected by bob");
   assert.deepEqual(await buttons(/Approve|Retry|Publish/), []);
+}
+
+/** ann's change of four configs is rejected, and then all but one of them are published again. */
+async function rejectSeveral({ server, publish, protect, config }) {
+  const edits = { "orders.yaml": withPool("500"), "cache.yaml": "ttl: 5\n" };
+  const deletions = ["legacy.yaml", "revived.yaml"];
+  for (const dataId of ["cache.yaml", ...deletions]) await publish(dataId, "ttl: 1\n");
+
+  const items = [];
+  for (const dataId of [...Object.keys(edits), ...deletions]) {
+    const content = edits[dataId];
+    const write = content ? { action: "publish", type: "yaml", content } : { action: "delete" };
+    items.push({ groupName, dataId, baseMd5: (await config(dataId)).md5, ...write });
+  }
+  const draft = { comment: "Prepare the sale", items };
+  const path = "v3/console/cs/change";
+  const token = await server.tokenOf("ann");
+  const { id, digest } = await server.sendJson("POST", path, { namespaceId }, draft, token);
+
+  await publish("orders.yaml", ORDERS.replace("db1", "db2"));
+  await publish("cache.yaml", "ttl: 9\n");
+  await publish("revived.yaml", "ttl: 2\n");
+  await protect();
+  const rejection = { namespaceId, id, digest, action: "reject", comment: "At most 100" };
+  const authorization = `Bearer ${await server.tokenOf("bob")}`;
+  await server.api("POST", `${path}/action`, rejection, { authorization });
+}
+
+async function proposeAgain(tab) {
+  const { page, server, dialog, logIn, open, see, click, write, submit, checkPage } = tab;
+  await rejectSeveral(tab);
+  await logIn("ann");
+  await open("#/?namespaceId=prod");
+  await page.getByRole("row", { name: /Change 1.*Rejected by bob.*At most 100/ }).waitFor();
+  await click("Change 1", "link");
+  await page
+    .getByRole("alert")
+    .filter({ hasText: /Rejected by bob.*At most 100/ })
+    .waitFor();
+
+  await click("Edit and propose again");
+  const item = (dataId) => dialog.getByRole("region", { name: `${groupName}/${dataId}` });
+  await item("revived.yaml").getByText("cannot be merged").waitFor();
+  assert.ok(await dialog.getByRole("button", { name: "Submit for approval" }).isDisabled());
+  await item("cache.yaml")
+    .getByRole("radio", { name: /^Change 1/ })
+    .check();
+  await checkPage("Merged with the changes that nacos published", "change-again");
+  await click("Edit orders.yaml");
+  await dialog.getByText("db2").waitFor();
+  await write(withPool("100").replace("db1", "db2"));
+  await submit("Submit for approval");
+  await see("Needs 1 approval");
+
+  const key = { namespaceId, id: 2 };
+  const { items, comment } = await server.json("GET", "v3/console/cs/change", key);
+  const contents = {};
+  for (const { dataId } of items) {
+    const query = { ...key, groupName, dataId };
+    const { after } = await server.json("GET", "v3/console/cs/change/item", query);
+    contents[dataId] = after?.content ?? null;
+  }
+  assert.equal(comment, "Prepare the sale");
+  assert.deepEqual(contents, {
+    "orders.yaml": withPool("100").replace("db1", "db2"),
+    "cache.yaml": "ttl: 5\n",
+    "legacy.yaml": null,
+  });
+
+  await open("#/?namespaceId=prod");
+  await see("Nothing waits for you");
+}
+
+async function proposeOutdated({ server, open, see, click, publish, propose, config }) {
+  const { id, digest } = await propose(withPool("20"));
+  const rejection = { namespaceId, id, digest, action: "reject", comment: "Not now" };
+  await server.api("POST", "v3/console/cs/change/action", rejection);
+  await open("#/ns/prod/changes/1");
+  await click("Edit and propose again");
+  await see("Propose change 1 again");
+  await publish("orders.yaml", withPool("15"));
+  await click("Save change");
+  await see("Nothing was saved");
+  assert.equal((await config()).content, withPool("15"));
 }
 
 async function gateInChinese({ open, see, propose }) {
@@ -297,7 +381,7 @@ async function bypass({
   await click("Require at least these stages", "checkbox");
   await checkPage("Bypass roles", "policy-dialog");
   await submit("Save");
-  await see("Policy production covers 1 configuration, and 3 stored users can approve.");
+  await see("Policy production covers 1 config, and 3 stored users can approve.");
   await page.getByRole("banner").getByText("Protected").waitFor();
   await shot("policies");
 
@@ -319,7 +403,7 @@ async function bypass({
   await submit("Emergency publish");
   await see("Completed · Emergency bypass · nacos");
   assert.equal((await config()).content, withPool("20").replace("db1", "db2"));
-  await act("Revert");
+  await act("Roll back");
   await see("Change 2");
   assert.equal((await config()).content, withPool("15").replace("db1", "db2"));
 }
@@ -371,8 +455,10 @@ module.exports = {
   "an author drafts an edit, a deletion and a difference": journey(author),
   "an approver reviews a change and controls its rollout": journey(approver),
   "an approver finds a change in another namespace, comments and rejects it": journey(rejection),
+  "an author edits a rejected change, and proposes it again": journey(proposeAgain),
+  "a publish during the edit of a rejected change is not overwritten": journey(proposeOutdated),
   "the gate's warnings are translated": { ...journey(gateInChinese), locale: "zh-CN" },
-  "an administrator merges a stale draft, bypasses the policy and reverts": journey(bypass),
+  "an administrator merges a stale draft, bypasses the policy and rolls back": journey(bypass),
   "a rollout shows its evidence, and the output of a failed check": journey(failedCheck),
   "an API token is created and revoked": journey(tokens),
 };

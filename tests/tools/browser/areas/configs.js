@@ -1,5 +1,5 @@
-// The configuration pages. Starting a server and a tab is expensive, so a journey runs several steps,
-// each with configurations of its own.
+// The config pages. Starting a server and a tab is expensive, so a journey runs several steps,
+// each with configs of its own.
 
 const assert = require("node:assert/strict");
 const { readFileSync } = require("node:fs");
@@ -153,7 +153,7 @@ async function publishWithKeyboard({
   await press("Control+s");
   await see("2 listeners (pay-api) will be notified immediately.");
   await press("Control+Enter");
-  await see("Configuration published.");
+  await see("Config published.");
   await until(() => client.contents["pay.yaml"] === "url: one\npath: /e?v");
   assert.match(await polled(), /pay\.yaml/);
   await see("1 of 1 client up to date");
@@ -270,7 +270,7 @@ async function create({
   await fill("Data ID", "pay.yaml");
   await write("other: 1");
   await click("Review and publish");
-  await see("A configuration with this data ID and group already exists.");
+  await see("A config with this data ID and group already exists.");
   assert.equal(
     await page.getByRole("link", { name: "Open" }).getAttribute("href"),
     url("pay.yaml"),
@@ -380,7 +380,7 @@ async function failedPublish({
   await server.start();
   assert.equal(await content("offline.yaml"), "a: 1");
   await submit("Publish");
-  await see("Configuration published.");
+  await see("Config published.");
   assert.equal(await content("offline.yaml"), "a: 2");
 }
 
@@ -464,7 +464,7 @@ async function grayByAddress({
   await see("Publishing overwrites them");
   await submit("Cancel");
   await open(url("beta.yaml"));
-  await click("Promote beta");
+  await click("Publish to all beta");
   await see("This applies to all clients.");
   assert.deepEqual(await received(), ["v: 4", "v: 1", "v: 1"]);
   await submit("Publish to all clients");
@@ -522,7 +522,7 @@ async function grayByTagAndLabel({
   await submit("Close");
 
   await click("Stop north");
-  await see("immediately return to the configuration");
+  await see("immediately return to the config");
   await submit("Stop gray release");
   await until(() => north.contents["rules.yaml"] === "v: all");
   await open(`${url("rules.yaml")}/versions`);
@@ -553,7 +553,7 @@ async function orphanedGray({
   await server.api("DELETE", "v1/cs/configs", { dataId: "orphan.yaml", group: GROUP });
   await open();
   await open("#/ns/public/configs");
-  await checkPage("Gray releases are still served for 1 configuration that does not exist");
+  await checkPage("Gray releases are still served for 1 config that does not exist");
   await click(`${GROUP}/orphan.yaml`, "link");
   await see("matching clients still receive these releases");
   await click("Stop tag_canary");
@@ -595,7 +595,7 @@ async function comments({
   await review();
   await submit("Publish");
   await see(MARKUP);
-  await click("Undo");
+  await click("Roll back");
   await see("1 line added, 1 removed");
   await fill("Comment", "Too many retries");
   await submit("Roll back");
@@ -658,12 +658,12 @@ async function ciphertext({
   await reviewAndPublish("Publish gray release");
   await publish(name, "third", { type: "json", encryptedDataKey: "key-3" });
   await open(url(name));
-  await click("Promote tag_canary");
+  await click("Publish to all tag_canary");
   await see("1 line added, 1 removed");
   await submit("Publish to all clients");
   assert.deepEqual(await stored(), ["second", "key-2"]);
   await page.getByRole("table", { name: "Gray releases" }).waitFor({ state: "detached" });
-  await click("Undo");
+  await click("Roll back");
   await see("1 line added, 1 removed");
   await submit("Roll back");
   assert.deepEqual(await stored(), ["third", "key-3"]);
@@ -700,7 +700,7 @@ async function rollBack({
   await page.getByRole("dialog").getByText("a: 3").waitFor();
   await publish("kept", "a: 4\n");
   await click("Roll back");
-  await see("Nothing was published, because the configuration changed meanwhile.");
+  await see("Nothing was published, because the config changed meanwhile.");
   await page.getByRole("dialog").getByText("a: 4").waitFor();
   await submit("Roll back");
   assert.deepEqual(
@@ -723,7 +723,7 @@ async function undo({ page, server, open, see, click, publish, content, url, sub
   await page.getByRole("dialog", { name: "Roll back undone.yaml?" }).waitFor();
   await submit("Roll back");
   assert.equal(await content("undone.yaml"), "a: 1\n");
-  await click("Undo");
+  await click("Roll back");
   await see("Roll back undone.yaml?");
   await submit("Roll back");
   assert.equal(await content("undone.yaml"), "a: 2\n");
@@ -748,7 +748,7 @@ async function deleteAndRestore({
   await see("No client is listening now.");
   assert.ok(await exists("undone.yaml"));
   await submit("Delete");
-  await see("This configuration was deleted.");
+  await see("This config was deleted.");
   await click("Restore");
   await see("Restore undone.yaml?");
   await submit("Restore");
@@ -772,7 +772,7 @@ async function deleteAndRestore({
 
 async function filterAndExport({ page, open, see, click, select, publish, listed, checkPage }) {
   await open("#/ns/public/configs");
-  await see("No configurations");
+  await see("No configs");
   await publish("cache.yaml", "redis: 1", {
     appName: "shop",
     config_tags: "hot,eu",
@@ -790,17 +790,17 @@ async function filterAndExport({ page, open, see, click, select, publish, listed
   }
   await filter("Tag", "eu");
   await listed(["cache.yaml", "mail.yaml"]);
-  assert.deepEqual(await exported("Export results"), ["cache.yaml", "mail.yaml"]);
+  assert.deepEqual(await exported("Download results"), ["cache.yaml", "mail.yaml"]);
   await filter("Application", "SHOP");
   await listed(["cache.yaml"]);
   await select("Format", "json");
   await click("Clear filters");
   await filter("Content", "Redis");
   await listed(["cache.yaml"]);
-  assert.deepEqual(await exported("Export results"), ["cache.yaml"]);
+  assert.deepEqual(await exported("Download results"), ["cache.yaml"]);
   await open("#/ns/public/configs");
   await page.getByLabel("Select db.json").check();
-  assert.deepEqual(await exported("Export selected"), ["db.json"]);
+  assert.deepEqual(await exported("Download selected"), ["db.json"]);
 }
 
 async function importAndCompare({
@@ -818,7 +818,7 @@ async function importAndCompare({
 }) {
   await server.addNamespace(PRODUCTION, "production");
   await open("#/ns/public/configs");
-  const [download] = await Promise.all([page.waitForEvent("download"), click("Export all")]);
+  const [download] = await Promise.all([page.waitForEvent("download"), click("Download all")]);
   await open(`#/ns/${PRODUCTION}/configs`);
   await click("Import");
   await page.getByLabel("ZIP file").setInputFiles({
@@ -845,9 +845,9 @@ async function importAndCompare({
   for (const isEditedMeanwhile of [true, false]) {
     await click("Import");
     await page.getByLabel("ZIP file").setInputFiles(await download.path());
-    await select("If a configuration exists", "Overwrite");
+    await select("If a config exists", "Overwrite");
     await click("Import");
-    await checkPage("This overwrites 3 configurations in production.");
+    await checkPage("This overwrites 3 configs in production.");
     await see(isEditedMeanwhile ? "smtp: reviewed" : "smtp: later");
     if (isEditedMeanwhile) await publish("mail.yaml", "smtp: later", { tenant: PRODUCTION });
     await submit("Overwrite");
@@ -918,7 +918,7 @@ async function cloneAndDelete({
   await open(`#/ns/${PRODUCTION}/configs?name=yaml`);
   await page.getByLabel("Select all").check();
   await click("Delete selected");
-  await see("Delete 3 configurations from production?");
+  await see("Delete 3 configs from production?");
   await fill("Type production to confirm", "production");
   await submit("Delete");
   await click("Clear filters");
@@ -946,7 +946,7 @@ async function readOnly({ page, server, logIn, open, see, url }) {
     ["#/ns/public/configs", "cache.yaml"],
     [url("cache.yaml"), "redis: 2"],
     [`${url("cache.yaml")}/versions`, "1 line added"],
-    [`${url("cache.yaml")}/edit`, "You need write permission for configurations in public."],
+    [`${url("cache.yaml")}/edit`, "You need write permission for configs in public."],
   ]) {
     await open(route);
     await see(text);
@@ -996,9 +996,9 @@ async function someGroups({
     await click("Data ID");
     await until(async () => String(await page.locator("td.cell-name a").allInnerTexts()) === order);
   }
-  await checkPage("Only the configurations that you may read");
+  await checkPage("Only the configs that you may read");
   await click("Select all", "checkbox");
-  const [download] = await Promise.all([page.waitForEvent("download"), click("Export selected")]);
+  const [download] = await Promise.all([page.waitForEvent("download"), click("Download selected")]);
   const archive = readFileSync(await download.path());
   assert.ok(archive.includes("PAY/read") && archive.includes("TEAM-1/own-b"));
   assert.equal(await page.getByRole("button", { name: /Delete selected|Import/ }).count(), 0);
@@ -1125,7 +1125,7 @@ async function promoteChanged({ open, see, click, publish, url, readAs, submit }
   await publish("moving.yaml", "v: 1");
   await publish("moving.yaml", "v: 2", { tag: "canary" });
   await open(url("moving.yaml"));
-  await click("Promote tag_canary");
+  await click("Publish to all tag_canary");
   await see("1 line added, 1 removed");
   await publish("moving.yaml", "v: 3", { tag: "canary" });
   await submit("Publish to all clients");
@@ -1150,12 +1150,12 @@ async function promoteAfterPublish({
   await publish("later.yaml", text(20, "gray", false), { tag: "mode" });
   await publish("later.yaml", text(200, "fixed", false));
   await open(url("later.yaml"));
-  await click("Promote tag_flag");
+  await click("Publish to all tag_flag");
   await checkPage("Those changes are kept.");
   await submit("Publish to all clients");
   assert.equal(await content("later.yaml"), text(200, "fixed", true));
 
-  await click("Promote tag_mode");
+  await click("Publish to all tag_mode");
   await see("changed the same lines after this release began");
   assert.ok(await page.getByRole("button", { name: "Publish to all clients" }).isDisabled());
   await page.getByRole("radio", { name: /^Gray release tag_mode/ }).check();
@@ -1185,9 +1185,9 @@ async function cloneOverwrites({
     await page.getByLabel(`Select ${name}`).check();
   await click("Clone selected");
   await select("Target namespace", "production");
-  await select("If a configuration exists", "Overwrite");
+  await select("If a config exists", "Overwrite");
   await click("Clone");
-  await checkPage("This overwrites 2 configurations in production.");
+  await checkPage("This overwrites 2 configs in production.");
   await see("pool: 50");
   await publish("over-b.yaml", "pool: 99\n", inProduction);
   await submit("Overwrite");

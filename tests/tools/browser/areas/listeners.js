@@ -1,4 +1,4 @@
-// Who listens: gray releases, the list of configurations, and the search for an address.
+// Who listens: gray releases, the list of configs, and the search for an address.
 
 const assert = require("node:assert/strict");
 const { createHash } = require("node:crypto");
@@ -36,7 +36,7 @@ async function grayRelease({
   await checkAccessibility(["light"]);
   await checkPhone();
   await shot("gray-for-nobody", { all: false });
-  await click("Promote beta");
+  await click("Publish to all beta");
   await see("No listener has this gray release");
   await click("Cancel");
 
@@ -57,14 +57,14 @@ async function grayRelease({
   });
   assert.equal(listens[0].hasNewest, true);
 
-  await click("Promote beta");
+  await click("Publish to all beta");
   await dialog.getByText("In use by 1 of 2 listeners").waitFor();
   await server.nodes[2].kill();
   await dialog.getByText("It is unknown whether any listener has").waitFor();
   assert.equal(await page.getByText("reaches no listener").count(), 0);
 }
 
-/** All configurations but c0, c1 and c2 get a listener on one of the nodes. */
+/** All configs but c0, c1 and c2 get a listener on one of the nodes. */
 async function createListenedConfigs(server) {
   for (let first = 0; first < CONFIG_COUNT; first += BATCH_SIZE) {
     const names = Array.from({ length: BATCH_SIZE }, (_, index) => `c${first + index}`);
@@ -135,11 +135,11 @@ async function counts({ page, server, open, see, click, until, shot }) {
   await hasCount("c0", "0");
   await shot("configs-without-listeners", { all: false });
   await click("c0", "link");
-  await page.getByLabel("Breadcrumb").getByRole("link", { name: "Configurations" }).click();
+  await page.getByLabel("Breadcrumb").getByRole("link", { name: "Configs" }).click();
   await see("No client is listening to these now");
 
   await server.nodes[2].kill();
-  await see("It is unknown which configurations have no listeners");
+  await see("It is unknown which configs have no listeners");
   assert.equal((await server.request("GET", CONFIGS, unused)).status, 503);
   await select("Any listeners");
   await hasCount("c0", "Unknown");

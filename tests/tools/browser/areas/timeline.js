@@ -1,9 +1,12 @@
 // The timeline, and services that are down.
 
 const assert = require("node:assert/strict");
+const { isDeepStrictEqual } = require("node:util");
 
+const CHANGE = "v3/console/cs/change";
 const NAMESPACE = "prod";
 const SERVICES = `#/ns/${NAMESPACE}/services`;
+const SEARCH = "Service, data ID or IP address";
 const ORDERS = `${SERVICES}/DEFAULT_GROUP/orders`;
 
 const rows = (page, hasText) => page.locator(".timeline-table tbody tr", { hasText });
@@ -62,7 +65,92 @@ async function checkPage({ shot, settled, checkAccessibility, checkPhone }, name
   await checkPhone();
 }
 
+/** Makes one action of each kind whose request and effect are separate records. */
+async function operate(tab) {
+  const { server } = tab;
+  const namespaceId = NAMESPACE;
+  await logInAsReader(tab);
+  await startProvider(server, "127.0.0.11");
+  await startProvider(server, "127.0.0.12", ["search"]);
+  await startProvider(server, "127.0.0.13", ["billing"]);
+  const edit = (serviceName, ip, values) => {
+    const instances = JSON.stringify([{ ip, port: 8080, clusterName: "DEFAULT" }]);
+    const request = { namespaceId, serviceName, instances, ...values };
+    return server.api("PUT", "v3/console/nacre/instances", request);
+  };
+  await edit("orders", "127.0.0.11", { enabled: false });
+  await edit("search", "127.0.0.12", { weight: 0.3 });
+  const drain = { namespaceId, ip: "127.0.0.13", maintenance: true, force: true };
+  await server.api("POST", "v3/console/ns/drain", drain);
+  await publish(server, "plain.yml", "a: 1");
+
+  async function change(dataIds, token) {
+    const write = { action: "publish", groupName: "DEFAULT_GROUP", baseMd5: "", content: "a: 1" };
+    const items = dataIds.map((dataId) => ({ ...write, dataId }));
+    const { id, digest } = await server.sendJson("POST", CHANGE, { namespaceId }, { items }, token);
+    await server.api("POST", `${CHANGE}/action`, { namespaceId, id, digest, action: "publish" });
+  }
+  await server.addUser("ann", { [NAMESPACE]: "rw" });
+  await change(["a.yml", "b.yml"]);
+  await change(["c.yml"], await server.tokenOf("ann"));
+  await stored(tab, { dataId: "c.yml" });
+}
+
+/** The sentences of the rows, without their time, their badge and their buttons. */
+async function expectSentences({ page, until }, pattern, expected) {
+  const read = async () =>
+    (await page.locator(".timeline-text > p:first-child").allInnerTexts())
+      .map((text) => text.replace(/ · (View diff|查看差异)/, "").trim())
+      .filter((text) => pattern.test(text));
+  await until(async () => isDeepStrictEqual(await read(), expected)).catch(async () =>
+    assert.deepEqual(await read(), expected),
+  );
+}
+
 module.exports = {
+  "each action is one sentence, and eight fit on the first screen": {
+    async run(tab) {
+      const { page, open, logIn, see } = tab;
+      await operate(tab);
+      await page.setViewportSize({ width: 1366, height: 768 });
+      await open(`#/timeline?namespaceId=${NAMESPACE}`);
+      await expectSentences(tab, /^(nacos|ann) /, [
+        "nacos published c.yml in change 2 · proposed by ann · 0 listeners",
+        "ann proposed change 2",
+        "nacos published a.yml, b.yml in change 1 · 0 listeners",
+        "nacos published plain.yml · 0 listeners",
+        "nacos drained 127.0.0.13:8080 for maintenance · billing · 1 of 1 instance",
+        "nacos set the weight of 127.0.0.12:8080 of search to 0.3 · 1 of 1 instance",
+        "nacos disabled 127.0.0.11:8080 of orders · 1 of 1 instance",
+        "nacos created the namespace Production",
+      ]);
+      const { y, height } = await rows(page).nth(7).boundingBox();
+      assert.ok(y + height <= 768, `the eighth row ends at ${y + height}`);
+      assert.equal(await page.getByRole("combobox", { name: /namespace/i }).count(), 1);
+
+      await logIn("nacos");
+      await open("#/timeline?kind=operator");
+      await see("nacos set the weight of 127.0.0.12:8080 of search to 0.3");
+      await see("nacos gave ann the role ann");
+      await see(/nacos granted the role ann read and write access to .*Production/);
+      assert.doesNotMatch(await page.locator("main").innerText(), /=|\w\/\w|\*/);
+      await checkPage(tab, "timeline-actions");
+    },
+  },
+
+  "actions are sentences in Chinese": {
+    locale: "zh-CN",
+    async run(tab) {
+      await operate(tab);
+      await tab.open(`#/timeline?namespaceId=${NAMESPACE}`);
+      await expectSentences(tab, /下线了|变更单 2/, [
+        "nacos 通过变更单 2 发布了 c.yml · 由 ann 提交 · 0 个监听者",
+        "ann 提交了变更单 2",
+        "nacos 下线了 orders 的 127.0.0.11:8080 · 1 个实例中的 1 个",
+      ]);
+    },
+  },
+
   "a reader follows an outage from any page to the change before it": {
     async run(tab) {
       const { page, server, open, see, click } = tab;
@@ -80,7 +168,7 @@ module.exports = {
       await click("Investigate", "link");
       await page.locator(".page-header").getByText("Down for").waitFor();
       const sequence = page.locator(".timeline-sequence");
-      const order = /redis\.yml +· 2 listeners · by nacos.*connection closed.*cart, gateway/;
+      const order = /nacos published redis\.yml · 2 listeners.*connection closed.*cart, gateway/;
       await sequence.filter({ hasText: order }).waitFor();
       assert.doesNotMatch(await sequence.innerText(), /unrelated/);
       await see("It does not prove a cause.");
@@ -104,7 +192,7 @@ module.exports = {
       const provider = await startProvider(server, "127.0.0.11");
       await banner.waitFor({ state: "detached" });
       await stored(tab, { kind: "service-recovered" });
-      await open("#/");
+      await open(`#/?namespaceId=${NAMESPACE}`);
       await see("Outages that ended in the last 24 hours");
       await open("#/timeline?since=15m");
       await rows(page, /Service recovered.*after \d/).waitFor();
@@ -114,7 +202,7 @@ module.exports = {
       await checkPage(tab, "timeline");
 
       await open(`#/clients/${encodeURIComponent(provider.id)}`);
-      await see("Recent events of 127.0.0.11");
+      await see("Timeline of 127.0.0.11");
       await see("connection closed");
     },
   },
@@ -131,7 +219,7 @@ module.exports = {
       const service = { namespaceId: NAMESPACE, serviceName: "orders" };
       await until(async () => !(await server.request("GET", "v3/console/ns/service", service)).ok);
 
-      await open("#/");
+      await open(`#/?namespaceId=${NAMESPACE}`);
       await page.getByRole("row", { name: /orders and 1 more service.*Down for/ }).waitFor();
       assert.equal(await page.getByRole("row", { name: /order/i }).count(), 1);
       await checkPage(tab, "outage-overview");
@@ -183,7 +271,11 @@ module.exports = {
       const minutes = () => (queryOf(page).get("until") - queryOf(page).get("since")) / 60_000;
 
       await open("#/timeline?since=1h");
+      await click("Filters");
       const filters = [
+        [SEARCH, "orders", "Registered"],
+        [SEARCH, "app.yml", "Config published"],
+        [SEARCH, "127.0.0.11", "Registered"],
         ["Service", "orders", "Registered"],
         ["Data ID", "app.yml", "Config published"],
         ["Address", "127.0.0.11", "Registered"],
@@ -194,13 +286,14 @@ module.exports = {
         await click("Clear filters");
         await rows(page, "Node started").waitFor();
       }
-      await click("Configurations", "checkbox");
+      await click("Configs", "checkbox");
       await fill("User", "nacos");
       await until(() => queryOf(page).get("user") === "nacos");
       await page.reload();
       await showsOnly("app.yml");
+      await click("Chart");
       await page.getByText("Show as a table").click();
-      await page.getByRole("cell", { name: "Configurations: 1 event" }).waitFor();
+      await page.getByRole("cell", { name: "Configs: 1 event" }).waitFor();
 
       const chart = page.getByRole("slider", { name: "Events over time" });
       const { x, y, width } = await chart.boundingBox();

@@ -32,17 +32,17 @@ async function revert({ page, server, open, see, click, logIn, shot }) {
 
   await logIn("ann");
   await open(`#/ns/public/configs/${groupName}/a`);
-  await click("Undo");
-  await see("This reverts all 2 configurations");
+  await click("Roll back");
+  await see("This rolls back all 2 configs");
   await see("good");
   await shot("undo-reverts", { all: false });
-  await click("Revert");
-  await see("Change reverted.");
+  await click("Roll back");
+  await see("Change rolled back.");
   assert.equal((await read(server, "b")).content, "good");
 
   // Undoing the revert would publish the bad content again.
   await page.reload();
-  await click("Undo");
+  await click("Roll back");
   await see("A policy requires approval");
   await click("Propose change");
   await click("Submit for approval");
@@ -52,8 +52,9 @@ async function revert({ page, server, open, see, click, logIn, shot }) {
   await open("#/ns/public/deleted");
   await click("Select all", "checkbox");
   await click("Restore selected");
-  await click("Revert");
-  await see("No deleted configurations");
+  await see("Roll back change");
+  await click("Roll back");
+  await see("No deleted configs");
   assert.equal((await read(server, "a")).content, "good");
 }
 
@@ -67,10 +68,10 @@ async function restore({ server, open, see, click, shot }) {
   await open("#/ns/public/deleted");
   await click("Select all", "checkbox");
   await click("Restore selected");
-  await see("Restore 12 configurations?");
+  await see("Restore 12 configs?");
   await server.publish({ dataId: "c0", content: "newer" });
   await click("Restore");
-  await see("1 configuration could not be restored.");
+  await see("1 config could not be restored.");
   await see(/^Exists again$/);
   await shot("restore-many", { all: false });
 
@@ -88,13 +89,13 @@ async function undoRepeats({ server, open, see, click }) {
     await server.publish({ dataId: "a", content: "gray", tag: "canary" });
 
   await open(`#/ns/public/configs/${groupName}/a`);
-  await click("Undo");
+  await click("Roll back");
   await see("previous");
   await click("Roll back");
   await until(async () => (await read(server, "a")).content === "previous");
 }
 
-/** Edits, deletes and creates configurations, and returns a whole second before that. */
+/** Edits, deletes and creates configs, and returns a whole second before that. */
 async function makeMistakes(server) {
   for (const dataId of ["edited", "deleted", "busy"])
     await server.publish({ dataId, content: "good" });
@@ -109,16 +110,16 @@ async function makeMistakes(server) {
 
 async function rollBackToTime({ server, open, see, click, shot, checkAccessibility }) {
   await open(`#/timeline?since=${await makeMistakes(server)}`);
-  await click("Roll back configurations");
+  await click("Roll back configs");
   await click("Preview");
-  await see("1 to restore, 2 to revert, 1 to delete.");
+  await see("1 to restore, 2 to roll back, 1 to delete.");
   await shot("rollback-preview");
   await checkAccessibility();
   assert.equal((await read(server, "edited")).content, "bad");
 
   await server.publish({ dataId: "busy", content: "newer" });
-  await click("Roll back 4 configurations");
-  await see("3 configurations rolled back.");
+  await click("Roll back 4 configs");
+  await see("3 configs rolled back.");
   await see("It has changed since the preview.");
   await shot("rollback-outcome", { all: false });
 
@@ -156,6 +157,6 @@ module.exports = {
     locale: "zh-CN",
     run: rollBackUnderPolicy,
   },
-  "a change is reverted without approval": { run: revert },
+  "a change is rolled back without approval": { run: revert },
   "many deletions are restored, and nothing is overwritten": { run: restore },
 };
