@@ -18,7 +18,8 @@ const OUTAGES_MAX = 1000;
 export const POLL_MS = 5000;
 
 /** The next events that match. Follows the cursor past pages without a match. */
-export async function listEvents(query: Values, signal?: AbortSignal): Promise<TimelinePage> {
+export async function listEvents(filter: Values, signal?: AbortSignal): Promise<TimelinePage> {
+  const query = { ...filter, mergeRequests: true };
   let page = await api.get<TimelinePage>(PATH, query, { signal });
   for (let count = 1; count < REQUESTS_MAX && page.next && page.rows.length === 0; count++) {
     const next = await api.get<TimelinePage>(PATH, { ...query, cursor: page.next }, { signal });
