@@ -281,12 +281,14 @@ export interface Application {
   name: string;
   nameSource: NameSource;
   namespaceId: string;
+  problemCount: number;
   problems: ClientProblem[];
   processes: ApplicationProcess[];
   /**
    * The services that it registers.
    */
   services: UsedService[];
+  silentTimelines: string[];
   unattributed: UnattributedClients[];
 }
 export interface CallingApplication {

@@ -182,7 +182,7 @@ async function run({ page, server, open, see, settled, until, shot, pageUrls }) 
     "#/ns/test/policies": ["review"],
     "#/sites": ["未向角色 site 开放", "无法连接"],
     [`${base}/sharing`]: ["未向角色 site 开放"],
-    [`${base}/changes/2`]: ["还原变更单 1"],
+    [`${base}/changes/2`]: ["回滚变更单 1"],
     [`${base}/changes/3`]: ["已被其他写入方"],
     [`${base}/changes/4`]: ["观察的监听者"],
     [`${base}/configs/${groupName}/new/versions`]: ["变更单 1"],

@@ -92,7 +92,7 @@ const retiredWords = (locale) => ({
     const details = [
       ...["", "/edit", "/versions", "/explain", "/compare"].map((rest) => CONFIG + rest),
       ...["", "?tab=timeline", "?tab=subscribers", "/explain"].map((rest) => SERVICE + rest),
-      "#/ns/prod/changes/1",
+      "#/ns/prod/changes/2",
       "#/ns/prod/applications/prod-app",
       `#/clients/${clients.prod.id}`,
       "#/keys/replace",
@@ -175,7 +175,7 @@ module.exports = {
         ["#/keys?key=db.host&namespace=prod", "Configs", PROD, "prod.yml"],
         ["#/keys/replace", "Configs", ALL, "Current value"],
         ["#/ns/prod/changes?view=open", "Changes", PROD, "prod-new.yml"],
-        ["#/ns/prod/changes/1", "Changes", PROD, "prod-new.yml"],
+        ["#/ns/prod/changes/2", "Changes", PROD, "prod-new.yml"],
         ["#/ns/prod/policies", "Changes", PROD, "Approval policies"],
         ["#/ns/prod/ai", "AI registry", PROD, "MCP servers"],
         ["#/ns/prod/ai/prompt", "AI registry", PROD, "greeting"],

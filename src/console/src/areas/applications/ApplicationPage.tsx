@@ -9,7 +9,7 @@ import type {
 import { useQuery } from "@/lib/query";
 import { configUrl, listUrl, type PageProps, serviceUrl } from "@/lib/router";
 import { common } from "@/lib/texts";
-import { Async, Card, type Column, Empty, Name, NamespaceName, Page, Time } from "@/ui";
+import { Alert, Async, Card, type Column, Empty, Name, NamespaceName, Page, Time } from "@/ui";
 import { ProblemTable } from "../diagnosis/Problems";
 import { EventList } from "../timeline/events/EventList";
 import { DownBadge } from "../timeline/outages/DownBadge";
@@ -100,12 +100,16 @@ function Section<T>(props: RowsProps<T>) {
 function Details({ application }: { application: Application }) {
   const { namespaceId, processes, configs, services, calls, callers, problems, events } =
     application;
+  const { problemCount, silentTimelines } = application;
   return (
     <>
       <Gaps {...application} />
       {problems.length > 0 && (
         <Card flush title={t.problems}>
           <ProblemTable rows={problems} />
+          {problemCount > problems.length && (
+            <p class="pagination muted">{t.moreProblems(problemCount - problems.length)}</p>
+          )}
         </Card>
       )}
       <Section label={t.processes} columns={processColumns} rows={processes} />
@@ -114,6 +118,9 @@ function Details({ application }: { application: Application }) {
       <Section label={t.calls} columns={serviceColumns} rows={calls} />
       <Section label={t.callers} columns={callerColumns} rows={callers} />
       <Card title={t.events}>
+        {silentTimelines.length > 0 && (
+          <Alert tone="warning">{t.missingEvents(silentTimelines.join(", "))}</Alert>
+        )}
         {events?.length ? (
           <EventList events={events} namespace={namespaceId} />
         ) : (

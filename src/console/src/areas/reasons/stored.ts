@@ -4,13 +4,13 @@
 import { defineTexts } from "@/lib/i18n";
 
 const PHRASES = defineTexts<[RegExp, string][]>(
-  [],
+  [[/^(change \d+: )?Revert change (\d+)$/, "$1Roll back change $2"]],
   [
-    [/^change (\d+): Revert change (\d+)$/, "变更单 $1：还原变更单 $2"],
+    [/^change (\d+): Revert change (\d+)$/, "变更单 $1：回滚变更单 $2"],
     [/^change (\d+): Roll back to (.+ UTC)$/, "变更单 $1：回滚到 $2"],
     [/^Roll back to (.+ UTC)$/, "回滚到 $1"],
     [/^change (\d+)(?=$|: )/, "变更单 $1"],
-    [/^Revert change (\d+)$/, "还原变更单 $1"],
+    [/^Revert change (\d+)$/, "回滚变更单 $1"],
     [/^mirror of (\S+)$/, "$1 的镜像"],
     [/^another writer has published or deleted (\S+)$/, "$1 已被其他写入方发布或删除"],
     [/^(.+) can no longer approve$/, "$1 已无权批准"],
