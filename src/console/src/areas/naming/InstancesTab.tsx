@@ -172,10 +172,10 @@ export function InstancesTab({
   const clusterNames = [...new Set([...clusters, cluster])].filter(Boolean);
   const hasClusters = clusterNames.some((name) => name !== "DEFAULT");
   const drains = useDrains(service.namespace).data?.instances ?? [];
-  const drained = new Set(
+  const drained = new Map(
     drains
       .filter((it) => it.groupName === service.group && it.serviceName === service.name)
-      .map(addressOf),
+      .map((it) => [addressOf(it), it.drain]),
   );
   const lastEditOf = useLastEdits(service, page.rows);
   const columns: (Column<Instance> | false)[] = [
@@ -191,7 +191,7 @@ export function InstancesTab({
       cell: (instance) => (
         <>
           <InstanceHealth isDrained={drained.has(addressOf(instance))} instance={instance} />
-          <LastEdit event={lastEditOf(instance)} />
+          <LastEdit edit={lastEditOf(instance, drained.get(addressOf(instance)))} />
         </>
       ),
     },

@@ -1,6 +1,6 @@
-// Who took an instance out of service. Only the timeline records it.
+// Who took an instance out of service. A drain names its user; other edits are in the timeline.
 
-import type { TimelineEvent } from "@/lib/messages";
+import type { DrainDetails } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { Time } from "@/ui";
@@ -8,10 +8,14 @@ import { listEvents } from "../timeline/api";
 import { type Instance, addressOf, serviceParams } from "./api";
 import { t } from "./texts";
 
-const EDITS = ["instance.update", "instance.drain"];
 const POLL_MS = 10_000;
 
 const isOutOfService = ({ enabled, weight }: Instance) => !enabled || weight === 0;
+
+interface Edit {
+  user: string;
+  time: number;
+}
 
 /** Returns the last edit of an instance that is out of service, if the latest events have it. */
 export function useLastEdits(service: ResourceKey, instances: Instance[]) {
@@ -23,15 +27,17 @@ export function useLastEdits(service: ResourceKey, instances: Instance[]) {
     { live: addresses !== "" && POLL_MS },
   );
 
-  return (instance: Instance) => {
+  return (instance: Instance, drain?: DrainDetails): Edit | undefined => {
+    if (drain) return { user: drain.user, time: drain.sinceTime };
+
     const last = data?.rows.find(({ addresses }) => addresses.includes(addressOf(instance)));
-    return isOutOfService(instance) && last?.user && EDITS.includes(last.operation) ? last : null;
+    return isOutOfService(instance) && last?.operation === "instance.update" ? last : undefined;
   };
 }
 
-export const LastEdit = ({ event }: { event: TimelineEvent | null }) =>
-  event && (
+export const LastEdit = ({ edit }: { edit: Edit | undefined }) =>
+  edit?.user ? (
     <div class="muted small">
-      {t.lastEditedBy(event.user)} · <Time value={event.time} />
+      {t.lastEditedBy(edit.user)} · <Time value={edit.time} />
     </div>
-  );
+  ) : null;
