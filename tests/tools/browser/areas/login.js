@@ -39,11 +39,11 @@ module.exports = {
         "utf8",
       );
       await submitFirstAdministrator(tab, passwordOf("nacos"), token);
-      await see("Getting started");
+      await see("Connect an application");
       await submitFirstAdministrator(slower, "of-the-second");
       await slower.see("An administrator already exists.");
       await submitLogin(slower, "nacos");
-      await slower.see("Getting started");
+      await slower.see("Connect an application");
     },
   },
 
@@ -75,7 +75,7 @@ module.exports = {
 
       const other = await tab.newTab();
       await other.open();
-      await other.see("Getting started");
+      await other.see("Connect an application");
       await other.page.getByRole("dialog").waitFor({ state: "detached" });
       await other.click("Account: nacos");
       await other.click("Log out");

@@ -218,6 +218,7 @@ module.exports = {
       await see("orders has 1 subscriber.");
       await see("2 instances will remain available.");
       await submit(tab, "Disable");
+      await rowOf(page, "127.0.0.1:8081").getByText("Last edited by nacos").waitFor();
       await until(() => portsOf(subscriber, "orders") === "8082,8083");
       assert.deepEqual(
         await page.getByRole("button", { name: "Enable 127.0.0.1:8081" }).boundingBox(),

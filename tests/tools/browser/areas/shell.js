@@ -1,13 +1,8 @@
-// The overview, the cluster page, search, and what all pages have in common.
+// Warnings, the cluster page, search, and what all pages have in common.
 
 const assert = require("node:assert/strict");
-const { execSync } = require("node:child_process");
 const { once } = require("node:events");
 const { createServer, request } = require("node:http");
-const { passwordOf } = require("../harness/server.js");
-
-/** Metadata with which an instance becomes unhealthy immediately, and stays registered. */
-const UNHEALTHY = { "preserved.heart.beat.interval": "100", "preserved.heart.beat.timeout": "500" };
 
 const DUBBO = "providers:com.example.trade.order.facade.OrderQueryFacadeService:1.0.0:";
 
@@ -61,39 +56,16 @@ async function startRenamingProxy(url) {
 }
 
 module.exports = {
-  "the overview leads from the first steps to problems and changes": {
-    async run(tab) {
-      const { page, server, open, see, click } = tab;
-      await open();
-      await see("Getting started");
-      await tab.shot("overview-empty");
-      await tab.checkPhone();
-      const commands = await page.locator("pre").allInnerTexts();
-      const run = (command) =>
-        String(execSync(command.replace("PASSWORD", passwordOf("nacos")), { stdio: "pipe" }));
-      assert.deepEqual(commands.map(run), ["ok", "true"]);
-      assert.equal(
-        await server.api("GET", "v1/cs/configs", { dataId: "app.yaml", group: "DEFAULT_GROUP" }),
-        "color: blue",
-      );
-      await server.register({ serviceName: "payments", metadata: UNHEALTHY });
-      await server.publish({ dataId: "app.yaml", content: "color: red" });
-      await server.publish(
-        { dataId: "app.yaml", content: "color: green" },
-        { betaIps: "127.0.0.9" },
-      );
-      await page.getByRole("row", { name: /payments.*0 of 1 healthy/ }).waitFor();
-      await page.getByRole("row", { name: /app.yaml.*Gray release/ }).waitFor();
+  "the cluster's page has the charts of the node": {
+    async run({ page, open, checkAccessibility, checkPhone }) {
+      await open("#/node");
       // The server takes its first sample 10 s after the start.
       await page
         .getByRole("img", { name: /^Requests per second: latest/ })
         .locator("canvas")
         .waitFor();
-      await tab.checkAccessibility();
-      await tab.checkPhone();
-      assert.equal(await page.getByRole("link", { name: "Roll back app.yaml" }).count(), 1);
-      await click("Roll back app.yaml", "link");
-      await tab.dialog.getByText("blue").first().waitFor();
+      await checkAccessibility();
+      await checkPhone();
     },
   },
 
@@ -258,6 +230,7 @@ module.exports = {
       await until(async () => (await page.getByText("Up", { exact: true }).count()) === 3);
       await see("Leader");
       await see("Free disk space");
+      await see("Replication lag");
       // A learner is promoted too quickly to be observed, so the response gets three of them.
       const nodes = `${server.url}/v3/console/core/cluster/nodes*`;
       await page.route(nodes, async (route) => {
@@ -317,17 +290,14 @@ module.exports = {
       await page.goto(`${origin}/x/`);
       assert.equal(await page.evaluate(() => isSecureContext), false);
       await see("Authentication is disabled");
-      await see(`${origin}/x/v1/ns/instance?`);
+      await see("spring.cloud.nacos.server-addr=");
       await click("Copy");
       await page.getByRole("button", { name: "Copied" }).waitFor();
       await click("Namespaces", "link");
       await click("Create namespace");
       await fill("Name", "proxied");
       await page.keyboard.press("Control+v");
-      assert.match(
-        await page.getByLabel("Name", { exact: true }).inputValue(),
-        /^proxiedcurl -X POST/,
-      );
+      assert.match(await page.getByLabel("Name", { exact: true }).inputValue(), /^proxiedspring\./);
       await fill("Name", "proxied");
       await click("Create");
       await see("Namespace proxied saved.");
