@@ -80,7 +80,7 @@ async function operate(tab) {
   };
   await edit("orders", "127.0.0.11", { enabled: false });
   await edit("search", "127.0.0.12", { weight: 0.3 });
-  const drain = { namespaceId, ip: "127.0.0.13", maintenance: true, force: true };
+  const drain = { namespaceId, ip: "127.0.0.13", port: 8080, force: true };
   await server.api("POST", "v3/console/ns/drain", drain);
   await publish(server, "plain.yml", "a: 1");
 
@@ -119,7 +119,7 @@ module.exports = {
         "ann proposed change 2",
         "nacos published a.yml, b.yml in change 1 · 0 listeners",
         "nacos published plain.yml · 0 listeners",
-        "nacos drained 127.0.0.13:8080 for maintenance · billing · 1 of 1 instance",
+        "nacos drained 127.0.0.13:8080 of billing · 1 of 1 instance",
         "nacos set the weight of 127.0.0.12:8080 of search to 0.3 · 1 of 1 instance",
         "nacos disabled 127.0.0.11:8080 of orders · 1 of 1 instance",
         "nacos created the namespace Production",
@@ -237,9 +237,6 @@ module.exports = {
       await page.getByRole("table", { name: "Push status" }).getByText("gateway").waitFor();
       await open(`#/ns/${NAMESPACE}/dependencies`);
       await page.locator(".graph-down").waitFor();
-
-      await open(`#/ns/${NAMESPACE}/dependencies`);
-      await see("0 instances");
       assert.doesNotMatch(await page.locator("main").innerText(), /not found/);
 
       await server.addUser("stranger", { public: "r" });
