@@ -74,7 +74,7 @@ export function WaitingChanges({ scope = ALL_NAMESPACES, except }: Props) {
         <>
           {link(change)}{" "}
           <span class="muted small">
-            {change.author} · <Time value={change.modifyTime} />
+            {change.author && `· ${change.author} `}· <Time value={change.modifyTime} />
           </span>
           <div class="config-comment-line muted small">{commentOf(change)}</div>
         </>

@@ -84,6 +84,7 @@ function DeleteDialog({
   return (
     <FormDialog
       danger={!needsApproval}
+      namespaces={[namespace]}
       title={
         single
           ? t.deleteTitle(single.dataId, namespaceName)

@@ -333,10 +333,6 @@ export function DetailPage(props: PageProps) {
               )
             )}
             {sources?.link && <ConfigSourcesCard name={key.name} sources={sources} />}
-            <Listeners
-              delivery={delivery}
-              exists={Boolean(config || sources?.content) || grays.length > 0}
-            />
             {(config || sources?.content) && (
               <ConnectConfig
                 namespace={key.namespace}
@@ -344,6 +340,10 @@ export function DetailPage(props: PageProps) {
                 delivery={delivery}
               />
             )}
+            <Listeners
+              delivery={delivery}
+              exists={Boolean(config || sources?.content) || grays.length > 0}
+            />
             {(config || sources?.content) && delivery.clients + delivery.longPolls > 0 && (
               <Restarts
                 of="config"

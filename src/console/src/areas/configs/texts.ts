@@ -304,7 +304,7 @@ export const t = defineTexts(
   },
   {
     // Lists and details.
-    configs: "配置列表",
+    configs: "配置",
     dataId: "Data ID",
     content: "配置内容",
     format: "配置格式",

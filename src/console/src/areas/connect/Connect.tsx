@@ -44,8 +44,8 @@ export function ConnectSnippets({ namespace }: { namespace: string }) {
   const isKnown = !error && data?.silent.length === 0 && data.next === null;
   return (
     <div class="connect stack">
-      <SnippetTabs namespace={namespace} />
       <div role="status">{!loading && <Arrival client={data?.rows[0]} isKnown={isKnown} />}</div>
+      <SnippetTabs namespace={namespace} />
     </div>
   );
 }
@@ -76,7 +76,6 @@ export function ConnectConfig({ namespace, config, delivery }: ConnectConfigProp
       <summary>{t.title}</summary>
       {isOpen && (
         <div class="connect card-body stack">
-          <SnippetTabs namespace={namespace} config={config} />
           {wasUnused && (
             <div role="status">
               {!client && delivery.longPolls > 0 ? (
@@ -86,6 +85,7 @@ export function ConnectConfig({ namespace, config, delivery }: ConnectConfigProp
               )}
             </div>
           )}
+          <SnippetTabs namespace={namespace} config={config} />
         </div>
       )}
     </details>

@@ -6,7 +6,7 @@ export const t = defineTexts(
     framework: "Framework or language",
     places: {
       Spring:
-        "Add the starters spring-cloud-starter-alibaba-nacos-config and -nacos-discovery, and put these lines in application.properties.",
+        "Add spring-cloud-starter-alibaba-nacos-config and spring-cloud-starter-alibaba-nacos-discovery, and put these lines in application.properties.",
       Dubbo: "Add nacos-client, and put these lines in application.properties or dubbo.properties.",
       Go: "Use the packages clients, common/constant and vo of github.com/nacos-group/nacos-sdk-go/v2.",
       Python: "Install nacos-sdk-python 3, and run this program.",
@@ -34,7 +34,7 @@ export const t = defineTexts(
     framework: "框架或语言",
     places: {
       Spring:
-        "添加依赖 spring-cloud-starter-alibaba-nacos-config 和 -nacos-discovery，并将以下内容写入 application.properties。",
+        "添加依赖 spring-cloud-starter-alibaba-nacos-config 和 spring-cloud-starter-alibaba-nacos-discovery，并将以下内容写入 application.properties。",
       Dubbo: "添加依赖 nacos-client，并将以下内容写入 application.properties 或 dubbo.properties。",
       Go: "使用 github.com/nacos-group/nacos-sdk-go/v2 的 clients、common/constant 和 vo 包。",
       Python: "安装 nacos-sdk-python 3，然后运行以下程序。",
