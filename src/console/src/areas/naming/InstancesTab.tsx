@@ -31,7 +31,7 @@ import {
   showMetadata,
   type Target,
 } from "./instanceActions";
-import { LastEdit, useLastEdits } from "./editors";
+import { useLastEdits } from "./editors";
 import { MetadataSummary } from "./metadata";
 import { InstanceHealth } from "./status";
 import { t } from "./texts";
@@ -189,10 +189,11 @@ export function InstancesTab({
       header: common.status,
       width: "212px",
       cell: (instance) => (
-        <>
-          <InstanceHealth isDrained={drained.has(addressOf(instance))} instance={instance} />
-          <LastEdit edit={lastEditOf(instance, drained.get(addressOf(instance)))} />
-        </>
+        <InstanceHealth
+          instance={instance}
+          isDrained={drained.has(addressOf(instance))}
+          edit={lastEditOf(instance, drained.get(addressOf(instance)))}
+        />
       ),
     },
     hasClusters && {

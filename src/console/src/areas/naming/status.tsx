@@ -1,9 +1,10 @@
-import { formatDuration } from "@/lib/format";
+import { formatDuration, formatTime } from "@/lib/format";
 import type { ResourceKey } from "@/lib/router";
 import { Alert, Badge, type Tone } from "@/ui";
 import { DownBadge } from "../timeline/outages/DownBadge";
 import { useOutages } from "../timeline/outages/store";
 import type { Counts, Instance } from "./api";
+import type { Edit } from "./editors";
 import { t } from "./texts";
 
 /** The status as clients experience it: they are not sent disabled instances. */
@@ -53,9 +54,12 @@ function explain({ healthy, livesBy, reason, unhealthySince }: Instance): string
 export function InstanceHealth({
   instance,
   isDrained,
+  edit,
 }: {
   instance: Instance;
   isDrained?: boolean;
+  /** It takes the place of the explanation, so that the row keeps its height. */
+  edit?: Edit;
 }) {
   const { healthy, enabled, livesBy, lastSign, reason } = instance;
   const isPending = livesBy === "check" && !lastSign && !reason;
@@ -80,7 +84,13 @@ export function InstanceHealth({
         )}
         {enabled && instance.weight === 0 && <Badge tone="warning">{t.zeroWeight}</Badge>}
       </span>
-      <span class="muted small">{isPending ? t.notCheckedYet : explain(instance)}</span>
+      {healthy && edit?.user ? (
+        <span class="muted small naming-editor" title={`${edit.user} · ${formatTime(edit.time)}`}>
+          {t.lastEditedBy(edit.user)}
+        </span>
+      ) : (
+        <span class="muted small">{isPending ? t.notCheckedYet : explain(instance)}</span>
+      )}
     </div>
   );
 }

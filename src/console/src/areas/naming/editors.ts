@@ -3,16 +3,14 @@
 import type { DrainDetails } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
-import { Time } from "@/ui";
 import { listEvents } from "../timeline/api";
 import { type Instance, addressOf, serviceParams } from "./api";
-import { t } from "./texts";
 
 const POLL_MS = 10_000;
 
 const isOutOfService = ({ enabled, weight }: Instance) => !enabled || weight === 0;
 
-interface Edit {
+export interface Edit {
   user: string;
   time: number;
 }
@@ -34,10 +32,3 @@ export function useLastEdits(service: ResourceKey, instances: Instance[]) {
     return isOutOfService(instance) && last?.operation === "instance.update" ? last : undefined;
   };
 }
-
-export const LastEdit = ({ edit }: { edit: Edit | undefined }) =>
-  edit?.user ? (
-    <div class="muted small">
-      {t.lastEditedBy(edit.user)} · <Time value={edit.time} />
-    </div>
-  ) : null;
