@@ -1,6 +1,7 @@
+import { useEffect, useState } from "preact/hooks";
 import Keyboard from "~icons/keyboard";
 import SunMoon from "~icons/sun-moon";
-import type { Section } from "@/lib/router";
+import { type Section, currentHash } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { Button } from "@/ui";
 import { classes } from "@/ui/classes";
@@ -28,6 +29,57 @@ function switchTheme() {
   }
 }
 
+interface EntryProps {
+  entry: ReturnType<typeof listedEntries>[number];
+  scope: string;
+  isCurrent: boolean;
+  onNavigate: () => void;
+}
+
+/** Under a mouse, an entry lists its tabs beside it, so that each is one click away. */
+function Entry({ entry, scope, isCurrent, onNavigate }: EntryProps) {
+  const { title, icon: Icon, startsGroup, tabs, first } = entry;
+  const [position, setPosition] = useState<{ top: number; left: number }>();
+  const close = () => setPosition(undefined);
+  useEffect(() => {
+    if (!position) return;
+    const close = () => setPosition(undefined);
+    const unsubscribe = currentHash.subscribe(close);
+    addEventListener("keydown", close);
+    return () => {
+      unsubscribe();
+      removeEventListener("keydown", close);
+    };
+  }, [position]);
+
+  function open({ pointerType, currentTarget }: PointerEvent & { currentTarget: HTMLElement }) {
+    if (position || pointerType !== "mouse" || isCurrent || tabs.length < 2) return;
+    const { top, right } = currentTarget.getBoundingClientRect();
+    setPosition({ top, left: right });
+  }
+  return (
+    <div class={classes(startsGroup && "sidebar-gap")} onPointerMove={open} onPointerLeave={close}>
+      <a
+        href={sectionUrl(first, scope)}
+        aria-current={isCurrent ? "page" : undefined}
+        onClick={onNavigate}
+      >
+        <Icon size={17} />
+        {title}
+      </a>
+      {position && !isCurrent && (
+        <div class="sidebar-flyout" role="group" aria-label={t.tabsOf(title)} style={position}>
+          {tabs.map((tab) => (
+            <a key={tab} href={sectionUrl(tab, scope)} onClick={onNavigate}>
+              {t.sections[tab]}
+            </a>
+          ))}
+        </div>
+      )}
+    </div>
+  );
+}
+
 export function Sidebar({
   current,
   scope,
@@ -44,17 +96,14 @@ export function Sidebar({
         <Brand />
       </a>
       <nav aria-label={t.navigation}>
-        {listedEntries(me).map(({ title, icon: Icon, startsGroup, tabs, first }) => (
-          <a
-            key={first}
-            class={classes(startsGroup && "sidebar-gap")}
-            href={sectionUrl(first, scope)}
-            aria-current={current && tabs.includes(current) ? "page" : undefined}
-            onClick={onNavigate}
-          >
-            <Icon size={17} />
-            {title}
-          </a>
+        {listedEntries(me).map((entry) => (
+          <Entry
+            key={entry.first}
+            entry={entry}
+            scope={scope}
+            isCurrent={current !== undefined && entry.tabs.includes(current)}
+            onNavigate={onNavigate}
+          />
         ))}
       </nav>
       <div class="sidebar-footer">

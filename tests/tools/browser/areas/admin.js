@@ -164,10 +164,12 @@ module.exports = {
       await tab.checkPhone();
       const picker = page.getByRole("banner").getByLabel("Namespace");
       const readOnly = page.getByRole("banner").getByText("Read-only");
-      const users = page.getByRole("link", { name: "Users" });
+      const users = page.locator(".sidebar").getByRole("link", { name: "Access" });
       const expectAnnsView = async () => {
         await until(
-          async () => (await picker.locator("option").allInnerTexts()).sort().join() === "dev,prod",
+          async () =>
+            (await picker.locator("option").allInnerTexts()).sort().join() ===
+            "All namespaces,dev,prod",
         );
         assert.equal(await users.count(), 0);
         await picker.selectOption({ label: "prod" });

@@ -131,6 +131,24 @@ module.exports = {
     },
   },
 
+  "a tab is one click away from any other entry": {
+    async run({ page, open, checkAccessibility }) {
+      const entry = page.locator(".sidebar").getByRole("link", { name: "Configs" }).first();
+      const flyout = page.locator(".sidebar-flyout");
+      await open("#/ns/public/services");
+      await entry.hover();
+      await flyout.waitFor();
+      await checkAccessibility();
+      await page.keyboard.press("Escape");
+      await flyout.waitFor({ state: "detached" });
+
+      await entry.hover({ position: { x: 5, y: 5 } });
+      await flyout.getByRole("link", { name: "Deleted" }).click();
+      await page.waitForURL(/ns\/public\/deleted$/);
+      await flyout.waitFor({ state: "detached" });
+    },
+  },
+
   "observe mode adds a tab, and no entry": {
     settings: { ...LIMITS, "nacos.core.auth.enabled": false, "nacre.auth.observe": true },
     run: (tab) => assertEntries(tab, { ...ENTRIES, Access: [...ENTRIES.Access, "Enforcement"] }),

@@ -168,7 +168,8 @@ function helpers(page, server) {
 
     /** Clicks an entry of the sidebar, and then one of its tabs. */
     async goTo(entry, tab) {
-      const link = (within, name) => page.locator(within).getByRole("link", { name, exact: true });
+      const link = (within, name) =>
+        page.locator(within).getByRole("link", { name, exact: true }).first();
       await link(".sidebar nav", entry).click();
       if (tab) await link("main > .tabs", tab).click();
       await settled();
@@ -180,7 +181,7 @@ function helpers(page, server) {
         page
           .locator(`${within} a`)
           .evaluateAll((all) => all.map((it) => ({ name: it.innerText, url: it.hash })));
-      const entries = await linksIn(".sidebar nav");
+      const entries = await linksIn(".sidebar nav > div >");
       for (const entry of entries) {
         await self.open(entry.url);
         entry.tabs = await linksIn("main > .tabs");

@@ -111,7 +111,7 @@ export function DeletedPage({ scope, query }: PageProps) {
       </Empty>
     );
   return (
-    <Page title={t.recentlyDeleted} subtitle={me.namespaceTitle(scope)}>
+    <Page title={common.deletedConfigs} subtitle={me.namespaceTitle(scope)}>
       <OmittedNamespaces {...coverage} />
       <Card flush>
         <Toolbar>
@@ -122,7 +122,7 @@ export function DeletedPage({ scope, query }: PageProps) {
           {(rows) => (
             <>
               <Table
-                label={t.recentlyDeleted}
+                label={common.deletedConfigs}
                 columns={columns}
                 rows={rows.filter(matches)}
                 rowKey={(row) => row.id}
