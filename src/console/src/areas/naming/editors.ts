@@ -3,10 +3,8 @@
 import type { DrainDetails } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
-import { listEvents } from "../timeline/api";
+import { POLL_MS, listEvents } from "../timeline/api";
 import { type Instance, addressOf, serviceParams } from "./api";
-
-const POLL_MS = 10_000;
 
 const isOutOfService = ({ enabled, weight }: Instance) => !enabled || weight === 0;
 
@@ -28,7 +26,7 @@ export function useLastEdits(service: ResourceKey, instances: Instance[]) {
   return (instance: Instance, drain?: DrainDetails): Edit | undefined => {
     if (drain) return { user: drain.user, time: drain.sinceTime };
 
-    const last = data?.rows.find(({ addresses }) => addresses.includes(addressOf(instance)));
+    const last = data?.rows.find(({ action }) => action?.addresses.includes(addressOf(instance)));
     return isOutOfService(instance) && last?.operation === "instance.update" ? last : undefined;
   };
 }
