@@ -216,10 +216,12 @@ module.exports = {
       await click("Edit Test");
       await fill("Name", "Staging");
       await submit(tab, "Save");
+      await tab.goTo("Services");
       await page
         .getByRole("banner")
         .getByRole("option", { name: "Staging" })
         .waitFor({ state: "attached" });
+      await tab.goTo("Namespaces");
       await tab.shot("namespaces");
       await tab.checkAccessibility();
       await tab.checkPhone();

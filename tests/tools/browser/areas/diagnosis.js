@@ -59,7 +59,7 @@ async function problems(tab) {
   await read(await connect("billing", undefined, { token: null, labels: CONFIG }), "orders.yaml");
   await until(async () => (await server.json("GET", "v3/console/nacre/problems")).total >= 5);
 
-  await open();
+  await open("#/?namespaceId=*");
   await row(say("Wrong password", "密码错误"), "shop", say("Resetting it would", "重置密码会"));
   await row("billing", say("fix it first.", "请先解决登录问题。"));
   await row(

@@ -177,7 +177,7 @@ async function run({ page, server, open, see, settled, until, shot, pageUrls }) 
   const base = `#/ns/${namespaceId}`;
   const config = `${base}/configs/${groupName}/app`;
   const expected = {
-    "#/": ["有成员无法访问", "有镜像未同步", "无法投递到", "未匹配任何命名空间"],
+    "#/?namespaceId=*": ["有成员无法访问", "有镜像未同步", "无法投递到", "未匹配任何命名空间"],
     "#/enforcement": ["只观察了", `${NAME}（ID：${namespaceId}）`],
     "#/ns/test/policies": ["review"],
     "#/sites": ["未向角色 site 开放", "无法连接"],

@@ -116,9 +116,14 @@ module.exports = {
         action: "r",
       });
       await tab.logIn("sre");
-      const { "#/timeline": timeline, ...others } = await visitAll(tab);
+      // The overview has the latest events of the timeline.
+      const {
+        "#/timeline": timeline,
+        "#/?namespaceId=*": overview,
+        ...others
+      } = await visitAll(tab);
       const texts = Object.values(others).join("\n");
-      assert.match(timeline, /shop\.yml/);
+      for (const events of [timeline, overview]) assert.match(events, /shop\.yml/);
       assert.match(texts, /shop-app/);
       assert.match(texts, /Production/);
       assert.doesNotMatch(texts, /shop\.yml|Add rule|Add site/);
