@@ -93,7 +93,7 @@ async function otherAddresses(tab) {
   await see("You opened the console through a proxy");
   await expectLines(tab, {
     Spring: [`server-addr=${new URL(server.url).host}\n`, "config.context-path=/gateway/nacos"],
-    Dubbo: ["?contextPath=/gateway/nacos"],
+    Dubbo: ["&contextPath=/gateway/nacos"],
     Go: [`WithContextPath("/gateway/nacos")`],
     Python: [`.context_path("/gateway/nacos")`],
   });
@@ -105,7 +105,7 @@ async function otherAddresses(tab) {
   await see("the ports 443 and 1443");
   await expectLines(tab, {
     Spring: ["server-addr=https://registry.test:443\n"],
-    Dubbo: ["nacos://registry.test:443?serverAddr=https://registry.test:443"],
+    Dubbo: ["nacos://registry.test:443?", "&serverAddr=https://registry.test:443"],
     Go: [`443, constant.WithScheme("https"))`, "WithTLS"],
     Python: [`"https://registry.test:443"`, "TLSConfig(enabled=True"],
   });
@@ -121,6 +121,6 @@ module.exports = {
   "an empty namespace shows its lines, and then its first client": { run: emptyNamespace },
   "a config shows its lines until it has a listener": { auth: false, run: config },
   "names are escaped for each language": { auth: false, run: escaping },
-  "a proxy's prefix and TLS are in the lines": { auth: false, proxy: true, run: otherAddresses },
+  "a proxy's prefix and TLS are in the lines": { proxy: true, run: otherAddresses },
   "the console's own port is not offered to applications": { auth: false, run: consolePort },
 };

@@ -138,6 +138,23 @@ module.exports = {
     },
   },
 
+  "an action without typed values, as of release 0.5.0, is still a sentence": {
+    async run(tab) {
+      const { page, open, see } = tab;
+      await operate(tab);
+      await page.route(/\/nacre\/timeline\?/, async (route) => {
+        const json = await (await route.fetch()).json();
+        for (const row of json.data.rows) delete row.action;
+        await route.fulfill({ json });
+      });
+
+      await open("#/timeline?kind=operator&serviceName=search");
+      await see("nacos edited instances of search");
+      await page.getByText("Recorded values").click();
+      await see("weight=0.3");
+    },
+  },
+
   "actions are sentences in Chinese": {
     locale: "zh-CN",
     async run(tab) {

@@ -26,7 +26,7 @@ interface Revision {
   content?: string;
 }
 
-/** Whether the item would discard newer content. It is then left out unless the user includes it. */
+/** An item that would discard newer content is left out, unless the user includes it. */
 const overwrites = ({ edit, stale }: Rebase) => Boolean(stale && !stale.pieces && edit.before);
 
 /** `null` while a conflict has no choice. */

@@ -32,7 +32,7 @@ export const loadVersions = (namespaceId: string, signal: AbortSignal) =>
     { signal },
   );
 
-/** The troubled services of a scope. `elsewhere` counts those of the namespaces that `rows` omits. */
+/** The troubled services of a scope. `elsewhere` counts those of other namespaces. */
 async function loadTroubles(scope: string, signal: AbortSignal): Promise<Troubles> {
   const load = (namespaceId: string) =>
     api.get<Troubles>("console/nacre/troubles", { namespaceId }, { signal });

@@ -9,7 +9,7 @@ const PAGES_MAX = 10;
 /** An event and its history entry are stamped separately, and a database may drop milliseconds. */
 const TOLERANCE_MS = 5000;
 
-/** Opens the history entry of a configuration's event, and with `undo` its rollback. Rejects without one. */
+/** Opens the version of a config's event, and with `undo` its rollback. Rejects without one. */
 export async function openVersion(
   config: ResourceKey,
   event: TimelineEvent,

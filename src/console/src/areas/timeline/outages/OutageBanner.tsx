@@ -26,7 +26,7 @@ function Item({ outage, now }: { outage: OpenOutage; now: number }) {
   );
 }
 
-/** The outages of all readable namespaces. `namespace` is the top bar's selection, and comes first. */
+/** The outages of all readable namespaces, those of the top bar's selection first. */
 export function OutageBanner({ namespace }: { namespace: string }) {
   useOutagePolling();
   const now = useNow();
@@ -35,7 +35,8 @@ export function OutageBanner({ namespace }: { namespace: string }) {
   const rows = useOutages().rows.toSorted((one, other) => isHere(other) - isHere(one));
   const [first] = rows;
   const elsewhere = rows.filter((outage) => !isHere(outage)).length;
-  const overview = `#/?namespaceId=${elsewhere > 0 ? ALL_NAMESPACES : encodeURIComponent(namespace)}`;
+  const scope = elsewhere > 0 ? ALL_NAMESPACES : namespace;
+  const overview = `#/?namespaceId=${encodeURIComponent(scope)}`;
 
   // Rows must not move under the pointer, so the banner then overlaps the page's heading instead.
   const slot = useRef<HTMLDivElement>(null);
