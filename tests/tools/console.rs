@@ -22,24 +22,30 @@ fn run_browser_tests(filter: &str) {
     }
 }
 
-/// Defines one test for each journey of `areas/configs.js`, and one that no journey is missing.
-macro_rules! config_journeys {
-    ($($test:ident: $journey:literal,)*) => {
-        mod configs {
-            $(#[test] fn $test() { super::run_browser_tests(concat!("configs/", $journey)) })*
+/// Defines one test for each journey of an area, and one that no journey is missing.
+macro_rules! journeys {
+    ($area:ident => $($test:ident: $journey:literal,)*) => {
+        mod $area {
+            $(
+                #[test]
+                fn $test() {
+                    super::run_browser_tests(concat!(stringify!($area), "/", $journey))
+                }
+            )*
 
             #[test]
             fn every_journey_has_a_test() {
                 if super::has_tool("browser") {
-                    let (_, listed) = super::run("browser", &["--list", "configs"]);
-                    assert_eq!(listed, concat!($("configs/", $journey, "\n"),*));
+                    let (_, listed) = super::run("browser", &["--list", stringify!($area)]);
+                    assert_eq!(listed, concat!($(stringify!($area), "/", $journey, "\n"),*));
                 }
             }
         }
     };
 }
 
-config_journeys! {
+journeys! {
+    configs =>
     editing: "editing",
     conflicts_and_interruptions: "conflicts and interruptions",
     gray_releases: "gray releases",
@@ -48,6 +54,30 @@ config_journeys! {
     lists_and_transfers: "lists and transfers",
     secrets_and_group_permissions: "secrets and group permissions",
     in_chinese: "Chinese",
+}
+
+journeys! {
+    tasks =>
+    configs: "configs",
+    keys: "keys",
+    teams: "teams",
+    services: "services",
+    migration: "migration",
+}
+
+#[test]
+fn console_has_ten_entries_and_one_namespace_selector() {
+    run_browser_tests("navigation");
+}
+
+#[test]
+fn overview_shows_what_is_broken_waits_and_has_changed() {
+    run_browser_tests("overview");
+}
+
+#[test]
+fn console_shows_how_to_connect_an_application() {
+    run_browser_tests("connect");
 }
 
 #[test]
@@ -113,7 +143,7 @@ fn console_shows_who_listens() {
 }
 
 #[test]
-fn console_undoes_changes_and_deletions() {
+fn console_rolls_back_and_restores_configs() {
     run_browser_tests("undo");
 }
 
