@@ -72,6 +72,7 @@ async function problems(tab) {
   );
   await row("search", say(`Use its ID instead: ${PROD}`, `请改用其 ID：${PROD}`));
   await checkPage("problems-overview");
+  await open("#/?namespaceId=public");
   await click(say("Production (not created) (1)", "Production（未创建） (1)"), "link");
   await see(say("No namespace has the ID Production.", "不存在 ID 为 Production 的命名空间。"));
   await row("search");
