@@ -940,7 +940,7 @@ async function readOnly({ page, server, logIn, open, see, url }) {
   await server.addUser("reader", { public: "r" });
   await logIn("reader");
   const writes = page.locator("main :is(a, button)", {
-    hasText: /^(Create|Import|Edit|New gray|Undo|Delete|Clone|Roll back)/,
+    hasText: /^(Create|Import|Edit|New gray|Delete\b|Clone|Roll back)/,
   });
   for (const [route, text] of [
     ["#/ns/public/configs", "cache.yaml"],

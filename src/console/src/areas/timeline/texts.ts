@@ -72,7 +72,7 @@ export const t = defineTexts(
       unknown: "Not recorded",
     },
     markedChanges: (n: number) =>
-      `${plural(n, "change")} to configs that its providers listened to`,
+      `${plural(n, "update")} of configs that its providers listened to`,
 
     events: "Events",
     time: "Time",
@@ -93,15 +93,15 @@ export const t = defineTexts(
 
     beforeOutage: "Before the outage",
     changesBefore: (n: number, span: string) =>
-      `In the ${span} before, configs that its providers listened to had ${plural(n, "change")}.`,
+      `In the ${span} before, configs that its providers listened to had ${plural(n, "update")}.`,
     noChangesBefore: (span: string) =>
-      `In the ${span} before, no change is recorded to a config that its providers listened to and that you may read.`,
+      `In the ${span} before, no update is recorded of a config that its providers listened to and that you may read.`,
     changesUnknown: "It is unknown whether a config of its providers changed before.",
     orderIsNoCause: "This is the order of events. It does not prove a cause.",
     onlyLatest: "Of the service's own events, only the last ones are listed.",
-    uncertainChanges: (n: number) => `${plural(n, "change")} that may have reached its providers`,
+    uncertainChanges: (n: number) => `${plural(n, "update")} that may have reached its providers`,
     uncertainHint: "Not all listeners of these configs were recorded.",
-    changesTruncated: "There were too many changes or providers to check them all.",
+    changesTruncated: "There were too many updates or providers to check them all.",
   },
   {
     title: "时间线",
@@ -164,14 +164,14 @@ export const t = defineTexts(
     availability: "可用实例数变化",
     available: (least, final) =>
       least === final ? `${least} 个可用` : `最少时 ${least} 个可用，随后为 ${final} 个`,
-    changed: (names) => `配置变更：${names}`,
+    changed: (names) => `配置更新：${names}`,
     legend: {
       available: "最少可用数",
       outage: "服务中断",
       change: "配置发布",
       unknown: "没有记录",
     },
-    markedChanges: (n) => `提供者监听的配置有 ${n} 次变更`,
+    markedChanges: (n) => `提供者监听的配置有 ${n} 次更新`,
 
     events: "事件",
     time: "时间",
@@ -191,13 +191,13 @@ export const t = defineTexts(
     everything: "此时段的全部事件",
 
     beforeOutage: "中断之前",
-    changesBefore: (n, span) => `中断前 ${span}内，提供者监听的配置有 ${n} 次变更。`,
-    noChangesBefore: (span) => `中断前 ${span}内，提供者监听且您有权查看的配置没有变更记录。`,
-    changesUnknown: "无法确定中断前提供者监听的配置是否有过变更。",
+    changesBefore: (n, span) => `中断前 ${span}内，提供者监听的配置有 ${n} 次更新。`,
+    noChangesBefore: (span) => `中断前 ${span}内，提供者监听且您有权查看的配置没有更新记录。`,
+    changesUnknown: "无法确定中断前提供者监听的配置是否有过更新。",
     orderIsNoCause: "以上只是事件的先后顺序，不代表因果关系。",
     onlyLatest: "服务自身的事件只列出了最后几条。",
-    uncertainChanges: (n) => `另有 ${n} 次变更可能涉及其提供者`,
+    uncertainChanges: (n) => `另有 ${n} 次更新可能涉及其提供者`,
     uncertainHint: "这些配置的监听者没有被全部记录。",
-    changesTruncated: "变更或提供者过多，未能全部检查。",
+    changesTruncated: "更新或提供者过多，未能全部检查。",
   },
 );
