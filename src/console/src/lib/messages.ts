@@ -252,6 +252,10 @@ export interface TimelineRequest {
    */
   kinds?: string[];
   limit?: number | null;
+  /**
+   * Whether a request is a part of the rows of its effects, instead of a row of its own.
+   */
+  merge_requests?: boolean;
   namespaces?: string[];
   oldest_first?: boolean;
   service?: string;
@@ -282,12 +286,18 @@ export interface Application {
   nameSource: NameSource;
   namespaceId: string;
   problemCount: number;
+  /**
+   * The first of `problem_count`.
+   */
   problems: ClientProblem[];
   processes: ApplicationProcess[];
   /**
    * The services that it registers.
    */
   services: UsedService[];
+  /**
+   * The nodes whose events are missing, because they did not respond or have no timeline.
+   */
   silentTimelines: string[];
   unattributed: UnattributedClients[];
 }
@@ -347,19 +357,11 @@ export interface ProcessCoverage {
 /**
  * One row of the timeline. Texts and lists that do not apply to its kind are empty.
  */
-export interface TimelineAction {
-  access: string;
-  addressCount: number;
-  addresses: string[];
-  enabled: boolean | null;
-  healthy: boolean | null;
-  name: string;
-  operation: string;
-  user: string;
-  value: string;
-  weight: number | null;
-}
 export interface TimelineEvent {
+  /**
+   * The request that an `operator-action` is, or, with `mergeRequests`, that has caused this
+   * row.
+   */
   action: TimelineAction | null;
   /**
    * The numbers of instances that a deployment has added and removed.
@@ -371,7 +373,7 @@ export interface TimelineEvent {
    */
   addresses: string[];
   /**
-   * Whether an `operator-action` has come from an SDK or a stop hook, and not from a person.
+   * Whether `action` has come from an SDK or a stop hook, and not from a person.
    */
   byApplication: boolean;
   /**
@@ -468,6 +470,38 @@ export interface TimelineEvent {
    */
   total: number | null;
   user: string;
+}
+/**
+ * The values of a request. Those that do not apply to its operation, that the reader may not see,
+ * or that an earlier release has not stored are empty.
+ */
+export interface TimelineAction {
+  /**
+   * What a permission allows: `r`, `w` or `rw`.
+   */
+  access: string;
+  addressCount: number;
+  /**
+   * Up to 16 of `address_count` instances or hosts.
+   */
+  addresses: string[];
+  enabled: boolean | null;
+  healthy: boolean | null;
+  /**
+   * The name or ID of what was changed, unless that is a service or config.
+   */
+  name: string;
+  /**
+   * The audit log's name of the action.
+   */
+  operation: string;
+  user: string;
+  /**
+   * A service's cluster, a role's user, a permission's resource, a log level, a replaced member,
+   * or the author that a publish has claimed.
+   */
+  value: string;
+  weight: number | null;
 }
 /**
  * A service, or a config with its data ID as the name.
@@ -3198,7 +3232,12 @@ export interface RestartReport {
   counts: StartCounts1;
   coverage: ProcessCoverage;
   /**
-   * The change that undoes this one. The verdict is then no.
+   * Set if the verdict is unknown only because a listener has just left: the time after which
+   * it has either returned or stopped.
+   */
+  retryAfterMs: number | null;
+  /**
+   * The change that rolls this one back. The verdict is then no.
    */
   revertedBy: number | null;
   /**
