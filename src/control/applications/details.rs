@@ -19,6 +19,7 @@ use nacre_messages::applications::{
 use nacre_messages::problems::{ClientProblem, ClientProblems};
 use nacre_node::jobs;
 use nacre_proto::code::Code;
+use nacre_runtime::executor::run_blocking;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -72,6 +73,9 @@ pub async fn describe(
     let (names, mut application) = jobs::run(JOB, build).await?;
 
     let problems = Box::pin(find_problems(cx, caller, &application, &names)).await?;
+    // Freeing the survey of a large namespace takes milliseconds.
+    run_blocking(move || drop(names)).await;
+
     application.problems = problems.rows;
     application.problem_count = problems.total;
     application.coverage.add_silent(problems.silent);

@@ -12,6 +12,7 @@ use arc_swap::ArcSwapOption;
 use nacre_messages::problems::{ClientProblem, NearMatch};
 use nacre_node::memory;
 use nacre_node::reactor::scan;
+use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::resource::{for_config, for_service};
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind as SharedKind;
@@ -62,12 +63,25 @@ fn name_of(target: &Target) -> ResourceName {
     ResourceName::new(&target.namespace, &target.group, &target.name)
 }
 
+/// All services of a fleet may be in it, so it is sorted on the helper thread.
+struct SortedServices(Vec<ServiceKey>);
+
+impl SortedServices {
+    async fn new(mut keys: Vec<ServiceKey>) -> Self {
+        run_blocking(move || {
+            keys.sort_unstable();
+            Self(keys)
+        })
+        .await
+    }
+
+    fn contains(&self, key: &ServiceKey) -> bool {
+        self.0.binary_search(key).is_ok()
+    }
+}
+
 /// Whether a link supplies a service with an instance that clients can use.
-fn has_available_source(
-    rules: &RuleSet,
-    available: &BTreeSet<ServiceKey>,
-    key: &ServiceKey,
-) -> bool {
+fn has_available_source(rules: &RuleSet, available: &SortedServices, key: &ServiceKey) -> bool {
     rules.sources(SharedKind::Service, key.parts()).any(|[namespace, group, name]| {
         ServiceKey::new(namespace, group, name).is_ok_and(|source| available.contains(&source))
     })
@@ -280,7 +294,8 @@ impl<'a> Scan<'a> {
     }
 
     async fn services(&mut self) -> Result<(), CallError> {
-        let (mut available, mut watched) = (BTreeSet::new(), BTreeSet::new());
+        let mut available = Vec::new();
+        let mut watched = BTreeSet::new();
         let mut unknown_namespaces = BTreeSet::new();
         catalog::for_each_service(self.cx, |row| {
             let is_known = self.namespaces.contains(row.service.namespace());
@@ -293,6 +308,7 @@ impl<'a> Scan<'a> {
             available.extend((row.available > 0).then_some(row.service));
         })
         .await?;
+        let available = SortedServices::new(available).await;
 
         for namespace in unknown_namespaces.into_iter().take(NAMESPACES_MAX) {
             self.publishers(namespace).await?;
@@ -313,7 +329,7 @@ impl<'a> Scan<'a> {
 
         let wanted: BTreeSet<_> = watched.iter().chain(reads.keys()).cloned().collect();
         let names = wanted.iter().map(|key| name_of(&for_service(key).into())).collect();
-        let matches = catalog::match_services(names, available.into_iter().collect()).await?;
+        let matches = catalog::match_services(names, available.0).await?;
         let mut queried = 0;
         for (key, matches) in wanted.into_iter().zip(matches) {
             let is_known = self.namespaces.contains(key.namespace());
