@@ -198,7 +198,7 @@ fn the_timeline_of_an_application_covers_all_its_services() {
     publish_old_content(&server);
     let process = Process::start(&server, 1, "orders");
     for number in 100..300 {
-        let service = ServiceName::public(&format!("orders-{number}"));
+        let service = ServiceName::public(format!("orders-{number}"));
         process.naming.register(&service, &instance(&process.ip, 80, &[])).unwrap();
     }
 

@@ -188,7 +188,7 @@ module.exports = {
     locale: "zh-CN",
     async run({ page, open, see }) {
       await open("#/ns/public/services");
-      await see("服务依赖");
+      await see("访问控制");
       assert.equal(await page.getByRole("link", { name: "AI 注册中心" }).count(), 0);
     },
   },

@@ -273,7 +273,7 @@ module.exports = {
       await see("The server has not responded since");
       assert.equal(await page.getByText("Live", { exact: true }).count(), 0);
       await click("Create");
-      await dialog.getByText("The change may not have been applied").waitFor();
+      await dialog.getByText("The request may not have been applied").waitFor();
       await tab.shot("outage", { all: false });
 
       await server.start();

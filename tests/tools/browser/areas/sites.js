@@ -151,7 +151,7 @@ async function checkFailover({ server, dialog, see, click, fill, submit, checkPa
 }
 
 async function checkReadOnly({ page, open, see, show }) {
-  const writes = /^(Create|Edit|Delete|Disable|Import)/;
+  const writes = /^(Create|Edit|Delete|Disable|Import)\b/;
   for (const [path, text] of [
     ["configs", "app.yaml"],
     ["services/DEFAULT_GROUP/orders", "127.0.1.1:8080"],
