@@ -449,6 +449,9 @@ module.exports = {
       await page.getByRole("table", { name: "Called services" }).getByText("stock").waitFor();
       await click("Show all (24)");
       await see("caller-23");
+
+      // A link under the top bar would count as a covered target.
+      await page.evaluate(() => scrollTo(0, 0));
       await tab.checkAccessibility();
       await tab.checkPhone();
     },
