@@ -95,7 +95,6 @@ pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<Timeline
         ("user", request.user.clone()),
         ("kind", request.kinds.join(",")),
         ("oldestFirst", request.oldest_first.to_string()),
-        ("mergeRequests", request.merge_requests.to_string()),
         ("pageSize", request.limit.unwrap_or(PAGE_ROWS).to_string()),
         ("cursor", request.cursor.clone()),
     ];
@@ -112,9 +111,6 @@ pub fn print_events(
     output: Output,
     fetch: &dyn Fn(&TimelineRequest) -> Result<TimelinePage, Error>,
 ) -> Result<u8, Error> {
-    // Programs rely on the rows of requests.
-    request.merge_requests = !output.json;
-
     let is_today = local_time(request.since).date_naive() == local_time(wall_ms()).date_naive();
     let time_format = if is_today { "%T" } else { "%F %T" };
     let with_namespace = request.namespaces.len() != 1;

@@ -1,9 +1,7 @@
 //! Describes a row of the timeline in one line.
 
-mod action;
-
 use crate::output::pluralize;
-use nacre_messages::timeline::{TimelineEvent, TimelineName};
+use nacre_messages::timeline::{TimelineAction, TimelineEvent, TimelineName};
 use nacre_shards::key::DEFAULT_GROUP;
 
 /// The names and addresses in a line; `--json` has more.
@@ -46,7 +44,7 @@ fn details(row: &TimelineEvent) -> String {
         "service-retired" => format!("{subject}: no longer needed, down for {length}"),
         "config-published" | "config-removed" => {
             let gray = prefixed(", gray release ", detail);
-            let change = row.action.as_ref().map(action::describe_change).unwrap_or_default();
+            let change = row.action.as_ref().map(describe_change).unwrap_or_default();
             let publisher = prefixed(", published by ", requester);
             let listeners = prefixed("; ", &count("listener"));
             format!("{subject}{gray}{user}{change}{publisher}{listeners}")
@@ -60,8 +58,7 @@ fn details(row: &TimelineEvent) -> String {
                 operation.replace('-', " ")
             )
         }
-        "operator-action" => action::describe(row, &subject)
-            .unwrap_or_else(|| format!("{operation} {subject}{user}{}", prefixed("; ", detail))),
+        "operator-action" => format!("{operation} {subject}{user}{}", prefixed("; ", detail)),
         "node-started" => {
             let crash = if row.cause.is_empty() { "" } else { ", after a crash" };
             format!("{node} version {detail}{crash}").trim_start().to_owned()
@@ -97,6 +94,16 @@ fn list(items: impl Iterator<Item = String>, count: usize) -> String {
     match count.saturating_sub(LISTED_MAX) {
         0 => listed,
         more => format!("{listed} and {more} more"),
+    }
+}
+
+/// Returns the words that name the change of a config's row.
+fn describe_change(action: &TimelineAction) -> String {
+    let id = &action.name;
+    match action.operation.as_str() {
+        "change.revert" => format!(", rolling back change {id}"),
+        "change.bypass" => format!(", in change {id} without approval"),
+        _ => format!(", in change {id}"),
     }
 }
 
