@@ -499,7 +499,7 @@ async function listElements(tab) {
   assert.equal(await content("gateway.yml"), own.replace("lb://a", "lb://new") + added);
 
   await click("History of routes[id=a]");
-  await checkPage("2 of 3 writes", "keys-history");
+  await checkPage("2 of 3 versions", "keys-history");
   await page.keyboard.press("Escape");
 
   const secrets = [
