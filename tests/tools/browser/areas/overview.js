@@ -48,6 +48,23 @@ async function scope(tab) {
   await see("Before the outage");
 }
 
+async function lostInstance({ page, server, open, until }) {
+  const events = async (filter) =>
+    (await server.json("GET", "v3/console/nacre/timeline", filter)).rows;
+  const provider = await server.client();
+  await provider.register("orders");
+  await until(async () => (await events({ serviceName: "orders" }))[0]);
+  provider.close();
+  await until(async () => (await events({ kind: "instance-removed" }))[0]);
+
+  await open("#/?namespaceId=public");
+  const timeline = card(page, "Timeline");
+  await timeline.getByText(/orders.*connection closed/).waitFor();
+  assert.doesNotMatch(await timeline.innerText(), /Node started|Leader elected/);
+  await page.getByRole("combobox", { name: "Namespace" }).selectOption("*");
+  await timeline.getByText("Node started").waitFor();
+}
+
 async function waiting({ page, server, open, see, click, logIn }) {
   const namespaceId = "prod";
   await server.addNamespace(namespaceId, "Production");
@@ -105,6 +122,7 @@ const rollBackFrom = (title) =>
 
 module.exports = {
   "it follows the namespace selector": { run: scope },
+  "it shows a lost instance that had no subscribers": { run: lostInstance },
   "it lists the approvals that wait for the user": { run: waiting },
   "it says unknown if a check fails": { run: unknown },
   "the latest publish is rolled back from its event": { run: rollBackFrom("Timeline") },

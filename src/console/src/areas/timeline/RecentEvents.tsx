@@ -1,3 +1,4 @@
+import type { TimelineEvent } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
 import { useStore } from "@/lib/store";
@@ -17,8 +18,29 @@ const WEEK = { since: "7d", until: null };
 /** A search of a whole week is too costly for the usual interval. */
 const POLL_MS = 15_000;
 
-/** What people and deployments have changed, without the instances that merely come and go. */
-const OVERVIEW = { kind: "config,operator,outage,node,deployment,instance-updated", pageSize: 8 };
+const OVERVIEW_SHOWN = 8;
+
+/** The API cannot select by cause, so the page has room for the routine events that are dropped. */
+const OVERVIEW = {
+  kind: "config,operator,outage,node,deployment,instance-updated,instance-removed,instance-unhealthy",
+  pageSize: 50,
+};
+
+/** Instances that leave in order, and, for one namespace, the nodes' normal operation. */
+function isRoutine({ kind, cause, action }: TimelineEvent, { namespaceId }: Filter): boolean {
+  if (kind === "instance-removed") return !action && ["deregistered", "replaced"].includes(cause);
+  const isNormal = ["node-started", "node-reachable", "leader-elected"].includes(kind);
+  return Boolean(namespaceId) && isNormal && cause !== "crash";
+}
+
+async function loadEvents(filter: Filter, isOverview: boolean, signal: AbortSignal) {
+  const request = { ...filter, since: periodOf(WEEK).since };
+  if (!isOverview) return listEvents({ ...request, pageSize: SHOWN }, signal);
+
+  const page = await listEvents({ ...request, ...OVERVIEW }, signal);
+  const rows = page.rows.filter((event) => !isRoutine(event, filter));
+  return { ...page, rows: rows.slice(0, OVERVIEW_SHOWN) };
+}
 
 interface RecentEventsProps {
   title: string;
@@ -26,10 +48,9 @@ interface RecentEventsProps {
   isOverview?: boolean;
 }
 
-function RecentEvents({ title, filter, isOverview }: RecentEventsProps) {
-  const request = { ...filter, pageSize: SHOWN, ...(isOverview && OVERVIEW) };
+function RecentEvents({ title, filter, isOverview = false }: RecentEventsProps) {
   const query = useQuery(
-    (signal) => listEvents({ ...request, since: periodOf(WEEK).since }, signal),
+    (signal) => loadEvents(filter, isOverview, signal),
     [JSON.stringify(filter)],
     { live: POLL_MS },
   );
