@@ -48,7 +48,7 @@ async function scope(tab) {
   await see("Before the outage");
 }
 
-async function lostInstance({ page, server, open, until }) {
+async function lostInstance({ page, server, open, see, click, until }) {
   const events = async (filter) =>
     (await server.json("GET", "v3/console/nacre/timeline", filter)).rows;
   const provider = await server.client();
@@ -63,6 +63,11 @@ async function lostInstance({ page, server, open, until }) {
   assert.doesNotMatch(await timeline.innerText(), /Node started|Leader elected/);
   await page.getByRole("combobox", { name: "Namespace" }).selectOption("*");
   await timeline.getByText("Node started").waitFor();
+
+  await open("#/ns/public/applications/orders");
+  await click("Search the timeline for this name", "link");
+  await see("Name: orders");
+  await page.getByRole("row", { name: /orders.*connection closed/ }).waitFor();
 }
 
 async function waiting({ page, server, open, see, click, logIn }) {

@@ -8,11 +8,25 @@ import type {
 } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { configUrl, listUrl, type PageProps, serviceUrl } from "@/lib/router";
+import { useStore } from "@/lib/store";
 import { common } from "@/lib/texts";
-import { Alert, Async, Card, type Column, Empty, Name, NamespaceName, Page, Time } from "@/ui";
+import {
+  Alert,
+  Async,
+  Button,
+  Card,
+  type Column,
+  Empty,
+  Name,
+  NamespaceName,
+  Page,
+  Time,
+} from "@/ui";
 import { ProblemTable } from "../diagnosis/Problems";
 import { EventList } from "../timeline/events/EventList";
 import { DownBadge } from "../timeline/outages/DownBadge";
+import { timelineEnabled } from "../timeline/outages/store";
+import { timelineUrl } from "../timeline/urls";
 import { getApplication, REFRESH } from "./api";
 import { ApplicationLink, Gaps, Rows, type RowsProps, StartBadge, StartBadges } from "./parts";
 import { t } from "./texts";
@@ -138,6 +152,13 @@ export function ApplicationPage({ namespace, params }: PageProps) {
     [namespace, name],
     REFRESH,
   );
+  const hasTimeline = useStore(timelineEnabled);
+  const eventsUrl = timelineUrl({
+    namespaceId: namespace,
+    serviceName: name,
+    dataId: name,
+    since: "7d",
+  });
   return (
     <Page
       title={name}
@@ -146,7 +167,12 @@ export function ApplicationPage({ namespace, params }: PageProps) {
     >
       {query.error instanceof ApiError && query.error.isNotFound ? (
         <Card flush>
-          <Empty title={t.notRunning}>{t.noApplicationsHint}</Empty>
+          <Empty
+            title={t.notRunning}
+            action={hasTimeline && <Button href={eventsUrl}>{t.openTimeline}</Button>}
+          >
+            {t.noApplicationsHint}
+          </Empty>
         </Card>
       ) : (
         <Async query={query}>{(application) => <Details application={application} />}</Async>
