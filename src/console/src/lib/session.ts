@@ -13,6 +13,8 @@ export const MODULES = ["services", "configs", "ai"] as const;
 
 export type Module = (typeof MODULES)[number];
 
+export const DEFAULT_GROUP = "DEFAULT_GROUP";
+
 export type NamespaceAccess = messages.NamespaceAccess;
 type MeResponse = messages.UserSession;
 
@@ -34,7 +36,7 @@ function covers(resource: string, { namespace, group, name }: ResourceKey, kind:
 function mayCoverKind(resource: string, kind: ResourceKind) {
   const [groups = "*", names = "*"] = partsOf(resource);
   const isUngrouped = kind === "ai" || kind === "locks";
-  if (isUngrouped && !matchesPattern(groups, "DEFAULT_GROUP")) return false;
+  if (isUngrouped && !matchesPattern(groups, DEFAULT_GROUP)) return false;
 
   const prefix = names.split(/[*/]/)[0] ?? "";
   return RESOURCE_KINDS[kind].startsWith(prefix);
@@ -74,6 +76,13 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
     (find(namespace)?.some ?? [])
       .filter(({ resource, action }) => action.includes("r") && mayCoverKind(resource, kind))
       .map(({ resource }) => resource);
+  function groupPatterns(namespace: string, kind: Module, wanted: "r" | "w"): string[] {
+    const access = find(namespace);
+    if (me.administrator || access?.[kind].includes(wanted)) return ["*"];
+    return (access?.some ?? [])
+      .filter(({ resource, action }) => action.includes(wanted) && mayCoverKind(resource, kind))
+      .map(({ resource }) => partsOf(resource)[0] ?? "*");
+  }
   return {
     ...me,
     // During an upgrade, a node of an earlier release may have responded.
@@ -100,6 +109,17 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
     /** Whether the user may read only some groups or names of a namespace. */
     readsPartly: (namespace: string, kind: Module) =>
       !readsAll(namespace, kind) && readableParts(namespace, kind).length > 0,
+    /**
+     * The group to suggest: the default one if the user may use it, or else `preferred`, or else
+     * the first that a permission names. Write permissions count before read permissions.
+     */
+    suggestGroup(namespace: string, kind: Module, preferred = DEFAULT_GROUP): string {
+      const writable = groupPatterns(namespace, kind, "w");
+      const patterns = writable.length > 0 ? writable : groupPatterns(namespace, kind, "r");
+      const named = patterns.filter((pattern) => !pattern.includes("*"));
+      const isPermitted = (group: string) => patterns.some((it) => matchesPattern(it, group));
+      return [DEFAULT_GROUP, preferred, ...named].find(isPermitted) ?? DEFAULT_GROUP;
+    },
     isProtected: (namespace: string) => find(namespace)?.protected ?? false,
     canRead(key: ResourceKey, kind: Module): boolean {
       const access = find(key.namespace);

@@ -67,6 +67,30 @@ async function config(tab) {
   await see("add_listener");
 }
 
+async function oneGroup(tab) {
+  const { server, open, logIn } = tab;
+  await server.addNamespace("prod");
+  await server.addUser("ann");
+  const permission = { role: "ann", resource: "prod:PAY:*", action: "rw" };
+  await server.api("POST", "v3/auth/permission", permission);
+  await logIn("ann");
+  await open("#/?namespaceId=prod");
+  await expectLines(tab, {
+    Spring: ["discovery.group=PAY\n", "my-app.properties?group=PAY"],
+    Dubbo: ["registry.group=PAY\n", "config-center.group=PAY"],
+    Go: [`GroupName: "PAY"`],
+    Python: [`group_name="PAY"`],
+  });
+
+  await server.publish({ tenant: "prod", group: "PAY", dataId: "pay.yml", content: "a: 1" });
+  await open("#/ns/prod/configs/PAY/pay.yml");
+  await tab.see(`add_listener("pay.yml", "PAY"`);
+  await expectLines(tab, {
+    Spring: ["discovery.group=PAY\n", "nacos:pay.yml?group=PAY"],
+    Dubbo: ["registry.group=PAY\n", "config-center.group=PAY"],
+  });
+}
+
 async function escaping(tab) {
   const { page, server, open } = tab;
   // The server accepts no such name, but an external database can have one.
@@ -120,6 +144,7 @@ async function consolePort(tab) {
 module.exports = {
   "an empty namespace shows its lines, and then its first client": { run: emptyNamespace },
   "a config shows its lines until it has a listener": { auth: false, run: config },
+  "the user of one group gets lines for that group": { run: oneGroup },
   "names are escaped for each language": { auth: false, run: escaping },
   "a proxy's prefix and TLS are in the lines": { proxy: true, run: otherAddresses },
   "the console's own port is not offered to applications": { auth: false, run: consolePort },

@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { type ServerState, serverState } from "@/lib/server";
+import { DEFAULT_GROUP, useMe } from "@/lib/session";
 import { useStore } from "@/lib/store";
 import { CopyButton, Tabs, TextField } from "@/ui";
 import { GRPC_PORT_OFFSET, formatServer, guessServer, parseServer } from "./server";
@@ -15,6 +16,7 @@ const lastFramework = () =>
 const TLS_NOTES = { Spring: t.javaTls, Dubbo: t.javaTls, Go: "", Python: t.pythonTls };
 
 export function SnippetTabs({ namespace, config }: { namespace: string; config?: ConfigName }) {
+  const me = useMe();
   const state: ServerState & { server_port?: string } = useStore(serverState);
   const [framework, setFramework] = useState(lastFramework);
   const [typed, setTyped] = useState<string | null>(null);
@@ -24,7 +26,11 @@ export function SnippetTabs({ namespace, config }: { namespace: string; config?:
   const server = parseServer(address);
   const needsLogin = state.auth_enabled === "true";
   const id = namespace === "public" ? "" : namespace;
-  const code = server && SNIPPETS[framework]({ ...server, namespace: id, config, needsLogin });
+  const [serviceGroup = "", configGroup = ""] = (["services", "configs"] as const)
+    .map((kind) => me.suggestGroup(namespace, kind, config?.group))
+    .map((group) => (group === DEFAULT_GROUP ? "" : group));
+  const target = { namespace: id, config, serviceGroup, configGroup, needsLogin };
+  const code = server && SNIPPETS[framework]({ ...server, ...target });
 
   function select(name: Framework) {
     localStorage.setItem(FRAMEWORK_KEY, name);
@@ -36,6 +42,7 @@ export function SnippetTabs({ namespace, config }: { namespace: string; config?:
     needsLogin && t.login,
     server?.isTls && TLS_NOTES[framework],
     config && framework === "Dubbo" && t.dubboReadsOnce,
+    serviceGroup && framework === "Dubbo" && t.dubboGroups,
   ];
   const hints = [
     server && t.ports(server.port, server.port + GRPC_PORT_OFFSET),

@@ -13,6 +13,9 @@ export interface Target extends Server {
   /** Empty for `public`, which is every SDK's default. */
   namespace: string;
   config?: ConfigName;
+  /** The groups to register in and, without `config`, to read from. Empty for the default one. */
+  serviceGroup: string;
+  configGroup: string;
   needsLogin: boolean;
 }
 
@@ -36,7 +39,7 @@ const customPath = ({ contextPath }: Server) =>
   contextPath === DEFAULT_CONTEXT_PATH ? "" : contextPath;
 
 function spring(target: Target): string {
-  const { namespace, config, needsLogin } = target;
+  const { namespace, config, serviceGroup, configGroup, needsLogin } = target;
   const setting = (key: string, value: string) =>
     value && property(`spring.cloud.nacos.${key}`, value);
   const forBoth = (key: string, value: string) =>
@@ -45,13 +48,14 @@ function spring(target: Target): string {
   // The import is a URI, and Spring takes the format from the data ID's extension if it has one.
   const location = config
     ? `nacos:${encodeURIComponent(config.name)}?group=${encodeURIComponent(config.group)}`
-    : "optional:nacos:my-app.properties";
+    : `optional:nacos:my-app.properties${configGroup && `?group=${encodeURIComponent(configGroup)}`}`;
   const format = config && !config.name.includes(".") && config.type;
   return join([
     "spring.application.name=my-app",
     setting("server-addr", addressOf(target)),
     ...forBoth("context-path", customPath(target)),
     ...forBoth("namespace", namespace),
+    setting("discovery.group", serviceGroup),
     needsLogin && setting("username", "USERNAME"),
     needsLogin && setting("password", "PASSWORD"),
     format && ["yaml", "json", "xml"].includes(format) && setting("config.file-extension", format),
@@ -60,7 +64,8 @@ function spring(target: Target): string {
 }
 
 function dubbo(target: Target): string {
-  const { isTls, host, port, namespace, config, needsLogin } = target;
+  const { isTls, host, port, namespace, config, serviceGroup, needsLogin } = target;
+  const configGroup = config?.group ?? target.configGroup;
   const parameters: Lines = [
     namespace && `namespace=${encodeURIComponent(namespace)}`,
     needsLogin && "username=USERNAME&password=PASSWORD",
@@ -71,14 +76,15 @@ function dubbo(target: Target): string {
   return join([
     "dubbo.application.name=my-app",
     property("dubbo.registry.address", address),
-    config && property("dubbo.config-center.address", address),
-    config && property("dubbo.config-center.group", config.group),
+    serviceGroup && property("dubbo.registry.group", serviceGroup),
+    configGroup && property("dubbo.config-center.address", address),
+    configGroup && property("dubbo.config-center.group", configGroup),
     config && property("dubbo.config-center.config-file", config.name),
   ]);
 }
 
 function go(target: Target): string {
-  const { isTls, host, port, namespace, config, needsLogin } = target;
+  const { isTls, host, port, namespace, config, serviceGroup, needsLogin } = target;
   const server: Lines = [
     quote(host),
     String(port),
@@ -108,6 +114,7 @@ function go(target: Target): string {
       : [
           "_, err = client.RegisterInstance(vo.RegisterInstanceParam{",
           `\tServiceName: "my-app", Ip: "127.0.0.1", Port: 8080,`,
+          serviceGroup && `\tGroupName: ${quote(serviceGroup)},`,
           "\tWeight: 1, Enable: true, Healthy: true, Ephemeral: true,",
           "})",
         ]),
@@ -115,11 +122,15 @@ function go(target: Target): string {
 }
 
 function python(target: Target): string {
-  const { isTls, namespace, config, needsLogin } = target;
+  const { isTls, namespace, config, serviceGroup, needsLogin } = target;
   const imports: Lines = [
     "ClientConfigBuilder",
     config ? "NacosConfigService" : "NacosNamingService, RegisterInstanceParam",
     isTls && "TLSConfig",
+  ];
+  const instance: Lines = [
+    `service_name="my-app", ip="127.0.0.1", port=8080`,
+    serviceGroup && `group_name=${quote(serviceGroup)}`,
   ];
   const files = `ca_file="authority.pem", cert_file="client.pem", key_file="client-key.pem"`;
   return join([
@@ -142,7 +153,7 @@ function python(target: Target): string {
         ]
       : [
           "    client = await NacosNamingService.create_naming_service(settings)",
-          `    instance = RegisterInstanceParam(service_name="my-app", ip="127.0.0.1", port=8080)`,
+          `    instance = RegisterInstanceParam(${join(instance, ", ")})`,
           "    await client.register_instance(instance)",
         ]),
     "    await asyncio.Event().wait()\n",

@@ -13,6 +13,8 @@ export const t = defineTexts(
     },
     dubboReadsOnce:
       "Dubbo reads the config as properties when it starts, and does not listen to it.",
+    dubboGroups:
+      "Dubbo also keeps configs in the groups dubbo and mapping, so its login needs permission for them.",
     login: "Replace USERNAME and PASSWORD with the application's login.",
     javaTls:
       "For TLS, start Java with -Dnacos.remote.client.rpc.tls.enable=true, and make it trust the server's CA.",
@@ -40,6 +42,7 @@ export const t = defineTexts(
       Python: "安装 nacos-sdk-python 3，然后运行以下程序。",
     },
     dubboReadsOnce: "Dubbo 只在启动时按 properties 格式读取此配置，不会监听它。",
+    dubboGroups: "Dubbo 还会在 dubbo 和 mapping 分组中保存配置，因此其账号也需要这两个分组的权限。",
     login: "请将 USERNAME 和 PASSWORD 替换为应用的用户名和密码。",
     javaTls:
       "使用 TLS 时，请以 -Dnacos.remote.client.rpc.tls.enable=true 启动 Java，并让它信任服务端的 CA。",
