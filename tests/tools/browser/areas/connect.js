@@ -89,6 +89,10 @@ async function oneGroup(tab) {
     Spring: ["discovery.group=PAY\n", "nacos:pay.yml?group=PAY"],
     Dubbo: ["registry.group=PAY\n", "config-center.group=PAY"],
   });
+
+  await open("#/ns/prod/configs/new");
+  await tab.page.getByLabel("Data ID", { exact: true }).waitFor();
+  assert.equal(await tab.page.getByLabel("Group", { exact: true }).inputValue(), "PAY");
 }
 
 async function escaping(tab) {

@@ -16,7 +16,7 @@ export function useCrumbs(key: ResourceKey, subpage?: string) {
   return [
     { label: useMe().namespaceTitle(key.namespace) },
     { label: t.configs, href: lastQuery ? `${list}?${lastQuery}` : list },
-    ...(key.group
+    ...(key.name
       ? [
           {
             label: key.group,

@@ -85,7 +85,7 @@ function useSettings(opened: Settings) {
 function CreateDialog({ namespace, close }: { namespace: string; close: () => void }) {
   const me = useMe();
   const [name, setName] = useState("");
-  const [group, setGroup] = useState("DEFAULT_GROUP");
+  const [group, setGroup] = useState(me.suggestGroup(namespace, "services"));
   const [kind, setKind] = useState<"ephemeral" | "persistent">("ephemeral");
   const { fields, paramsOver } = useSettings(DEFAULTS);
   async function submit() {

@@ -49,7 +49,8 @@ function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }
     (mode.kind === "create" ||
       (mode.kind === "gray" ? opened.gray : (opened.config ?? opened.linked)))
   ) {
-    session.current ??= { key, mode, opened };
+    const group = key.group || me.suggestGroup(key.namespace, "configs");
+    session.current ??= { key: { ...key, group }, mode, opened };
   }
   if (canWrite && session.current) return <EditForm session={session.current} />;
   const back = key.name && <Button href={configUrl(key)}>{t.viewConfig}</Button>;

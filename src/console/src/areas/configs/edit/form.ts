@@ -53,7 +53,7 @@ export function fieldsOf(
   const fields: Fields = {
     ...detailsOf(gray ?? config ?? linked ?? { type: formatOf(edits.name ?? "") }),
     name: key.name,
-    group: key.group || "DEFAULT_GROUP",
+    group: key.group,
     audience: gray?.rule.type ?? (mode.kind === "create" || mode.kind === "edit" ? "all" : "beta"),
     grayName: gray?.grayName ?? "",
     expression: gray?.rule.expr ?? "",
