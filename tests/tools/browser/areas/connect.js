@@ -31,6 +31,8 @@ async function emptyNamespace(tab) {
     Dubbo: [`address=nacos://${host}?namespace=prod-id&username=USERNAME&password=PASSWORD`],
     Spring: [`server-addr=${host}\n`, "config.namespace=prod-id", "discovery.namespace=prod-id"],
   });
+  const problems = tab.page.getByRole("link", { name: "See why a client fails" });
+  assert.equal(await problems.getAttribute("href"), "#/problems?namespaceId=prod-id");
   await shot("connect");
   await checkAccessibility();
   await checkPhone();

@@ -6,22 +6,25 @@ import { clientUrl } from "@/lib/router";
 import { Alert, Card } from "@/ui";
 import { listClients } from "../clients/api";
 import { type Delivery, listenerCount } from "../configs/api";
+import { problemsUrl } from "../diagnosis/api";
 import { SnippetTabs } from "./SnippetTabs";
 import type { ConfigName } from "./snippets";
 import { t } from "./texts";
 import "./connect.css";
 
 interface ArrivalProps {
+  namespace: string;
   client: { clientId: string; appName: string; ip: string } | undefined;
   /** Whether all nodes have reported their clients. */
   isKnown: boolean;
 }
 
-function Arrival({ client, isKnown }: ArrivalProps) {
+function Arrival({ namespace, client, isKnown }: ArrivalProps) {
   if (!client) {
     return (
       <Alert tone="neutral">
-        {isKnown ? t.waiting : t.unknown} <a href="#/problems">{t.problems}</a>
+        {isKnown ? t.waiting : t.unknown}{" "}
+        <a href={problemsUrl({ namespaceId: namespace })}>{t.problems}</a>
       </Alert>
     );
   }
@@ -44,7 +47,9 @@ export function ConnectSnippets({ namespace }: { namespace: string }) {
   const isKnown = !error && data?.silent.length === 0 && data.next === null;
   return (
     <div class="connect stack">
-      <div role="status">{!loading && <Arrival client={data?.rows[0]} isKnown={isKnown} />}</div>
+      <div role="status">
+        {!loading && <Arrival namespace={namespace} client={data?.rows[0]} isKnown={isKnown} />}
+      </div>
       <SnippetTabs namespace={namespace} />
     </div>
   );
@@ -81,7 +86,11 @@ export function ConnectConfig({ namespace, config, delivery }: ConnectConfigProp
               {!client && delivery.longPolls > 0 ? (
                 <Alert tone="success">{t.polling}</Alert>
               ) : (
-                <Arrival client={client} isKnown={delivery.silent.length === 0} />
+                <Arrival
+                  namespace={namespace}
+                  client={client}
+                  isKnown={delivery.silent.length === 0}
+                />
               )}
             </div>
           )}
