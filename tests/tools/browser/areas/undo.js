@@ -111,6 +111,8 @@ async function makeMistakes(server) {
 async function rollBackToTime({ server, open, see, click, shot, checkAccessibility }) {
   await open(`#/timeline?since=${await makeMistakes(server)}`);
   await click("Roll back configs");
+  await see("Choose a namespace");
+  await click("public");
   await click("Preview");
   await see("1 to restore, 2 to roll back, 1 to delete.");
   await shot("rollback-preview");
@@ -133,7 +135,7 @@ async function rollBackUnderPolicy({ server, open, see, click, shot }) {
   const since = await makeMistakes(server);
   await server.sendJson("PUT", "v3/console/cs/policy", { namespaceId }, { name: "all" });
 
-  await open("#/timeline?since=40d");
+  await open("#/timeline?namespaceId=public&since=40d");
   await click("回滚配置");
   await click("预览");
   await see(/之前删除的配置可能未被列出/);
@@ -141,7 +143,7 @@ async function rollBackUnderPolicy({ server, open, see, click, shot }) {
   await shot("rollback-zh", { all: false });
   await click("取消");
 
-  await open(`#/timeline?since=${since}`);
+  await open(`#/timeline?namespaceId=public&since=${since}`);
   await click("回滚配置");
   await click("预览");
   await see("部分配置受审批策略保护，其变更单需要审批。");

@@ -5,9 +5,19 @@ import Undo from "~icons/undo-2";
 import { formatTime } from "@/lib/format";
 import type { Change, RollbackItem, RollbackPlan } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
+import { ALL_NAMESPACES } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
-import { Alert, Button, Dialog, FormDialog, SelectField, TextField, openDialog } from "@/ui";
+import {
+  Alert,
+  Button,
+  Dialog,
+  FormDialog,
+  SelectField,
+  TextField,
+  inOneNamespace,
+  openDialog,
+} from "@/ui";
 import { ITEMS_MAX, changeUrl } from "../../changes/api";
 import { Status } from "../../changes/status";
 import { CommentField, isCommentTooLong } from "../../configs/comment";
@@ -185,7 +195,10 @@ export function RollbackButton({ filter, range }: { filter: Filter; range: Range
     void openDialog((close) => <RollbackDialog {...{ initial, namespaces, close }} />);
   }
   return (
-    <Button icon={Undo} onClick={() => open(first)}>
+    <Button
+      icon={Undo}
+      onClick={() => inOneNamespace(namespaceId ?? ALL_NAMESPACES, namespaces, open)}
+    >
       {t.open}
     </Button>
   );
