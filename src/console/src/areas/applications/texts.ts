@@ -32,7 +32,7 @@ export const t = defineTexts(
     listProcesses: "List processes",
     sinceChange: "Since the publish",
     sinceLastChange: "Since the last publish",
-    restarts: "Starts since the publish",
+    restarts: "Restarts since the publish",
     restartsHint:
       "A process that reads a value only at startup keeps the old one until it restarts. Only listeners are known.",
     ambiguous: "Cannot be told apart",
@@ -44,7 +44,7 @@ export const t = defineTexts(
       service: "Named after its service",
       address: "Named after its address",
     },
-    starts: { started: "Started", "not-started": "Not started", unknown: "Unknown" },
+    starts: { started: "Restarted", "not-started": "Not restarted", unknown: "Unknown" },
     via: (address: string) => `via ${address}`,
     merged: (count: number) => `${n(count)} processes that cannot be told apart`,
     unattributed: (address: string, count: number, names: string[]) =>
@@ -82,7 +82,7 @@ export const t = defineTexts(
     listProcesses: "列出进程",
     sinceChange: "自发布以来",
     sinceLastChange: "自最近一次发布以来",
-    restarts: "发布后的进程启动情况",
+    restarts: "发布后的进程重启情况",
     restartsHint: "只在启动时读取配置的进程，重启前仍使用旧值。这里只包含监听者。",
     ambiguous: "无法区分",
     truncated: "客户端数量超过上限，部分未显示。",
@@ -93,7 +93,7 @@ export const t = defineTexts(
       service: "以其注册的服务命名",
       address: "以其地址命名",
     },
-    starts: { started: "已启动", "not-started": "未重启", unknown: "未知" },
+    starts: { started: "已重启", "not-started": "未重启", unknown: "未知" },
     via: (address) => `经由 ${address}`,
     merged: (count) => `${n(count)} 个无法区分的进程`,
     unattributed: (address, count, names) =>
