@@ -20,6 +20,13 @@ export function formatDuration(ms: number): string {
   return `${Math.round(seconds / 86_400)} ${common.units.d}`;
 }
 
+/** The application's name that a client reports. Empty if it is an SDK's placeholder. */
+export const reportedName = (appName: string): string =>
+  ["unknown", "-"].includes(appName) ? "" : appName;
+
+export const formatAppName = (appName: string): string =>
+  reportedName(appName) || common.notReported;
+
 const pad = (value: number) => String(value).padStart(2, "0");
 
 /** The local time of day: "14:03:59". */

@@ -1,4 +1,5 @@
 import { api } from "@/lib/api";
+import { formatAppName } from "@/lib/format";
 import type { DeniedAccess, EnforcementCheck, NamespaceEnforcement } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
 import { type PageProps, setQuery } from "@/lib/router";
@@ -106,7 +107,7 @@ function describeNeed({ action, resource, namespaceId }: DeniedAccess): string {
 }
 
 const deniedColumns: Column<DeniedAccess>[] = [
-  { header: t.application, cell: (row) => row.appName },
+  { header: t.application, cell: (row) => formatAppName(row.appName) },
   {
     header: t.address,
     cell: ({ address, reportedAddress: own }) => (own ? `${address} (${own})` : address),

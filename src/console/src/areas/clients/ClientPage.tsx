@@ -1,6 +1,7 @@
 import type { ComponentChildren } from "preact";
 import Unplug from "~icons/unplug";
 import { ApiError } from "@/lib/api";
+import { formatAppName } from "@/lib/format";
 import { refreshAll, useQuery } from "@/lib/query";
 import {
   clientUrl,
@@ -232,7 +233,7 @@ export function ClientPage({ params, query }: PageProps) {
               <Card>
                 <Facts
                   items={[
-                    [t.application, client.appName],
+                    [t.application, formatAppName(client.appName ?? "")],
                     [t.user, client.user],
                     [t.version, client.version],
                     [t.connected, <Time key="connected" value={client.connectedTime ?? 0} />],

@@ -1,6 +1,6 @@
 import ChevronRight from "~icons/chevron-right";
 import Plug from "~icons/plug";
-import { formatNumber } from "@/lib/format";
+import { formatAppName, formatNumber } from "@/lib/format";
 import type { ClientProblems } from "@/lib/messages";
 import { type Query, useQuery } from "@/lib/query";
 import { clientUrl, namespaceFilter, type PageProps, setQuery } from "@/lib/router";
@@ -104,7 +104,7 @@ export function ClientsPage({ scope, query }: PageProps) {
       header: t.application,
       cell: ({ appName, module = "" }) => (
         <>
-          <Name>{appName || "—"}</Name>
+          <Name>{formatAppName(appName)}</Name>
           <div class="muted small">{t.modules[module] ?? module}</div>
         </>
       ),

@@ -5,7 +5,7 @@ import HardDrive from "~icons/hard-drive";
 import MemoryStick from "~icons/memory-stick";
 import Plug from "~icons/plug";
 import { nodeAlerts } from "@/lib/alerts";
-import { formatBytes, formatDuration } from "@/lib/format";
+import { formatAppName, formatBytes, formatDuration } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { clientUrl } from "@/lib/router";
 import { useStore } from "@/lib/store";
@@ -92,7 +92,7 @@ function StalledClients() {
               </a>
             ),
           },
-          { header: t.application, cell: (client) => client.appName },
+          { header: t.application, cell: (client) => formatAppName(client.appName) },
           { header: t.node, cell: (client) => client.node },
         ]}
       />

@@ -1,3 +1,4 @@
+import { formatAppName, reportedName } from "@/lib/format";
 import { clientUrl } from "@/lib/router";
 import { common } from "@/lib/texts";
 import { Alert, Badge, Card, type Column, Empty, Table, Time } from "@/ui";
@@ -12,7 +13,7 @@ const APPLICATIONS_MAX = 8;
 /** "pay-api, orders": the applications among the listed listeners. */
 export function applicationsOf(deliveries: Delivery[]): string {
   const names = [
-    ...new Set(deliveries.flatMap(({ rows }) => rows.map((row) => row.appName))),
+    ...new Set(deliveries.flatMap(({ rows }) => rows.map((row) => reportedName(row.appName)))),
   ].filter(Boolean);
   return (
     names.slice(0, APPLICATIONS_MAX).join(", ") + (names.length > APPLICATIONS_MAX ? ", …" : "")
@@ -69,7 +70,7 @@ const columnsOf = (exists: boolean): Column<Listener>[] => [
       </a>
     ),
   },
-  { header: t.application, cell: (row) => row.appName },
+  { header: t.application, cell: (row) => formatAppName(row.appName) },
   {
     header: common.status,
     cell: (row) =>

@@ -1,6 +1,7 @@
 // The snippets, with a line that tells when the first client arrives.
 
 import { useState } from "preact/hooks";
+import { reportedName } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { clientUrl } from "@/lib/router";
 import { Alert, Card } from "@/ui";
@@ -32,7 +33,7 @@ function Arrival({ namespace, client, isKnown }: ArrivalProps) {
     <Alert tone="success">
       {t.arrived}{" "}
       <a href={clientUrl(client.clientId)}>
-        {[client.appName, client.ip].filter(Boolean).join(" · ")}
+        {[reportedName(client.appName), client.ip].filter(Boolean).join(" · ")}
       </a>
     </Alert>
   );

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { formatNumber } from "@/lib/format";
+import { formatNumber, reportedName } from "@/lib/format";
 import type { ClientProblem, ClientProblems, NearMatch } from "@/lib/messages";
 import type { Query } from "@/lib/query";
 import { clientUrl, listUrl } from "@/lib/router";
@@ -96,7 +96,7 @@ function Client({
   const details = [user && t.asUser(user), reportedAddress && t.via(address), sdk];
   return (
     <>
-      {appName && <div class="name">{appName}</div>}
+      {reportedName(appName) && <div class="name">{appName}</div>}
       {clientIds[0] ? <a href={clientUrl(clientIds[0])}>{shown}</a> : shown}
       <div class="muted small name">{details.filter(Boolean).join(" · ")}</div>
     </>

@@ -1,5 +1,5 @@
 import Plug from "~icons/plug";
-import { formatNumber } from "@/lib/format";
+import { formatAppName, formatNumber } from "@/lib/format";
 import { useQuery } from "@/lib/query";
 import { clientUrl, type ResourceKey, usePaging } from "@/lib/router";
 import { common } from "@/lib/texts";
@@ -22,7 +22,7 @@ function AllSubscribers({ service, query }: Props) {
   );
   const columns: Column<ListedSubscriber & { index: number }>[] = [
     { header: t.address, kind: "name", cell: ({ ip }) => <span class="mono">{ip}</span> },
-    { header: t.application, cell: ({ appName }) => appName || "—" },
+    { header: t.application, cell: ({ appName }) => formatAppName(appName) },
     { header: t.clientVersion, cell: ({ agent }) => agent || "—" },
   ];
   return (
@@ -79,7 +79,7 @@ export function SubscribersTab({ delivery, ...props }: Props & { delivery: Deliv
         </a>
       ),
     },
-    { header: t.application, cell: ({ appName }) => appName || "—" },
+    { header: t.application, cell: ({ appName }) => formatAppName(appName) },
     { header: common.status, cell: (row) => <PushState {...row} /> },
     {
       header: t.lastPush,

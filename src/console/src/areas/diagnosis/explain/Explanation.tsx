@@ -1,6 +1,7 @@
 // What the explanations of configurations and services have in common.
 
 import type { ComponentChildren } from "preact";
+import { formatAppName } from "@/lib/format";
 import type {
   ConfigClient,
   ConfigExplanation,
@@ -80,7 +81,7 @@ export function Watchers<T extends Watcher>({ title, rows, hasMore, columns }: W
               </span>
             ),
           },
-          { header: t.application, cell: ({ appName }) => appName || "—" },
+          { header: t.application, cell: ({ appName }) => formatAppName(appName) },
           { header: t.user, secondary: true, cell: ({ user }) => user || "—" },
           {
             header: common.namespace,
