@@ -238,8 +238,7 @@ export const t = defineTexts(
         ? "No client is listening now."
         : `${plural(n, "listener")}${apps && ` (${apps})`} will lose the content immediately.`,
     deleteStopsGrays: (n: number) => `This also stops ${plural(n, "gray release")}.`,
-    deleteNote:
-      "Deleted configs can be restored under Recently deleted while their history is kept.",
+    deleteNote: "You can restore configs from the Deleted tab while their history is kept.",
     deletedCount: (n: number) => `${plural(n, "config")} deleted.`,
 
     // Export, import and clone.
@@ -527,7 +526,7 @@ export const t = defineTexts(
     deleteReach: (n, apps) =>
       n === 0 ? "当前没有监听者。" : `${n} 个监听者${apps && `（${apps}）`}将立即失去配置内容。`,
     deleteStopsGrays: (n) => `同时将停止 ${n} 个灰度版本。`,
-    deleteNote: "在历史版本保留期内，可以在“最近删除”中恢复。",
+    deleteNote: "在历史版本保留期内，可以在“已删除”中恢复。",
     deletedCount: (n) => `已删除 ${n} 个配置。`,
 
     // Export, import and clone.
