@@ -77,7 +77,7 @@ export const t = defineTexts(
     hostEnds: "该地址的维护将结束。",
     restricted: "之后启动的实例仍可能收到流量",
     restrictions: {
-      permission: "你没有这些命名空间中所有服务的写权限。",
+      permission: "您没有这些命名空间中所有服务的写权限。",
       "cluster-version": "请升级所有节点，然后重新发起维护。",
       limit: "处于维护中的主机过多。",
     },
