@@ -408,10 +408,10 @@ export const t = defineTexts(
       "lacks the right": "没有权限",
     },
 
-    dependencies: "依赖关系",
+    dependencies: "服务依赖",
     dependenciesHint: "根据客户端的实时订阅，展示服务的调用方和依赖",
     graphTitle: "调用方与依赖",
-    graphOf: (name) => `${name} 的依赖关系图`,
+    graphOf: (name) => `${name} 的服务依赖图`,
     callers: "调用方",
     dependsOn: "依赖的服务",
     noCallers: "未发现调用方",
