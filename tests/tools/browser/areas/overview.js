@@ -109,6 +109,10 @@ async function unknown({ page, open, see }) {
     await page.unroute(url);
   }
   await see("Nothing needs attention");
+
+  await open("#/?namespaceId=typo");
+  await see("This namespace has not been created.");
+  assert.equal(await page.getByText("Nothing needs attention").count(), 0);
 }
 
 const rollBackFrom = (title) =>

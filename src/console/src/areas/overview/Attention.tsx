@@ -88,6 +88,8 @@ export function Attention({ query: { data, error }, scope, rest }: AttentionProp
       <Loading rows={1} />
     ) : !isKnown ? (
       <Alert tone="warning">{t.attentionUnknown}</Alert>
+    ) : rest === "clear" && scope !== ALL_NAMESPACES && me.isMissingNamespace(scope) ? (
+      <Alert tone="neutral">{t.notCreated}</Alert>
     ) : rest === "clear" ? (
       <Alert tone="success">{t.allHealthy}</Alert>
     ) : (
