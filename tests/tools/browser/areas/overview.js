@@ -127,6 +127,13 @@ const rollBackFrom = (title) =>
     await click("Roll back");
     const read = () => server.json("GET", "v3/console/cs/config", { groupName, dataId: "a.yml" });
     await until(async () => (await read()).content === "good");
+
+    await open("#/ns/public/configs/DEFAULT_GROUP/a.yml/versions");
+    await page
+      .getByRole("row", { name: /Created/ })
+      .getByRole("link")
+      .click();
+    await see("there is no earlier version to roll back to");
   };
 
 module.exports = {

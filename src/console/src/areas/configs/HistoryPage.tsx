@@ -106,6 +106,7 @@ function VersionCard({ configKey: key, id, current, tab }: VersionProps) {
         <CodeEditor content={version?.content ?? ""} format={version?.type ?? "text"} />
       ) : (
         <div class="card-body stack">
+          {!isGray && !change.before && <Alert tone="neutral">{t.firstVersion}</Alert>}
           <p class="muted">{t.changedBy(change.srcUser, change.srcIp)}</p>
           {change.comment && <p class="config-comment">{translateStored(change.comment)}</p>}
           {!isGray && after && <FieldChanges changes={changedDetails(before, after)} />}

@@ -218,6 +218,8 @@ export const t = defineTexts(
     sameAsCurrent: "Same as current",
     noHistory: "No history",
     retentionHint: "History is kept for the period set by nacos.config.retention.days.",
+    firstVersion:
+      "This version created or restored the config, so there is no earlier version to roll back to.",
     cannotUndo: "There is no earlier version to return to.",
     rollBack: "Roll back",
     rollBackToVersion: "Roll back to this version",
@@ -508,6 +510,7 @@ export const t = defineTexts(
     sameAsCurrent: "与当前版本相同",
     noHistory: "暂无历史版本",
     retentionHint: "历史版本的保留天数由 nacos.config.retention.days 设置。",
+    firstVersion: "此版本创建或恢复了该配置，因此没有可回滚的更早版本。",
     cannotUndo: "没有可回滚的更早版本。",
     rollBack: "回滚",
     rollBackToVersion: "回滚到此版本",
