@@ -201,7 +201,7 @@ async function approver({
   await shot("change-rolled-back");
 
   await open("#/");
-  await click("Change 1", "link");
+  await click(/Change 1\b/, "link");
   await act("Retry");
   await updated(1);
 }
@@ -223,7 +223,7 @@ async function rejection({
   await logIn("bob");
   await open("#/ns/public/changes");
   await checkPage("Waits for your approval", "change-waiting");
-  await click("Production · Change 1", "link");
+  await click(/^Production · Change 1 · Raise the connection pool/, "link");
 
   for (const [action, comment] of [
     ["Add comment", "Is the database large enough?"],
@@ -270,7 +270,7 @@ async function proposeAgain(tab) {
   await logIn("ann");
   await open("#/?namespaceId=prod");
   await page.getByRole("row", { name: /Change 1.*Rejected by bob.*At most 100/ }).waitFor();
-  await click("Change 1", "link");
+  await click("Change 1 · Prepare the sale", "link");
   await page
     .getByRole("alert")
     .filter({ hasText: /Rejected by bob.*At most 100/ })

@@ -57,7 +57,7 @@ module.exports = {
       assert.equal(await content("fees.yml", PROTECTED), "fee: 1\n");
 
       await logIn("lead");
-      await click(/Change \d+$/);
+      await click(/Change \d+/);
       await see("fee: 2");
       for (const action of ["Approve", "Publish"]) {
         await click(action);

@@ -60,10 +60,11 @@ export function WaitingChanges({ scope = ALL_NAMESPACES, except }: Props) {
 
   const title = except === undefined ? t.waiting : t.waitingElsewhere;
   const others = except === undefined ? all.filter((change) => !rows.includes(change)) : [];
-  const link = (change: WaitingChange) => (
-    <a key={changeUrl(change)} class="config-link" href={changeUrl(change)}>
+  const link = (change: WaitingChange, comment = "") => (
+    <a key={changeUrl(change)} class={comment ? undefined : "config-link"} href={changeUrl(change)}>
       {change.namespaceId !== scope && `${me.namespaceName(change.namespaceId)} · `}
       {t.change(change.id)}
+      {comment && ` · ${comment}`}
     </a>
   );
   const columns: Column<WaitingChange>[] = [
@@ -72,11 +73,11 @@ export function WaitingChanges({ scope = ALL_NAMESPACES, except }: Props) {
       kind: "name",
       cell: (change) => (
         <>
-          {link(change)}{" "}
-          <span class="muted small">
-            {change.author && `· ${change.author} `}· <Time value={change.modifyTime} />
-          </span>
-          <div class="config-comment-line muted small">{commentOf(change)}</div>
+          <div class="config-comment-line">{link(change, commentOf(change))}</div>
+          <div class="muted small">
+            {change.author && `${change.author} · `}
+            <Time value={change.modifyTime} />
+          </div>
         </>
       ),
     },
@@ -107,7 +108,7 @@ export function WaitingChanges({ scope = ALL_NAMESPACES, except }: Props) {
       {others.length > 0 && (
         <div class="change-more row">
           <span class="muted">{t.waitingElsewhere}</span>
-          {others.slice(0, SHOWN).map(link)}
+          {others.slice(0, SHOWN).map((change) => link(change))}
           {others.length > SHOWN && (
             <a href={`#/?namespaceId=${ALL_NAMESPACES}`}>{t.moreWaiting(others.length - SHOWN)}</a>
           )}
