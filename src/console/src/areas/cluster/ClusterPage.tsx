@@ -165,7 +165,10 @@ export function ClusterPage() {
       {nodes.data && (
         <>
           <StalledClients />
-          <h2 class="cluster-heading">{t.thisNode}</h2>
+          <h2 class="cluster-heading">
+            {t.thisNode}
+            {nodes.data.length === 1 && ` · ${nodes.data[0]?.address ?? ""}`}
+          </h2>
           <Resources>
             <Charts isReplicated={nodes.data.length > 1} />
           </Resources>
