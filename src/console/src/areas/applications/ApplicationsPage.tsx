@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import { formatNumber } from "@/lib/format";
 import type { ApplicationSummary } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
@@ -21,21 +22,26 @@ import {
   namespaceColumn,
 } from "@/ui";
 import { ConnectNamespace } from "../connect";
-import { applicationUrl, listApplications, REFRESH, REFRESH_ALL } from "./api";
+import { applicationUrl, listApplications, type Progress, REFRESH, REFRESH_ALL } from "./api";
 import { ApplicationLink, Gaps } from "./parts";
 import { t } from "./texts";
 
 export function ApplicationsPage({ scope, query }: PageProps) {
   const coverage = coverageOf(scope, useMe(), "services", "configs");
+  const key = coverage.namespaces.join();
+  const [progress, setProgress] = useState<Progress & { key: string }>();
   const loaded = useQuery(
-    (signal) => listApplications(coverage, signal),
-    [coverage.namespaces.join()],
+    (signal) => listApplications(coverage, signal, (next) => setProgress({ ...next, key })),
+    [key],
     coverage.isAll ? REFRESH_ALL : REFRESH,
   );
+  // A large fleet takes seconds, so its first namespaces are shown meanwhile.
+  const partial = !loaded.data && !loaded.error && progress?.key === key ? progress : undefined;
+
   const { page, pageSize } = usePaging(query);
   const text = query.get("name") ?? "";
   const filter = (name: string) => setQuery({ name, page: null }, { replace: true });
-  const rows = (loaded.data?.rows ?? []).filter(({ name }) =>
+  const rows = ((loaded.data ?? partial)?.rows ?? []).filter(({ name }) =>
     name.toLowerCase().includes(text.trim().toLowerCase()),
   );
 
@@ -56,6 +62,24 @@ export function ApplicationsPage({ scope, query }: PageProps) {
     { header: t.calls, kind: "number", cell: (row) => formatNumber(row.calls) },
     { header: "SDK", cell: ({ sdks }) => sdks.join(", ") },
   ];
+  const table = (
+    <Table
+      label={t.applications}
+      columns={columns}
+      rows={rows.slice((page - 1) * pageSize, page * pageSize)}
+      rowKey={({ namespace, name }) => applicationUrl(namespace, name)}
+      empty={
+        text ? (
+          <NoResults onClear={() => filter("")}>
+            <AllNamespacesButton scope={scope} />
+          </NoResults>
+        ) : (
+          <Empty title={t.noApplications}>{t.noApplicationsHint}</Empty>
+        )
+      }
+    />
+  );
+
   return (
     <Page title={t.applications} subtitle={t.subtitle}>
       <OmittedNamespaces {...coverage} />
@@ -64,28 +88,25 @@ export function ApplicationsPage({ scope, query }: PageProps) {
         <Toolbar>
           <SearchField label={common.name} value={text} onChange={filter} />
         </Toolbar>
-        <Async query={loaded}>
-          {() => (
-            <>
-              <Table
-                label={t.applications}
-                columns={columns}
-                rows={rows.slice((page - 1) * pageSize, page * pageSize)}
-                rowKey={({ namespace, name }) => applicationUrl(namespace, name)}
-                empty={
-                  text ? (
-                    <NoResults onClear={() => filter("")}>
-                      <AllNamespacesButton scope={scope} />
-                    </NoResults>
-                  ) : (
-                    <Empty title={t.noApplications}>{t.noApplicationsHint}</Empty>
-                  )
-                }
-              />
-              <Pagination total={rows.length} query={query} />
-            </>
-          )}
-        </Async>
+        {partial && rows.length > 0 ? (
+          <>
+            {table}
+            <div class="row pagination" aria-busy="true">
+              <span class="muted" role="status">
+                {t.listedNamespaces(partial.namespaces, coverage.namespaces.length)}
+              </span>
+            </div>
+          </>
+        ) : (
+          <Async query={loaded}>
+            {() => (
+              <>
+                {table}
+                <Pagination total={rows.length} query={query} />
+              </>
+            )}
+          </Async>
+        )}
       </Card>
       {!coverage.isAll && loaded.data?.rows.length === 0 && <ConnectNamespace namespace={scope} />}
     </Page>

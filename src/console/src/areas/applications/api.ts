@@ -1,9 +1,9 @@
 // Requests about applications and their processes.
 
 import { api } from "@/lib/api";
-import type { Application, ApplicationList } from "@/lib/messages";
+import type { Application, ApplicationList, ApplicationSummary } from "@/lib/messages";
 import { listUrl } from "@/lib/router";
-import { type Coverage, listEach } from "@/lib/scope";
+import type { Coverage, InNamespace } from "@/lib/scope";
 
 /** Each request surveys the clients of all nodes, so these pages poll slowly. */
 export const REFRESH = { live: 10_000 };
@@ -12,14 +12,28 @@ export const REFRESH_ALL = { live: 60_000 };
 export const applicationUrl = (namespace: string, name: string) =>
   `${listUrl(namespace, "applications")}/${encodeURIComponent(name)}`;
 
-export async function listApplications(covered: Coverage, signal: AbortSignal) {
+/** The rows of the first `namespaces` namespaces. */
+export interface Progress {
+  namespaces: number;
+  rows: InNamespace<ApplicationSummary>[];
+}
+
+export async function listApplications(
+  { namespaces }: Coverage,
+  signal: AbortSignal,
+  onProgress: (progress: Progress) => void,
+) {
   const lists: ApplicationList[] = [];
-  const rows = await listEach(covered, async (namespaceId) => {
+  let rows: Progress["rows"] = [];
+
+  // One after another, because the server limits concurrent surveys.
+  for (const namespace of namespaces) {
     const path = "console/nacre/applications";
-    const list = await api.get<ApplicationList>(path, { namespaceId }, { signal });
+    const list = await api.get<ApplicationList>(path, { namespaceId: namespace }, { signal });
     lists.push(list);
-    return list.rows;
-  });
+    rows = [...rows, ...list.rows.map((row) => ({ ...row, namespace }))];
+    onProgress({ namespaces: lists.length, rows });
+  }
 
   const coverage = {
     silent: [...new Set(lists.flatMap(({ coverage }) => coverage.silent))],
