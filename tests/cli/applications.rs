@@ -186,6 +186,7 @@ fn a_changed_config_without_listeners_leaves_a_required_restart_unknown() {
     }
     cli.ok("config replace old-host new-host --yes");
     let _started = Process::start(&server, 1, "orders");
+    until("the registration in the timeline", || cli.ok("change show 1").contains("1 started"));
 
     cli.fails(1, "change show 1 --require-restart", "add --ignore-unused");
     let output = cli.exits(0, "change show 1 --require-restart --ignore-unused");
