@@ -1,5 +1,6 @@
 //! Queries one node's files. A query holds one segment in memory at a time.
 
+use crate::action::CHANGE_COMPLETED;
 use crate::charts::{Buckets, Counts, Levels};
 use crate::filter::{Filter, KindSet};
 use crate::members::{MemberTimelines, TimelineId};
@@ -175,7 +176,9 @@ impl Snapshot {
     pub fn count(&self, filter: &Filter, buckets: Buckets, access: Access<'_>) -> Counts {
         let mut counts = Counts::new(buckets);
         let gaps = self.visit_all(filter, access, |record| {
-            if let Some(bucket) = buckets.find(record.time) {
+            let is_hidden = record.kind == Kind::OperatorAction
+                && record.details().operation == CHANGE_COMPLETED;
+            if !is_hidden && let Some(bucket) = buckets.find(record.time) {
                 counts.add(bucket, record.kind.category(), record.is_shared);
             }
         });

@@ -9,7 +9,7 @@ use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
 use nacre_testkit::server::{Server, binary, setting_args};
 use nacre_testkit::timeline::{ROUTE, expect_rows, fetch, summarize};
 use nacre_testkit::tool::{data_dir, run, run_tool, scratch_dir};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::process::Command;
 
 const REGISTERED: &str = "instance-registered";
@@ -172,6 +172,21 @@ fn a_rollout_shows_its_steps_and_no_publish() {
     until("the rollback is recorded", || steps().contains("rollout-step rolled-back user"));
     assert!(steps().contains("stage-started") && !steps().contains("published"), "{}", steps());
     expect_rows(&server, "kind=config-published", &["config-published"]);
+}
+
+#[test]
+fn a_change_without_stages_has_the_rows_and_counts_of_its_requests() {
+    let server = Server::start();
+    publish_old_content(&server);
+    let change = Rollout::start(&server, &Value::Null).change(&server);
+
+    let expected = ["operator-action change.create", "operator-action change.publish"];
+    let rows = expect_rows(&server, "kind=operator", &expected);
+    assert_eq!(rows[0]["object"], "namespace/public");
+    assert_eq!(rows[0]["changeId"], change["id"]);
+
+    let histogram = fetch(&server, "/histogram?since=1&buckets=1");
+    assert_eq!(histogram["operator"], json!([2]));
 }
 
 #[test]

@@ -146,7 +146,7 @@ fn to_change_record(change: &Change, event: &ChangeEvent) -> Option<Record> {
     record.user = truncate(&event.user);
     record.source = truncate(source);
     record.details.operation = operation.to_owned();
-    record.details.object = Object::Change { namespace: change.namespace.clone(), id }.to_string();
+    record.details.object = Object::Namespace(change.namespace.clone()).to_string();
     record.details.change_id = Some(id);
     record.details.action =
         Some(Box::new(ActionFields { name: id.to_string(), ..ActionFields::default() }));
