@@ -1,4 +1,4 @@
-//! The routes of config changes and approval policies (`docs/changes-api.md`).
+//! The routes of config changes and approval policies (`docs/changes.md`).
 
 mod attention;
 mod checks;

@@ -1,4 +1,4 @@
-//! The routes of shared services and configs (`docs/sharing-api.md`).
+//! The routes of shared services and configs (`docs/sharing.md`).
 
 pub(super) mod coverage;
 mod records;

@@ -155,7 +155,7 @@ impl Report {
         text
     }
 
-    /// The report in the format that `docs/migration-check.md` describes.
+    /// The report in the format that `docs/migration-reference.md` describes.
     pub fn to_json(&self) -> Value {
         let mut questions = Map::new();
         for section in &self.sections {

@@ -210,7 +210,7 @@ fn authentication(evidence: &Evidence<'_>) -> Finding {
                 "the new server rejects the old server's tokens, so running clients would get \
                  403; set nacos.core.auth.plugin.nacos.token.secret.key to the old server's key. \
                  If it is equal, the password of --user has changed on the new server, which \
-                 revokes its tokens; see docs/migration-check.md",
+                 revokes its tokens; see docs/migration-reference.md#findings",
             ),
             None => (Status::Missing, "the old server's tokens were not tried; pass --user"),
         },

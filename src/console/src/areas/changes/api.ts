@@ -1,4 +1,4 @@
-// The routes of changes: docs/changes-api.md.
+// The routes of changes: docs/changes.md.
 
 import { api } from "@/lib/api";
 import type {

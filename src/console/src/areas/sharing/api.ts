@@ -1,4 +1,4 @@
-// The routes of exports, links and sources: docs/sharing-api.md.
+// The routes of exports, links and sources: docs/sharing.md.
 
 import { type Values, api } from "@/lib/api";
 import type {

@@ -1,4 +1,4 @@
-// The routes of a rollback to an earlier time: docs/changes-api.md.
+// The routes of a rollback to an earlier time: docs/config-history.md.
 
 import { api } from "@/lib/api";
 import type { RollbackItem, RollbackPlan, RollbackRequest, RollbackResult } from "@/lib/messages";
