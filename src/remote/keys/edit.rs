@@ -252,7 +252,11 @@ pub fn replace(session: &mut Session, args: &ReplaceArgs) -> Result<(), Error> {
         request.from = page.next;
     }
     if all.configs.is_empty() && all.skipped.is_empty() {
-        return Err(Error::NotFound("no value contains the text as a whole word".to_owned()));
+        return Err(Error::NotFound(
+            "no value contains the text as a whole word; keys and the names in placeholders are \
+             not searched, so use --key to narrow a shorter text"
+                .to_owned(),
+        ));
     }
 
     note_skipped(&all.skipped);
