@@ -74,7 +74,8 @@ pub struct RestartArgs {
     /// Exit with 1 until every process that listens to its configs has started since the change
     #[arg(long)]
     pub require_restart: bool,
-    /// Assume that no process has read those of its configs that have no listener
+    /// Assume that no process has read those of its configs that have no listener. At least one
+    /// must have a listener
     #[arg(long, requires = "require_restart")]
     pub ignore_unused: bool,
 }
