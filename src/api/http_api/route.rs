@@ -121,9 +121,11 @@ impl Route {
             && !self.operation.describes_node
     }
 
-    /// Whether only operators use the route: the console, the catalog and the v3 admin API.
+    /// Whether only operators use the route: the console, the catalog, the v3 admin API, and the
+    /// administration of users, roles and tokens.
     pub fn is_for_operators(&self) -> bool {
         self.label == CompatibilityLabel::Console
+            || self.path.starts_with("/v3/auth/") && self.access.is_some()
             || matches!(self.access, Some((_, Scope::Admin | Scope::Console)))
     }
 

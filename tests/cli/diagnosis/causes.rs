@@ -32,6 +32,16 @@ fn denied_connection_lists_its_configs_to_their_readers() {
 }
 
 #[test]
+fn mistyped_command_of_an_administrator_is_no_client_problem() {
+    let auth = AuthServer::start();
+    let cli = administrator(&auth);
+    cli.fails(2, "token create ci --role mistyped --ttl 1h", "does not exist");
+    cli.fails(2, "role assign developers mistyped", "not found");
+
+    cli.ok("problems");
+}
+
+#[test]
 fn token_that_is_not_renewed_is_reported_before_and_after_it_expires() {
     let ttl = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=20"];
     let node = AuthNode::start(&ttl.map(str::to_owned));
