@@ -1,4 +1,4 @@
-//! Executes the commands of the runbooks in `docs/disaster-recovery.md`. Those for Helm run in
+//! Executes the commands of the manual's runbooks. Those for Helm run in
 //! `tests/packages/containers.py`.
 
 use super::availability::{register_provider, wait_listed};
@@ -12,9 +12,16 @@ use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// Returns the lines of each `sh` block in the section `title` of the disaster recovery guide.
-fn runbook_blocks(title: &str) -> Vec<Vec<String>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/disaster-recovery.md");
+/// A page of the manual, and the title of a section.
+type Runbook = (&'static str, &'static str);
+
+const REPLACE_MEMBER: Runbook = ("docs/guides/backup.md", "Replace the data of one node");
+const RESTORE_CLUSTER: Runbook = ("docs/guides/backup.md", "Restore the cluster");
+const RECOVER_QUORUM: Runbook = ("docs/disaster-recovery.md", "Recover from quorum loss");
+
+/// Returns the lines of each `sh` block in a runbook.
+fn runbook_blocks((page, title): Runbook) -> Vec<Vec<String>> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
     let page = fs::read_to_string(path).expect("read the page");
     let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));
     let fenced = section.expect("the section exists").split("```sh\n").skip(1);
@@ -26,12 +33,16 @@ fn runbook_blocks(title: &str) -> Vec<Vec<String>> {
 }
 
 /// Runs a runbook. Each block's first line says where it runs; `subject` is the affected node.
-fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
-    for block in runbook_blocks(title) {
+fn run_runbook(bed: &mut Testbed, runbook: Runbook, subject: usize) {
+    for block in runbook_blocks(runbook) {
         let nodes: Vec<usize> = match block[0].as_str() {
-            "# On the damaged node" | "# On the survivor" | "# On one node" => vec![subject],
-            "# On each other node" => ALL.into_iter().filter(|&node| node != subject).collect(),
-            "# On every node" => ALL.into(),
+            "# On node 1" | "# On node 3" | "# On the survivor" => vec![subject],
+            "# On nodes 2 and 3" | "# On each other node" => {
+                ALL.into_iter().filter(|&node| node != subject).collect()
+            }
+            "# On each node" => ALL.into(),
+            // These only copy the backup and check the result; tests/guides runs them.
+            "# On the workstation" => Vec::new(),
             line => panic!("a block must begin with the nodes that it runs on, not with {line:?}"),
         };
         for node in nodes {
@@ -49,7 +60,7 @@ fn execute_line(bed: &mut Testbed, node: usize, line: &str) {
         _ => {
             assert!(!line.contains("systemctl"), "unsupported command: {line}");
             let script = line.replace("/var/lib/nacre", "\"$DATA\"");
-            let script = script.replace("/backups", "\"$BACKUPS\"");
+            let script = script.replace("backup-1", "\"$BACKUPS/latest\"");
             let is_absolute = |word: &str| word.starts_with('/');
             assert!(!script.split(' ').any(is_absolute), "a path outside the testbed: {line}");
             let mut shell = Command::new("sh");
@@ -91,7 +102,7 @@ fn runbook_replaces_a_damaged_member() {
     bed[damaged].start();
     assert!(!bed[damaged].wait_exit().success());
 
-    run_runbook(&mut bed, "Replace a damaged member", damaged);
+    run_runbook(&mut bed, REPLACE_MEMBER, damaged);
     assert_eq!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }
@@ -107,7 +118,7 @@ fn runbook_recovers_from_quorum_loss() {
     until("the node has created its data directory", || bed[leader].data.is_dir());
     assert!(bed[survivor].endpoint().publish("lost", "v1").is_err());
 
-    run_runbook(&mut bed, "Recover from quorum loss", survivor);
+    run_runbook(&mut bed, RECOVER_QUORUM, survivor);
     assert_ne!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }
@@ -119,7 +130,7 @@ fn a_cluster_is_restored_from_one_backup() {
     bed[leader].run(&["backup", &backup]).expect("a backup");
     bed.publish(leader, "app", "a mistake");
 
-    run_runbook(&mut bed, "Restore a cluster from a backup", restored);
+    run_runbook(&mut bed, RESTORE_CLUSTER, restored);
     assert_ne!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
 }
@@ -132,7 +143,7 @@ fn restored_cluster_lists_the_instances_of_running_providers() {
     let _provider = register_provider(&bed, leader, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
 
-    run_runbook(&mut bed, "Restore a cluster from a backup", restored);
+    run_runbook(&mut bed, RESTORE_CLUSTER, restored);
     for node in ALL {
         let first_count = wait_for("a list", || bed[node].endpoint().instance_count("orders"));
         assert_eq!(first_count, 1, "node {node}");
