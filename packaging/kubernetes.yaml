@@ -112,7 +112,7 @@ spec:
         app.kubernetes.io/name: nacre
         app.kubernetes.io/version: 0.6.0
       annotations:
-        checksum/settings: 321140567b2ddff2e28e3c9ced127eb4fe25adffaff6bc745d27edabfa97c95a
+        checksum/settings: 6be0e84a476b1f2d5c6af1894c0b00b39c188d05585ce165c27b14ff217a6c44
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
