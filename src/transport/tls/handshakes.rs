@@ -8,6 +8,8 @@ use std::sync::{Arc, OnceLock};
 
 const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
+const CLOSED_MESSAGE: &str = "the client closed the connection, which a slow client also does \
+                              after its timeout";
 
 #[derive(Debug, Clone)]
 pub struct HandshakeStats {
@@ -61,11 +63,7 @@ impl HandshakeStats {
     pub fn record_failure(&self, peer: IpAddr, reason: impl Display) {
         let count = self.counts.failed.fetch_add(1, Ordering::Relaxed) + 1;
         let port = self.port;
-        // rustls reports this error of webpki only by its name.
-        let reason = match reason.to_string() {
-            text if text.contains("UnsupportedCertVersion") => X509_V1_MESSAGE.to_owned(),
-            text => text,
-        };
+        let reason = describe(reason);
 
         if let Some(observer) = self.counts.observer.get() {
             observer.on_failure(port, peer, &reason);
@@ -73,5 +71,26 @@ impl HandshakeStats {
         if self.counts.log_limit.allows() {
             tracing::warn!(target: "nacre::tls::handshakes", %peer, %port, error = %reason, total = count, "TLS handshake failed");
         }
+    }
+}
+
+/// Explains the errors that rustls reports only by their names.
+fn describe(reason: impl Display) -> String {
+    match reason.to_string() {
+        text if text.contains("UnsupportedCertVersion") => X509_V1_MESSAGE.to_owned(),
+        text if text.contains("CloseNotify") => CLOSED_MESSAGE.to_owned(),
+        text => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rustls::{AlertDescription, Error};
+
+    #[test]
+    fn a_client_that_gives_up_is_told_apart_from_one_that_rejects_the_certificate() {
+        assert_eq!(describe(Error::AlertReceived(AlertDescription::CloseNotify)), CLOSED_MESSAGE);
+        assert!(describe(Error::AlertReceived(AlertDescription::UnknownCA)).contains("UnknownCA"));
     }
 }
