@@ -13,7 +13,7 @@ pub fn renews_early(sdk: &str) -> bool {
 pub fn login_thread_option(sdk: &str) -> Option<&'static str> {
     let parts: Vec<_> = sdk.strip_prefix(JAVA_PREFIX)?.split(['.', '-']).take(3).collect();
     match parts[..] {
-        ["3", "0", "0" | "1" | "2" | "3"] => Some("-DclientWorkerThreadCount=4"),
+        ["3", "0", "0" | "1" | "2" | "3"] | ["3", "1", "0"] => Some("-DclientWorkerThreadCount=4"),
         ["2", "0", "0" | "1" | "2" | "3"] => Some("-XX:ActiveProcessorCount=2"),
         _ => None,
     }
@@ -28,6 +28,7 @@ mod tests {
         let option = |version: &str| login_thread_option(&format!("{JAVA_PREFIX}{version}"));
 
         assert_eq!(option("3.0.0-BETA"), Some("-DclientWorkerThreadCount=4"));
+        assert_eq!(option("3.1.0"), Some("-DclientWorkerThreadCount=4"));
         assert_eq!(option("2.0.3"), Some("-XX:ActiveProcessorCount=2"));
         assert_eq!(["2.0.4", "3.1.1", "3.0.30", ""].map(option), [None; 4]);
         assert_eq!(login_thread_option("Nacos-Go-Client:v2.0.3"), None);
