@@ -89,7 +89,7 @@ impl Application {
             is_surplus: false,
             may_retire: false,
             has_deregistered: false,
-            is_under_test: false,
+            is_under_test: is_selected && round.has_check_started,
             drained_since_ms: None,
             drained_ms: 0,
             has_aborted_poll: false,

@@ -36,6 +36,8 @@ pub struct Group {
     /// The number of applications when the rollout began.
     initial_size: u32,
     is_inherited: bool,
+    /// The selected applications that a running check had already taken down when this leader began.
+    absent_under_test: u32,
     /// How many selected applications must be up. Only a stop lowers it.
     expected: u32,
     /// The highest value of `expected`.
@@ -156,8 +158,16 @@ impl Group {
     fn track_restarts(&mut self, round: &Round<'_>) {
         self.restarts.observe(&self.members, round);
 
+        // A new leader has not seen them deregister, and leaves the verdict to the check.
+        let is_taken_over = round.now_ms == 0 && round.has_check_started;
+        self.absent_under_test = match is_taken_over {
+            true => self.missing(),
+            false => self.missing().min(self.absent_under_test),
+        };
+
         let selected = self.members.values().filter(|it| it.is_selected);
-        let stopping = selected.filter(|it| it.has_deregistered).count() as u32;
+        let stopping =
+            selected.filter(|it| it.has_deregistered).count() as u32 + self.absent_under_test;
         let may_return = round.is_check_running || self.restarts.is_any_starting();
         if may_return && self.expected <= stopping && self.served_ms.is_some() {
             self.served_ms = Some(round.now_ms);
@@ -408,7 +418,7 @@ impl Group {
                     || it.drained_since_ms.is_some())
         };
         let all = self.members.values().chain(self.unreplaced.iter().map(|(_, it)| it));
-        let stopping = all.filter(may_be_stopping).count() as u32;
+        let stopping = all.filter(may_be_stopping).count() as u32 + self.absent_under_test;
 
         let timeout_ms = if self.expected > stopping { RECONNECT_MS } else { SHUTDOWN_MS };
         let is_due = |served_ms| round.now_ms >= served_ms + timeout_ms.max(round.replace_ms);
@@ -450,7 +460,8 @@ impl Group {
             is_there && selection.contains(position)
         });
         let accepts_any = self.expected == 0 && !self.is_draining(1);
-        let is_waiting = self.restarts.awaited(round).next().is_some();
+        let is_waiting =
+            self.absent_under_test > 0 || self.restarts.awaited(round).next().is_some();
         if self.restarts.is_any_starting() || (is_waiting && round.is_check_running) {
             return;
         }

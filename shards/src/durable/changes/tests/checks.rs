@@ -143,6 +143,39 @@ fn check_may_restart_the_canary_in_every_stage() {
 }
 
 #[test]
+fn new_leader_waits_for_a_canary_that_the_check_restarts() {
+    for (elected_after, down, is_graceful) in [(5, 200, true), (70, 200, true), (5, 40, false)] {
+        let mut fleet = checked();
+        fleet.report(1, Start, 1).unwrap();
+        fleet.restart(fleet.canary(), down, is_graceful);
+        fleet.run_with(1, elected_after);
+
+        fleet.elect_leader();
+        fleet.run_with(1, down - elected_after + 1);
+        let outcome = (fleet.state().0, fleet.reached(), fleet.failed_applications());
+        assert_eq!(outcome, (ChangeState::RollingOut, 1, 0), "{elected_after} {down}");
+
+        fleet.report(1, Pass, 1).unwrap();
+        fleet.run_with(1, 35);
+        assert_eq!(fleet.stage(), 2, "{elected_after} {down}");
+    }
+}
+
+#[test]
+fn new_leader_rolls_back_if_the_canary_stays_down_after_its_check() {
+    let mut fleet = checked();
+    fleet.report(1, Start, 1).unwrap();
+    fleet.restart(fleet.canary(), 1_000, true);
+    fleet.run_with(1, 5);
+    fleet.elect_leader();
+    fleet.run_with(1, 30);
+
+    fleet.report(1, Pass, 1).unwrap();
+    fleet.run_with(1, 65);
+    assert_eq!((fleet.state().0, fleet.reached()), (ChangeState::RolledBack, 1));
+}
+
+#[test]
 fn new_application_does_not_replace_a_canary_that_the_check_restarts() {
     let mut fleet = checked();
     fleet.report(1, Start, 1).unwrap();
