@@ -269,7 +269,8 @@ fn unusable_files() {
     let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
     params.not_after = date_time_ymd(2020, 1, 1);
     let key = KeyPair::from_pem(&fs::read_to_string(key).unwrap()).unwrap();
-    cluster.check_file(&certificate, &params.self_signed(&key).unwrap().pem(), "ALERT certificate");
+    let expired = params.self_signed(&key).unwrap().pem();
+    cluster.check_file(&certificate, &expired, "ALERT reload-grpc-tls");
 
     cluster.check_file(
         cluster.bed.path_in_home("secret-2"),
