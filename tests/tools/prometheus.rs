@@ -187,10 +187,10 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let deadline = Instant::now() + WAIT;
     let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
-    // This cluster has no certificates, tokens or mirrors; `wire::tls_operations`,
+    // This cluster has no certificates, tokens, mirrors or settings file; `wire::tls_operations`,
     // `wire::rotation` and `cli::sites` check their series.
     let is_exported = |it: &String| {
-        ["_expiry_", "_warning_seconds", "nacre_mirror_", "nacre_failover_"]
+        ["_expiry_", "_warning_seconds", "nacre_mirror_", "nacre_failover_", "secret-overridden"]
             .iter()
             .all(|part| !it.contains(part))
     };

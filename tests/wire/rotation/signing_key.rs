@@ -1,6 +1,6 @@
 use super::{Properties, as_administrator, is_accepted, until_status};
 use crate::wire::auth::{AuthServer, log_in};
-use crate::wire::support::until;
+use crate::wire::support::{until, until_metric};
 
 const SIGNING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 const ACCEPTED: &str = "nacre.auth.accepted-token-key";
@@ -87,6 +87,8 @@ fn a_new_key_that_a_flag_overrides_is_reported() {
 
     file.write(&format!("{SIGNING}={}", KEYS[1]));
     until_status(&auth.server, 1, "on the command line overrides it");
+    until_metric(&auth.server, r#"nacre_check_failing{check="secret-overridden"}"#, 1.0);
+
     file.write(&format!("{SIGNING}={}", KEYS[0]));
     until_status(&auth.server, 0, "");
 }
