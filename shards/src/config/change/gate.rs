@@ -499,7 +499,9 @@ impl RolloutGate {
     }
 
     fn select(&self, selection: Selection, starts_stage: bool) -> Step {
-        let baselines = self.groups.iter().map(|(id, group)| group.baseline(*id, &selection));
+        let is_check_running = self.runner.is_running;
+        let baselines =
+            self.groups.iter().map(|(id, group)| group.baseline(*id, &selection, is_check_running));
         let baselines = baselines.filter(|it| it.selected > 0 || it.total > 0);
         Step::Select { baselines: baselines.take(SUBJECTS_MAX).collect(), selection, starts_stage }
     }

@@ -78,8 +78,15 @@ impl Group {
         }
     }
 
-    pub fn baseline(&self, subject: u64, selection: &Selection) -> Baseline {
-        let selected = self.expected.max(self.count(|at, it| it.is_up() && selection.contains(at)));
+    /// While a check runs, a next leader must also wait for a canary that has already stopped.
+    pub fn baseline(
+        &self,
+        subject: u64,
+        selection: &Selection,
+        is_check_running: bool,
+    ) -> Baseline {
+        let expected = if is_check_running { self.required() } else { self.expected };
+        let selected = expected.max(self.count(|at, it| it.is_up() && selection.contains(at)));
         Baseline { subject, selected, total: self.initial_size, listed: self.listed }
     }
 
