@@ -36,7 +36,7 @@ pub struct Group {
     /// The number of applications when the rollout began.
     initial_size: u32,
     is_inherited: bool,
-    /// The selected applications that a running check had already taken down when this leader began.
+    /// The selected applications that a running check had taken down before this leader began.
     absent_under_test: u32,
     /// How many selected applications must be up. Only a stop lowers it.
     expected: u32,
