@@ -58,7 +58,7 @@ pub struct TracedClient {
     pub core: u16,
     /// The revision of the service that the client has.
     pub revision: Option<u64>,
-    /// The MD5 that the client had when it subscribed to the config.
+    /// The MD5 that the client last reported or fetched.
     pub md5: Option<String>,
     /// `subscribing`, `answered`, `settled`, `waiting`, `repeats` or `withheld`.
     pub state: String,

@@ -138,9 +138,9 @@ fn client_version(client: &TracedClient, subject: &TracedSubject) -> String {
             }
         }
         TracedSubject::Config { md5, .. } => match &client.md5 {
-            None => "had no content when it subscribed".to_owned(),
-            own if own == md5 => "had the latest content when it subscribed".to_owned(),
-            Some(own) => format!("had md5 {} when it subscribed", cell(own)),
+            None => "had no content after its last request".to_owned(),
+            own if own == md5 => "had the latest content after its last request".to_owned(),
+            Some(own) => format!("had md5 {} after its last request", cell(own)),
         },
     }
 }

@@ -3697,7 +3697,7 @@ export interface TracedClient {
   ip: string;
   linked?: LinkedFrom | null;
   /**
-   * The MD5 that the client had when it subscribed to the config.
+   * The MD5 that the client last reported or fetched.
    */
   md5: string | null;
   /**
