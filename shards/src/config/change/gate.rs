@@ -320,7 +320,9 @@ impl RolloutGate {
         };
         let names = abbreviate(named.iter().map(describe).collect::<BTreeSet<_>>());
         let labels: BTreeSet<_> = named.iter().flat_map(|it| it.labels()).collect();
-        let labels = if labels.is_empty() { "?".to_owned() } else { abbreviate(labels) };
+        // A new leader does not know the clients that left before its election.
+        let labels =
+            if labels.is_empty() { "address unknown".to_owned() } else { abbreviate(labels) };
         let finding = Finding::new(code, &[&names, &labels]);
         Some(if named.first()?.is_config { finding.with_job_advice() } else { finding })
     }
