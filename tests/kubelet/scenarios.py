@@ -37,6 +37,15 @@ def refused(namespace, reason):
     namespace.log(f"refused: {reason}")
 
 
+def wait_for_dns(namespace, *selector):
+    """Waits until the DNS cache has the current address of each selected pod."""
+    def is_in_dns(pod):
+        name = f"{pod['metadata']['name']}.{pod['spec']['subdomain']}.{namespace.name}.svc.cluster.local"
+        return run("dig", "+short", f"@{NODE}", name).split() == [pod["status"]["podIP"]]
+
+    until("DNS records", lambda: all(map(is_in_dns, namespace.pods(*selector))))
+
+
 def lifecycle(namespace):
     namespace.install(VALUES)
     namespace.start_client("fleet", "write")
@@ -138,9 +147,6 @@ def previous_cluster(namespace):
     install_previous_release(namespace, PREVIOUS_VALUES)
     namespace.start_client("fleet", "write")
 
-    with refused(namespace, "must first be upgraded"):
-        namespace.upgrade(NEW_IMAGE | {"replicas": 1}, "--reuse-values")
-
     namespace.upgrade(NEW_IMAGE, "--reuse-values")
     namespace.wait_healthy(3)
     namespace.check_fleet()
@@ -151,16 +157,11 @@ def previous_single(namespace):
     install_previous_release(namespace, values)
     namespace.api("cs/config", "POST", content="kept", **CONFIG)
 
-    with refused(namespace, "must first be upgraded"):
-        namespace.upgrade(values | NEW_IMAGE | {"replicas": 3})
-
-    # Only the chart, then the image, and then the two steps in which 0.4.0 grew.
-    for change in [{}, NEW_IMAGE, {"members": 3}, {"replicas": 3}]:
-        values |= change
-        namespace.upgrade(values)
-        namespace.wait_rolled_out("statefulset/nacre")
-        assert until("the Service", lambda: namespace.api("cs/config", **CONFIG))["content"] == "kept"
+    # The hook of this release scales a node of the previous one, which it finds by name.
+    wait_for_dns(namespace)
+    namespace.upgrade(values | NEW_IMAGE | {"replicas": 3})
     namespace.wait_healthy(3)
+    assert namespace.api("cs/config", **CONFIG)["content"] == "kept"
 
 
 @contextmanager
@@ -192,17 +193,13 @@ def no_volumes(namespace):
         status = json.loads(namespace.nacre("status", "--json", pod=pod["metadata"]["name"]))
         return len(status["members"]) == 3
 
-    def is_in_dns(pod):
-        name = f"{pod['metadata']['name']}.nacos-headless.{namespace.name}.svc.cluster.local"
-        return run("dig", "+short", f"@{NODE}", name).split() == [pod["status"]["podIP"]]
-
     with mariadb(namespace.state / "mariadb", namespace.password):
         namespace.apply(*manifests.nacos_with_mysql(namespace.name, namespace.password))
 
         for restarts in range(6):
             if restarts:
                 # A limit in guides/nacos-image.md: DNS must not be stale from the previous restart.
-                until("DNS records", lambda: all(map(is_in_dns, namespace.pods("app=nacos"))))
+                wait_for_dns(namespace, "app=nacos")
                 namespace.kubectl("rollout", "restart", "statefulset/nacos")
             namespace.wait_rolled_out("statefulset/nacos")
             pods = namespace.pods("app=nacos")
