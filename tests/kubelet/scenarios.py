@@ -244,7 +244,7 @@ def fail_probes(namespace, on_sigterm, verdicts):
     victims = namespace.pods("app=provider")[:2]
     content = on_sigterm + "".join(f"<{pod['status']['podIP']}>" for pod in victims)
     item = CONFIG | {"action": "publish", "baseMd5": hashlib.md5(b"old").hexdigest(), "content": content}
-    plan = {"stages": [{"percent": 100, "bakeSeconds": 30}]}
+    plan = {"stages": [{"percent": 100, "bakeSeconds": 40}]}
     number = namespace.api("cs/change", "POST", {"items": [item], "plan": plan})["id"]
     namespace.api("cs/change/action", "POST", id=number, action="publish")
 
@@ -264,7 +264,10 @@ def liveness(namespace):
 
 def liveness_graceful(namespace):
     change = fail_probes(namespace, "deregister", ["completed", "rolled-back", "paused"])
-    assert (change["state"], change["events"][-1]["reason"]) == ("paused", "instances-lost"), change["events"]
+
+    # Their stops were graceful, but their next starts fail with the new content.
+    verdict = (change["state"], change["events"][-1]["finding"]["code"])
+    assert verdict == ("rolled-back", "failures"), change["events"]
 
 
 def deployment(namespace):
