@@ -1,7 +1,7 @@
 //! Reads configs and namespaces from a MySQL or PostgreSQL dump of Nacos' tables.
 //!
-//! Nothing is executed. [`script`] splits the dump as the database's client would, [`statement`]
-//! parses the statements about Nacos' tables with `sqlparser`, and [`tables`] collects their rows.
+//! Nothing is executed. `script` splits the dump as the database's client would, `statement`
+//! parses the statements about Nacos' tables with `sqlparser`, and `tables` collects their rows.
 
 mod literal;
 mod script;
