@@ -26,7 +26,7 @@ pub struct ApplicationNames {
 }
 
 impl ApplicationNames {
-    /// Surveys the first [`HOSTS_MAX`] addresses that clients report. If that fails, no name is
+    /// Surveys the first `HOSTS_MAX` addresses that clients report. If that fails, no name is
     /// found.
     pub async fn look_up(cx: &Context, may_see: Visibility<'_>, addresses: Vec<&str>) -> Self {
         let mut hosts = BTreeSet::new();

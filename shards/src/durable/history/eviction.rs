@@ -101,7 +101,7 @@ impl History {
         is_needed.then_some(HistoryTrim { bytes_max, rows_max, truncated_until_ms: 0 })
     }
 
-    /// Returns a trim that only stores [`Self::truncated_until_ms`], unless that is stored already.
+    /// Returns a trim that only stores `truncated_until_ms`, unless that is stored already.
     pub fn needed_marker(&self, expired_before_ms: u64) -> Option<HistoryTrim> {
         let truncated_until_ms = self.truncated_until_ms(expired_before_ms)?;
         let is_stored = self.horizon.lost_deletion_ms(ALL_NAMESPACES) >= Some(truncated_until_ms);
