@@ -184,7 +184,7 @@ def measure(server: Server, arguments: list[str], _out: Path) -> Figures:
 
 def failover_tables(scale: float) -> dict[str, Table]:
     load = Workloads(scale)
-    subscribers = load.count(200)
+    subscribers = load.count(80)
     rows = [
         Row("pushes per subscription", "pushes", subscribers * SERVICES),
         Row("until the last push, s", "last_push_s"),
@@ -195,7 +195,7 @@ def failover_tables(scale: float) -> dict[str, Table]:
         Row("lists that lacked a live instance", "incomplete_lists"),
     ]
     workload = Workload(
-        f"failover --providers {load.count(720)} --subscribers {subscribers}",
+        f"failover --providers {load.count(288)} --subscribers {subscribers}",
         rows,
         needs_new_server=True,
         warmup=load.seconds(1),
