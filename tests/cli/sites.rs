@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::time::{Duration, Instant};
 
-const GUIDE: &str = include_str!("../../docs/guides/sites.md");
+const GUIDE: &str = include_str!("../../docs/guides/sharing-and-sites.md");
 const PASSWORD: &str = "correct-horse-battery";
 const MIRROR: &str = "shanghai-prod";
 
