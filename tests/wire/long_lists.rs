@@ -43,7 +43,7 @@ fn register_unhealthy(client: &Client, token: &str, (namespace, group): (&str, &
     assert_eq!(call(client, "InstanceRequest", &body, token)["resultCode"], 200);
 }
 
-/// Such a node accepts 52,000 to 60,000 of these configs, depending on the allocator's free blocks.
+/// Such a node accepts 52,000 to 59,000 of these configs, depending on the allocator's free blocks.
 #[test]
 fn a_node_with_128_mib_lists_45_000_configs() {
     let limit = [(DATA_LIMIT, "134217728")];
