@@ -164,6 +164,21 @@ def previous_single(namespace):
     assert namespace.api("cs/config", **CONFIG)["content"] == "kept"
 
 
+def previous_steps(namespace):
+    values = PREVIOUS_VALUES | {"replicas": 1}
+    install_previous_release(namespace, values)
+    namespace.api("cs/config", "POST", content="kept", **CONFIG)
+
+    # Only the chart, then the image, and then the two steps in which a node of 0.4.0 grew.
+    for change in [{}, NEW_IMAGE, {"members": 3}, {"replicas": 3}]:
+        values |= change
+        wait_for_dns(namespace)
+        namespace.upgrade(values)
+        namespace.wait_rolled_out("statefulset/nacre")
+        assert until("the Service", lambda: namespace.api("cs/config", **CONFIG))["content"] == "kept"
+    namespace.wait_healthy(3)
+
+
 @contextmanager
 def mariadb(directory, password):
     directory.mkdir()
@@ -297,8 +312,8 @@ def deployment(namespace):
 SCENARIOS = {
     scenario.__name__.replace("_", "-"): scenario
     for scenario in [
-        scaling, argo, no_volumes, previous_cluster, lifecycle, previous_single, deployment,
-        liveness_graceful, liveness, refusals,
+        scaling, argo, no_volumes, previous_cluster, previous_steps, lifecycle, previous_single,
+        deployment, liveness_graceful, liveness, refusals,
     ]
 }
 
