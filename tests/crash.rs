@@ -8,7 +8,6 @@ mod history;
 mod instances;
 mod instances_file;
 mod killed;
-mod kinds;
 mod mount;
 mod read_only;
 mod released;

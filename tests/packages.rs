@@ -3,6 +3,7 @@
 
 mod quick_start;
 
+use nacre_testkit::paths::repository;
 use nacre_testkit::prepared::prepare;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::skip::{has_programs, skipped};
@@ -12,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn repo_path(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
+    repository().join(path)
 }
 
 fn lossy_utf8(bytes: &[u8]) -> String {

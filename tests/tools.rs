@@ -35,7 +35,7 @@ const REQUESTS: u64 = 5_000;
 const H2SPEC_CASES: u64 = 146;
 
 fn proto_path() -> &'static str {
-    concat!(env!("CARGO_MANIFEST_DIR"), "/proto/nacos_grpc_service.proto")
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/nacos_grpc_service.proto")
 }
 
 /// Encodes a length-delimited protobuf field. `content` must be shorter than 128 bytes.

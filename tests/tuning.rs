@@ -2,6 +2,7 @@
 //! unit, and the unit starts after the targets that the server needs.
 
 use nacre_testkit::http::send_ok;
+use nacre_testkit::paths::repository;
 use nacre_testkit::server::binary;
 use nacre_testkit::skip::has_programs;
 use std::collections::{BTreeSet, HashMap};
@@ -22,7 +23,7 @@ const IO_URING_CALLS: [&str; 3] = ["io_uring_enter", "io_uring_register", "io_ur
 const EXIT_UNSUPPORTED_HOST: i32 = 4;
 
 fn tuning_file(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tuning").join(file)
+    repository().join("tuning").join(file)
 }
 
 fn temp_path(name: &str) -> PathBuf {

@@ -29,7 +29,7 @@ mod command;
 mod config;
 mod config_admin;
 mod config_attributes;
-mod config_batch;
+pub mod config_batch;
 mod config_comments;
 mod config_files;
 mod config_http;
@@ -103,7 +103,6 @@ mod webhooks;
 
 mod tls_operations;
 mod typed_input;
-mod typed_replies;
 mod untrusted_text;
 mod walk;
 mod xds;

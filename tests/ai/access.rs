@@ -2,8 +2,7 @@
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;
-use nacre_api::http_api::operation::{AuthRequirement, AuthTarget};
-use nacre_api::http_api::route::{Action, Verb};
+use nacre_testkit::catalog::{Action, Trait, Verb, ai_routes};
 use serde_json::{Value, json};
 
 const ALL_AI_PERMISSIONS: Fields<'_> = &[("public:*:ai/*", "rw")];
@@ -14,19 +13,18 @@ fn every_ai_route_requires_its_permission() {
     let reader = node.create_user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
     let unauthorized = node.create_user(0, "matrix-stranger", &other);
-    let rows = nacre_ai::http_routes();
+    let rows = ai_routes();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
-        let name_field = if let AuthTarget::Ai(field) = row.target { field } else { "" };
-        let method = if row.verb == Verb::Any { "POST" } else { row.verb.allowed_methods() };
-        let method = method.trim_end_matches(", HEAD");
+        let name_field = row.ai_name_field.unwrap_or_default();
+        let method = if row.verb == Verb::Any { "POST" } else { row.methods()[0] };
         let is_denied = |http: &Http| {
             let fields = [("namespaceId", "matrix"), (name_field, "name")];
             http.send(method, row.path, &fields).status == 403
         };
         assert!(is_denied(&node.anonymous_client(0)), "{method} {}", row.path);
-        if row.operation.requirement != AuthRequirement::Authentication {
-            let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
+        if !row.has(Trait::NeedsOnlyLogin) {
+            let writes = row.action == Some(Action::Write);
             assert!(is_denied(&unauthorized), "{method} {}", row.path);
             assert_eq!(
                 is_denied(&reader),

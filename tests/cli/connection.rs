@@ -100,7 +100,8 @@ fn a_watch_logs_in_again_when_its_token_expires() {
 #[test]
 fn client_env_vars_do_not_affect_server_or_local_status() {
     let unused = format!("127.0.0.1:{}", free_port());
-    let environment = nacre_remote::variable::ALL.map(|name| (name, "value-of-a-client"));
+    let variables = nacre_testkit::catalog::client_variables().into_iter();
+    let environment: Vec<_> = variables.map(|name| (name, "value-of-a-client")).collect();
     let server = Server::start_in(Directory::new("server"), &[], &environment);
     let cli = Cli::new(&unused);
     let all = environment.iter().fold(cli.clone(), |cli, (name, it)| cli.env(name, it));

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 
-const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/json_outputs.txt");
+const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cli/json_outputs.txt");
 
 /// Lists the path of each field, because the values, and whether they are null, vary between runs.
 fn collect_fields(path: &str, value: &Value, all: &mut BTreeSet<String>) {

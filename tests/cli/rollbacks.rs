@@ -6,21 +6,17 @@ use nacre_testkit::auth_checks::AuthNode;
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
+use nacre_testkit::values::wall_ms;
 use nacre_testkit::wait::{WAIT, until};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
-}
 
 /// Returns a time that is after all earlier writes and before all later ones.
 fn mark_ms() -> u64 {
     // A core reads its clock once per turn, so a write may carry a slightly earlier time.
     const MARGIN_MS: u64 = 50;
-    let mark_ms = now_ms() + MARGIN_MS;
-    until("the clock passes the mark", || now_ms() > mark_ms + MARGIN_MS);
+    let mark_ms = wall_ms() + MARGIN_MS;
+    until("the clock passes the mark", || wall_ms() > mark_ms + MARGIN_MS);
     mark_ms
 }
 
@@ -277,7 +273,7 @@ fn edits_after_the_preview_and_rollouts_are_left_alone() {
     assert_eq!(["a -g G", "b -g G"].map(|name| cli.get_config(name)), ["old", "2"]);
     assert_eq!(cli.json("change list").as_array().unwrap().len(), 1, "the rollout is still open");
 
-    assert_eq!(submit(&server, now_ms() + 60_000, "", &targets).status, 400);
+    assert_eq!(submit(&server, wall_ms() + 60_000, "", &targets).status, 400);
     assert_eq!(submit(&server, since_ms, "", &vec![targets[0].clone(); 101]).status, 413);
 }
 

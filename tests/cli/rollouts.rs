@@ -1,11 +1,11 @@
 //! Rollouts that take several bake times: restarts, metric conditions and overrides.
 
 use super::support::{assert_contains, start};
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::rollout::{Application, Rollout, plan, propose, publish_old_content};
 use nacre_testkit::server::Server;
+use nacre_testkit::values::md5_hex;
 use nacre_testkit::wait::until;
 use serde_json::json;
 use std::io::Write;
@@ -63,7 +63,7 @@ fn start_http_application(server: &Server, content: &str) -> TcpStream {
     let instance = "serviceName=orders&ip=127.0.0.1&port=80";
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?{instance}"));
 
-    let body = format!("Listening-Configs=a%02g%02{}%01", Md5::digest(content).to_hex());
+    let body = format!("Listening-Configs=a%02g%02{}%01", md5_hex(content));
     let request = format!(
         "POST /nacos/v1/cs/configs/listener HTTP/1.1\r\nHost: localhost\r\n\
          Long-Pulling-Timeout: 30000\r\nContent-Type: application/x-www-form-urlencoded\r\n\

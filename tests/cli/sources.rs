@@ -1,7 +1,7 @@
 //! Tests of server-side baselines: drift in fresh checkouts, several sources, and atomic applies.
 
 use crate::cli::support::{Cli, assert_contains, call_api, start};
-use nacre_shards::limits::BATCH_ITEMS_MAX;
+use crate::wire::config_batch::BATCH_ITEMS_MAX;
 use nacre_testkit::http;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};

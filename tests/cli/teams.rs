@@ -6,13 +6,11 @@ mod lists;
 use super::administration::{start_cluster, subscribe, wait_until_healthy};
 use super::support::{Cli, assert_contains};
 use crate::wire::auth::{AuthServer, FORBIDDEN, log_in, send};
-use crate::wire::support::methods;
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::route::Action;
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::call;
+use nacre_testkit::catalog::{Action, all_routes};
 use nacre_testkit::grpc::config_client;
 use nacre_testkit::server::Server;
+use nacre_testkit::values::md5_hex;
 use nacre_testkit::wait::until;
 use serde_json::json;
 
@@ -126,7 +124,7 @@ fn user_on_call_reads_the_cluster_but_no_secret() {
     let admin = cli_as(&auth.server, &auth.admin_token);
     let on_call = cli_as(&auth.server, &auth.create_user("sre", "console/on-call", "r"));
     admin.put_config("db.yaml", "password: hunter2");
-    let md5 = Md5::digest("password: hunter2").to_hex();
+    let md5 = md5_hex("password: hunter2");
 
     let client = config_client(&auth.server);
     let context = json!({"group": "DEFAULT_GROUP", "dataId": "db.yaml", "md5": md5});
@@ -155,16 +153,16 @@ fn on_call_permission_opens_no_write_and_no_content() {
                  &pageNo=1&pageSize=9&text=password&contents=true&key=password&showSecrets=true";
     let content = "content=password:+hunter2&type=yaml";
     auth.admin_ok("POST", &format!("/nacos/v3/console/cs/config?{query}"), content);
-    let md5 = Md5::digest("password: hunter2").to_hex();
+    let md5 = md5_hex("password: hunter2");
 
     for route in all_routes() {
-        for method in methods(route.verb) {
-            let target = format!("{}?{query}", route.full_path("/nacos"));
+        for method in route.methods() {
+            let target = format!("{}?{query}", route.full_path());
             let response = auth.send(method, &target, "", &on_call);
             let text = response.text_lossy();
             assert!(!text.contains("hunter2") && !text.contains(&md5), "{target}: {text}");
 
-            if *method != "GET" || matches!(route.access, Some((Action::Write, _))) {
+            if *method != "GET" || route.action == Some(Action::Write) {
                 let expected = auth.send(method, &target, "", &outsider).status;
                 assert_eq!(response.status, expected, "{method} {target}");
             }

@@ -1,11 +1,11 @@
 //! Tests staged config rollouts during which a node fails.
 
 use nacre_client::{Client, Profile, ServiceName, instance};
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::call;
 use nacre_testkit::grpc;
 use nacre_testkit::http::{metric, request, send};
 use nacre_testkit::nodes::Nodes;
+use nacre_testkit::values::md5_hex;
 use nacre_testkit::wait::until;
 use serde_json::json;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const CHANGE: &str = "/nacos/v3/admin/cs/change";
 /// Rolls out a new content of the config `a`, first to one client.
 fn start_rollout(nodes: &Nodes, bake_seconds: u32) {
     let mut item = json!({ "action": "publish", "groupName": "g", "dataId": "a" });
-    (item["content"], item["baseMd5"]) = ("new".into(), Md5::digest("good").to_hex().into());
+    (item["content"], item["baseMd5"]) = ("new".into(), md5_hex("good").into());
     let stages = json!([{ "clients": 1, "bakeSeconds": bake_seconds }]);
     let draft = json!({ "items": [item], "plan": { "stages": stages } }).to_string();
     let create =

@@ -9,6 +9,9 @@ use nacre_testkit::server::Server;
 use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for};
 use serde_json::json;
 
+/// The caches of the state file and of the log, which have 4 MiB each.
+const STORE_CACHES_BYTES: f64 = (8 << 20) as f64;
+
 const MESSAGES: usize = 400;
 
 /// Half of the smallest read buffer.
@@ -128,7 +131,5 @@ fn installed_snapshot_keeps_no_chunk() {
     bed[follower].start();
     bed.wait_healthy(&ALL);
 
-    let caches = nacre_storage::raft::limits::STORE_CACHE_BYTES
-        + nacre_storage::raft::limits::LOG_CACHE_BYTES;
-    wait_for_heap(&bed, follower, before + caches as f64);
+    wait_for_heap(&bed, follower, before + STORE_CACHES_BYTES);
 }

@@ -2,13 +2,16 @@
 //! releases.
 
 use crate::cluster::upgrade::{cluster_version, old_binary};
-use nacre_shards::durable::version::FAIR_HISTORY;
 use nacre_testkit::http::{Address, get_json, request, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, binary, free_port};
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_until};
+use nacre_testkit::values::wall_ms;
 use nacre_testkit::wait::until;
 use std::time::Duration;
+
+/// The cluster version from which namespaces share the history fairly.
+const FAIR_HISTORY: u16 = 10;
 
 const ONE_MIB: &str = "nacre.config.history.max-bytes=1048576";
 const FIVE_ENTRIES: &str = "nacre.config.history.max-entries=5";
@@ -190,7 +193,7 @@ fn rollback_knows_that_an_earlier_release_has_evicted_history() {
     let Some(old) = old_binary() else { return };
     let mut node = Server::spawn_with_binary(old, free_port(), &["-D", ONE_MIB]);
     node.wait_ready();
-    let since_ms = nacre_runtime::clock::wall_ms();
+    let since_ms = wall_ms();
     publish(&node, "deleted", "precious");
     send_ok(&node, "DELETE", "/nacos/v1/cs/configs?group=g&dataId=deleted");
     write_busy_configs(&node);

@@ -2,11 +2,11 @@
 //! `tests/packages/containers.py`.
 
 use super::availability::{register_provider, wait_listed};
+use nacre_testkit::paths::repository;
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for};
 use nacre_testkit::tool::run_ok;
 use nacre_testkit::wait::until;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const RECOVER_QUORUM: Runbook = ("docs/disaster-recovery.md", "Recover from quor
 
 /// Returns the lines of each `sh` block in a runbook.
 fn runbook_blocks((page, title): Runbook) -> Vec<Vec<String>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
+    let path = repository().join(page);
     let page = fs::read_to_string(path).expect("read the page");
     let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));
     let fenced = section.expect("the section exists").split("```sh\n").skip(1);

@@ -4,7 +4,7 @@
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
 use crate::cluster::locks::assert_rejected_by_cluster_version;
 use crate::cluster::locks::client::TypedClient;
-use nacre_node::cluster::hello::VERSION;
+use nacre_testkit::catalog;
 use nacre_testkit::http::{get_json, metric, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
@@ -84,7 +84,7 @@ fn rolling_upgrade_loses_no_write_and_pushes_no_empty_list() {
         clients.assert_watchers_running();
     }
     until("the cluster version rises", || {
-        nodes.nodes.iter().all(|node| cluster_version(node) == VERSION)
+        nodes.nodes.iter().all(|node| cluster_version(node) == catalog::cluster_version())
     });
     until("all nodes are healthy at the new version", || all_healthy(4));
     let locks = TypedClient::new(nodes.nodes[0].grpc_address(), "");

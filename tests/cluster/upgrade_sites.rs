@@ -4,7 +4,7 @@
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy, try_publish};
 use crate::cluster::upgrade::{cluster_version, old_binary, wait_for_highest_cluster_version};
 use nacre_client::{Client, ServiceName, instance};
-use nacre_node::cluster::hello::VERSION;
+use nacre_testkit::catalog;
 use nacre_testkit::grpc::client;
 use nacre_testkit::http::{get_text, request, send_ok};
 use nacre_testkit::nodes::Nodes;
@@ -204,7 +204,9 @@ fn upgrade_keeps_mirrors_data_and_backups() {
             until("all nodes are healthy", || all_healthy(round));
             exchange_changes(cluster, &old_site, &provider, round);
         }
-        until("the version rises", || cluster.iter().all(|node| cluster_version(node) == VERSION));
+        until("the version rises", || {
+            cluster.iter().all(|node| cluster_version(node) == catalog::cluster_version())
+        });
         exchange_changes(cluster, &old_site, &provider, 4);
     });
 

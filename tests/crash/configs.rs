@@ -2,7 +2,7 @@
 //! query therefore shows whether a value was ever written, and whether it mixes different writes.
 
 use nacre_client::{Client, ClientError, Profile};
-use nacre_shards::config::md5::Md5;
+use nacre_testkit::values::md5_hex;
 
 use nacre_testkit::random::mix;
 use nacre_testkit::server::Server;
@@ -141,7 +141,7 @@ pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientE
 fn parse_consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     let content = response["content"].as_str()?;
     let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;
-    let md5 = Md5::digest(content).to_hex();
+    let md5 = md5_hex(content);
     let same = sized_content(key, number, content.len()) == content
         && response["md5"] == md5.as_str()
         && response["contentType"] == config_type(number)
@@ -155,7 +155,7 @@ pub fn metric(server: &Server, name: &str) -> f64 {
 
 #[test]
 fn value_mixed_from_two_writes_is_detected() {
-    let md5 = |text: &str| Md5::digest(text).to_hex();
+    let md5 = |text: &str| md5_hex(text);
     let response = |content: &str, number: u64| {
         json!({"content": content, "md5": md5(content), "contentType": config_type(number),
             "encryptedDataKey": data_key(number)})

@@ -3,18 +3,18 @@
 
 use flate2::read::GzDecoder;
 use nacre_testkit::http::{get_text, send, send_ok};
+use nacre_testkit::paths::repository;
 use nacre_testkit::server::{Directory, Server, binary};
 use nacre_testkit::tool::run_ok;
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
 use std::process::Command;
 
 fn unpack_store(version: &str) -> Directory {
     let home = Directory::new("released");
     let store = home.path().join("data/raft");
     fs::create_dir_all(&store).expect("make a data directory");
-    let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data").join(version);
+    let packed = repository().join("tests/crash/data").join(version);
     for name in ["log.wal", "state.redb"] {
         let file = File::open(packed.join(format!("{name}.gz"))).expect("a packed file");
         let mut unpacked = File::create(store.join(name)).expect("make a file");
@@ -124,7 +124,7 @@ fn instances_saved_by_release_0_1_0_are_listed_after_a_restart() {
     let home = Directory::new("released-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data/0.1.0/instances");
+    let fixture = repository().join("tests/crash/data/0.1.0/instances");
     fs::copy(fixture, data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
     let list_path = |name: &str| format!("/nacos/v1/ns/instance/list?serviceName={name}");
@@ -153,7 +153,7 @@ fn assert_instances_file_is_loaded(fixture: &str) {
     let home = Directory::new("saved-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");
-    let saved = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash/data").join(fixture);
+    let saved = repository().join("tests/crash/data").join(fixture);
     fs::copy(saved.join("instances"), data.join("instances")).expect("copy the file");
     let server = Server::start_in(home, &[], &[]);
     let list = get_text(server.http_port(), "/nacos/v1/ns/instance/list?serviceName=kept");

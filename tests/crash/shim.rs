@@ -1,12 +1,13 @@
 //! Builds small C libraries that are preloaded into a server and change what system calls return.
 
+use nacre_testkit::paths::repository;
 use nacre_testkit::skip::skipped;
 use std::path::Path;
 use std::process::Command;
 
 /// Compiles a C source of this directory. Without a C compiler, skips the test and returns `None`.
 pub fn build_library(dir: &Path, name: &str) -> Option<String> {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/crash").join(name);
+    let source = repository().join("tests/crash").join(name);
     let library = dir.join(name).with_extension("so");
     let mut compiler = Command::new("gcc");
     compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]);

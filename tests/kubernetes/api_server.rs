@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 pub const ADMIN_TOKEN: &str = "admin-token";
 pub const NACRE_TOKEN: &str = "nacre-token";
 
-const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kubernetes");
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes");
 const START_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub struct ApiServer {

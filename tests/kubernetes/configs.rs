@@ -73,8 +73,7 @@ impl SyncFixture {
     /// Waits until `key` has this content in both nacre and the ConfigMap, and is marked synced.
     #[track_caller]
     fn wait_synced(&self, key: &str, content: Option<&str>) {
-        let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex_bytes().to_vec();
-        let md5 = content.map(|content| String::from_utf8(hex(content)).expect("hex"));
+        let md5 = content.map(nacre_testkit::values::md5_hex);
         until(&format!("{key} is {content:?}"), || {
             let status = self.key_status(APP, key);
             self.config(APP, key).as_deref() == content

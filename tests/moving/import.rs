@@ -172,7 +172,7 @@ fn errors_name_the_bad_address_or_file() {
     let grpc = new.grpc_address().to_string();
     let (text, exit) = import(&grpc, &new, &[]);
     assert!(exit == 2 && text.contains(&grpc), "{text}");
-    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
     let (text, exit) = import(manifest, &new, &[]);
     assert!(exit == 2 && text.contains("Cargo.toml"), "{text}");
     let old = Server::start();

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use nacre_testkit::server::{Directory, Server};
 
 pub use config::GROUP;
+use nacre_testkit::paths::repository;
 use transcript::Transcript;
 
 /// The timeout for any response or push. It covers slow JVM starts and recovery after a server
@@ -103,7 +104,7 @@ pub fn is_rust_sdk(sdk: &str) -> bool {
 }
 
 pub fn driver_dir(sdk: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk)
+    repository().join("target/sdk").join(sdk)
 }
 
 /// An SDK driver process. Dropping it kills the process, which closes its connections.

@@ -1,11 +1,11 @@
 //! Encrypted configs round-trip between the HTTP API and a Java client with an encryption plugin.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use crate::sdk::driver::{GROUP, SdkDriver, driver_dir};
 use nacre_testkit::http::send;
+use nacre_testkit::paths::repository;
 use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::tool::run_ok;
@@ -22,7 +22,7 @@ fn build_plugin() -> Directory {
     fs::create_dir_all(&services).expect("make a directory");
     let name = "com.alibaba.nacos.plugin.encryption.spi.EncryptionPluginService";
     fs::write(services.join(name), "Aes\n").expect("register the plugin");
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let root = repository();
     run_ok(
         Command::new("javac")
             .args(["--release", "11", "-Xlint:all,-processing", "-cp"])

@@ -1,12 +1,12 @@
 //! Calls every method of nacos-maintainer-client's config, naming and core services.
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::grpc;
 use serde_json::json;
 
+use nacre_testkit::paths::repository;
 use nacre_testkit::server::{Directory, Server};
 
 /// Time limit for the `timeout` command. A normal run takes only a few seconds.
@@ -26,7 +26,7 @@ pub fn assert_every_method_works(sdk: &str) {
     grpc::call_json(&config, "ConfigBatchListenRequest", &listen, &[]);
 
     let home = Directory::new(sdk);
-    let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk).join("run");
+    let run = repository().join("target/sdk").join(sdk).join("run");
     let output = Command::new("timeout")
         .arg(TIMEOUT_SECONDS)
         .arg(run)

@@ -1,13 +1,13 @@
 //! Applications that use Nacos: Seata and nacos-cli.
 
 use std::fs::{self, File};
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use nacre_client::{ServiceName, sorted_addrs};
 use nacre_testkit::grpc;
 use serde_json::json;
 
+use nacre_testkit::paths::repository;
 use nacre_testkit::prepared::{can_run_sdk_driver, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::until;
@@ -27,8 +27,7 @@ struct Program {
 
 impl Program {
     fn start(name: &str, home: Directory, arguments: &[String]) -> Self {
-        let script =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(name).join("run");
+        let script = repository().join("target/sdk").join(name).join("run");
         let output = |name: &str| File::create(home.path().join(name)).expect("create a log");
         let child = Command::new(script)
             .args(arguments)

@@ -5,7 +5,6 @@ mod guides;
 mod imports;
 mod profiles;
 mod readmes;
-mod settings;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -43,7 +42,7 @@ const FORBIDDEN_IN_SHARDS: &[&str] =
     &["Instant", "SystemTime", "std::thread", "async fn", "TcpStream", "std::fs", "println!"];
 
 fn repo_root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the repository root").to_owned()
 }
 
 struct SourceFile {

@@ -5,7 +5,7 @@ use crate::tools::{has_tool, run};
 use std::collections::BTreeSet;
 
 const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");
-const RULES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
+const RULES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tuning/prometheus");
 
 fn leading_identifier(text: &str) -> &str {
     text.split(|next: char| !next.is_ascii_alphanumeric() && next != '_').next().unwrap_or_default()

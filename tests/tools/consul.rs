@@ -114,7 +114,7 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
         "job_name": "consul", "scrape_interval": "1s",
         "consul_sd_configs": [discovery], "relabel_configs": labels,
     });
-    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/prometheusfull");
+    let program = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/tools/prometheusfull");
     let prometheus = Prometheus::start(program, &json!({"scrape_configs": [job]}).to_string());
     let has_sample = |labels: &str| {
         until(labels, || !prometheus.query(&format!("orders_total{{{labels}}} == 7")).is_empty());

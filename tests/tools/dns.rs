@@ -7,7 +7,7 @@ use std::fs;
 use std::net::{TcpListener, UdpSocket};
 use std::time::{Duration, Instant};
 
-const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools");
+const TOOLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tools");
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 

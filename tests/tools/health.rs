@@ -2,11 +2,11 @@
 
 use crate::tools::has_tool;
 use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::paths::repository;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ struct HealthServer {
 
 impl HealthServer {
     fn start(arguments: &[&str]) -> Self {
-        let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+        let root = repository();
         let mut command = Command::new(root.join("target/tools/grpcio"));
         command.arg(root.join("tests/tools/health.py")).args(arguments);
         let mut child =

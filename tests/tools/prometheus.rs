@@ -157,7 +157,7 @@ impl Prometheus {
 
 /// Every query of the dashboard, with its variables filled in.
 fn dashboard_queries() -> Vec<String> {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/grafana/nacre.json");
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../tuning/grafana/nacre.json");
     let text = fs::read_to_string(file).expect("the dashboard");
     let dashboard: Value = serde_json::from_str(&text).expect("JSON");
     let panels = dashboard["panels"].as_array().expect("panels").iter();

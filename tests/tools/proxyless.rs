@@ -3,13 +3,13 @@
 
 use crate::tools::envoy::send_instance_request;
 use crate::tools::has_tool;
+use nacre_testkit::paths::repository;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::WAIT;
 use serde_json::json;
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
@@ -29,7 +29,7 @@ struct ProxylessClient {
 
 impl ProxylessClient {
     fn start(server: &Server, tool: &str, script: &[&str]) -> Self {
-        let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+        let root = repository();
         let bootstrap = json!({
             "node": {"id": "test", "locality": {}},
             "xds_servers": [{

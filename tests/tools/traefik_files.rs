@@ -7,7 +7,7 @@ use nacre_testkit::http::{self, get_text};
 use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::wait::until;
 
-const TRAEFIK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/traefik");
+const TRAEFIK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/tools/traefik");
 
 /// Validation script: on a bad config, it blocks until the file `hold` is removed, then fails.
 const VALIDATE: &str = "grep -q good $NACRE_FILE || \

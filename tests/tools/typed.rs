@@ -171,7 +171,7 @@ fn check_python_example(schema: &str, script: &str) {
     if !has_tool("grpcio") {
         return;
     }
-    let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/proto");
+    let protos = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto");
     let home = Directory::new("python");
     let schema = format!("{protos}/{schema}");
     let generate = ["-m", "grpc_tools.protoc", "-I", protos, "--python_out=."];

@@ -10,6 +10,7 @@ use nacre_proto::services::key_management::{
     DECRYPT, DecryptRequest, DecryptResponse, ENCRYPT, EncryptRequest, EncryptResponse, STATUS,
     StatusResponse,
 };
+use nacre_testkit::backups::{list_backups, start_with_backups};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Server, binary};
@@ -254,7 +255,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let scratch = scratch_dir("at-rest-scheduled");
     let mut service = MockKms::start(scratch.path());
     let backups = scratch.path().join("backups");
-    let mut server = scheduled::start_with_backups(&backups, 1, &["-D", &service.kms_setting()]);
+    let mut server = start_with_backups(&backups, 1, &["-D", &service.kms_setting()]);
     publish_secret(&server);
     scheduled::wait_for_backups(&server, 2);
     // If the KMS is unavailable, the backup fails instead of being written in plaintext.
@@ -264,8 +265,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     server.terminate();
     assert_eq!(files_with_secrets(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     service.listen();
-    let (newest, target) =
-        (scheduled::list_backups(&backups).pop().unwrap(), scratch.path().join("new"));
+    let (newest, target) = (list_backups(&backups).pop().unwrap(), scratch.path().join("new"));
     run_tool(&target, &["restore", newest.to_str().unwrap()]).expect_ok();
     run_tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
 }

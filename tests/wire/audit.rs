@@ -3,12 +3,11 @@
 use crate::wire::auth::{AuthServer, FORBIDDEN};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
-use nacre_api::http_api::consul;
-use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::{Key, PublishConfigRequest};
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
+use nacre_testkit::catalog::{Action, CompatibilityLabel, Route, consul_routes, routes_with_ai};
 use nacre_testkit::grpc::{call_json, call_raw_typed};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send, send_ok, send_with};
@@ -79,7 +78,7 @@ fn text_audit_log_has_stable_fields_and_logs_the_peer_address() {
 
 fn is_write(row: &Route, method: &str) -> bool {
     const OPEN: [&str; 4] = ["/login", "/admin", "/health/server", "/{cluster}"];
-    let is_read = matches!(row.access, Some((Action::Read, _))) || row.path.contains("/preview/");
+    let is_read = row.action == Some(Action::Read) || row.path.contains("/preview/");
     let is_open = OPEN.iter().any(|end| row.path.ends_with(end));
     let is_reload = row.path.to_lowercase().contains("reload");
     (method != "GET" || is_reload) && !is_read && !is_open && row.label != CompatibilityLabel::Inner
@@ -99,8 +98,8 @@ fn every_write_route_is_audited_whether_allowed_or_denied() {
     for (index, row) in routes_with_ai().iter().enumerate() {
         // Vary the client address, because a single one would hit the rate limit.
         let from = format!("192.0.2.{}", index % 200);
-        for method in methods(row.verb) {
-            let target = format!("{}?{QUERY}&username=other", row.full_path("/nacos"));
+        for method in row.methods() {
+            let target = format!("{}?{QUERY}&username=other", row.full_path());
             for (user, token) in [("reader", &reader), ("nacos", &auth.admin_token)] {
                 let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
                 let status = http.request_with(method, &target, &headers, b"").status;
@@ -129,8 +128,8 @@ fn every_write_route_is_audited_whether_allowed_or_denied() {
 fn every_consul_route_requires_credentials_and_records_denied_writes() {
     let auth = AuthServer::start_with(&[&JSON_LOG[..], &crate::wire::consul::ENABLED].concat());
     let mut records = AuditReader::from_now(&auth.server);
-    for route in consul::routes() {
-        let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
+    for route in consul_routes() {
+        let (method, path) = (route.methods()[0], route.path.replace(['{', '}'], ""));
         assert_eq!(send(&auth.server, method, &path).status, 403, "{path}");
         if is_write(route, method) {
             records.check_one(&json!({"what": format!("PUT {}", route.path), "result": "denied"}));

@@ -5,10 +5,9 @@
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
+use nacre_testkit::catalog::{Action, CompatibilityLabel, Route, all_routes};
 use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
@@ -240,13 +239,13 @@ fn should_allow_caller(row: &Route, method: &str, caller: Caller) -> bool {
     if row.path.contains("/statuses/") {
         return false;
     }
-    match row.access {
+    match row.action {
         // Nacos requires no login for these routes; nacre requires a login, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
         _ if is_route_without_namespace(row.path) => false,
         _ if row.path.ends_with("/networks/preview") => false,
         _ if row.path.ends_with("/networks") && method == "PUT" => false,
-        Some((Action::Read, _)) => may_use_dev(caller, false),
+        Some(Action::Read) => may_use_dev(caller, false),
         _ => may_use_dev(caller, true),
     }
 }
@@ -272,7 +271,7 @@ fn every_http_route_checks_its_permission() {
     });
     let mut checked = 0;
     for row in all_routes() {
-        for method in methods(row.verb) {
+        for method in row.methods() {
             for (caller, lines, http) in &mut connections {
                 checked += 1;
                 let more = match row.path {
@@ -280,7 +279,7 @@ fn every_http_route_checks_its_permission() {
                     "/v1/cs/configs/listener" => POLL_PARAMS,
                     _ => "",
                 };
-                let target = format!("{}?{QUERY}{more}", row.full_path("/nacos"));
+                let target = format!("{}?{QUERY}{more}", row.full_path());
                 let response = http.request_with(method, &target, lines, b"");
                 if row.label == CompatibilityLabel::Inner {
                     assert_eq!(response.status, 410, "{method} {target} is internal");
@@ -342,7 +341,7 @@ fn needs_login(row: &Route, method: &str, [clients, admin, console]: [bool; 3]) 
         _ if is_below(&["/v3/console/core/site", "/v3/console/core/mirror"]) && method != "GET" => {
             admin
         }
-        _ if row.access.is_none() && method != "GET" => admin,
+        _ if row.action.is_none() && method != "GET" => admin,
         "/v1/cs/configs/listener" if method == "POST" => clients,
         path if CLIENT_PATHS.contains(&path) => clients,
         _ if is_below(&["/v3/client/", "/prometheus", "/v0/"]) => clients,
@@ -366,9 +365,9 @@ pub fn assert_login_scopes(server: &Server, scopes: [bool; 3]) {
     };
 
     let is_checked = |row: &&Route| !is_public(row.path) && row.label != CompatibilityLabel::Inner;
-    for row in all_routes().iter().filter(is_checked) {
-        for method in methods(row.verb) {
-            check(method, &row.full_path("/nacos"), "", needs_login(row, method, scopes));
+    for row in all_routes().into_iter().filter(is_checked) {
+        for method in row.methods() {
+            check(method, &row.full_path(), "", needs_login(row, method, scopes));
         }
     }
 

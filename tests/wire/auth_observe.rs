@@ -4,8 +4,6 @@ use crate::wire::auth::{AuthServer, UNKNOWN_USER, log_in, post};
 use crate::wire::auth_matrix::assert_login_scopes;
 use crate::wire::support::*;
 use nacre_client::{Client, Push};
-use nacre_shards::durable::command::Command;
-use nacre_shards::durable::state::ReplicatedState;
 use nacre_testkit::grpc::{call_json, call_raw_typed};
 use nacre_testkit::http::{request, send};
 use nacre_testkit::server::{Directory, Server, setting_args};
@@ -192,21 +190,4 @@ fn settings_that_enforce_authentication_cannot_be_weakened() {
         let output = run_tool(home.path(), &["check-config", "-D", OBSERVE, "-D", &conflict]);
         assert!(output.exit != 0 && output.text.contains("remove one"), "{}", output.text);
     }
-}
-
-#[test]
-fn rules_keep_their_encoding_and_have_a_limit() {
-    let encode = |namespace: &str| {
-        Command::SetEnforcement { namespace, is_enforced: true, at_ms: 7 }.encode()
-    };
-    assert_eq!(encode("dev"), &b"\x01\x43\x03dev\x01\x07"[..]);
-
-    let mut state = ReplicatedState::new(Default::default());
-    let mut records = Vec::new();
-    for number in 0..=10_000 {
-        state.apply(1, &encode(&number.to_string()), &mut records);
-    }
-    assert_eq!(state.revision(), 10_000);
-    assert_eq!((records[0].table as u8, &records[0].key[..]), (18, &b"0"[..]));
-    assert_eq!(records[0].value.as_deref(), Some(&b"\x01\x01\x07"[..]));
 }

@@ -2,6 +2,7 @@
 
 use crate::wire::config::query_content;
 use crate::wire::support::*;
+use nacre_testkit::paths::repository;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::tool::*;
 use nacre_testkit::wait::{until, until_some};
@@ -147,7 +148,7 @@ fn offline_backup_works_and_corruption_is_detected() {
 
 #[test]
 fn stale_backup_warns_on_restore_and_stale_flag_is_checksummed() {
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
+    let fixture = repository().join("tests/wire/data/stale-backup");
     let scratch = scratch_dir("stale");
     let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
     run_tool(&restored, &["verify", fixture.to_str().expect("text")])

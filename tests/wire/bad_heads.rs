@@ -3,8 +3,7 @@
 use crate::wire::support::*;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::route::{CompatibilityLabel, Route};
+use nacre_testkit::catalog::{CompatibilityLabel, Route, all_routes, routes_with_ai};
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -91,7 +90,7 @@ fn badly_framed_bodies() -> Vec<(&'static str, Vec<u8>)> {
 /// Whether a body of [`LARGE_BYTES`] may be valid: configs can be that long.
 fn accepts_config_content(row: &Route, method: &str) -> bool {
     if row.path.contains("/ai/") {
-        return row.operation.body_bytes_max >= LARGE_BYTES;
+        return row.body_bytes_max >= LARGE_BYTES;
     }
     let paths = [
         "/cs/configs",
@@ -116,8 +115,8 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let mut http = RawConnection::connect(server);
     let (bodies, frames) = (malformed_bodies(), badly_framed_bodies());
     for row in routes_with_ai().iter().filter(|row| row.label != CompatibilityLabel::Inner) {
-        for method in methods(row.verb) {
-            let target = format!("{}?{VALID_PARAMS}", row.full_path("/nacos"));
+        for method in row.methods() {
+            let target = format!("{}?{VALID_PARAMS}", row.full_path());
             for (kind, body) in &bodies {
                 http.send_request(method, &target, &format!("content-type: {kind}\r\n"), body);
             }
@@ -165,7 +164,7 @@ fn oversized_and_endless_bodies_are_rejected() {
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
-    for row in all_routes().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
+    for row in all_routes().iter().filter(|row| accepts_config_content(row, row.methods()[0])) {
         // Skip the routes that have no `content` form field.
         let endings = ["/import", "/batch", "/change", "/change/check"];
         if endings.iter().any(|end| row.path.ends_with(end)) || row.path.contains("/nacre/keys/") {

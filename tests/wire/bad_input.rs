@@ -6,10 +6,10 @@
 
 use crate::wire::bad_heads::{RawRequest, send_bad_bodies};
 use crate::wire::support::*;
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::operation::Handler;
-use nacre_api::http_api::route::{CompatibilityLabel, Route, Verb, Version};
 use nacre_client::{Client, instance};
+use nacre_testkit::catalog::{
+    CompatibilityLabel, Route, Trait, Verb, Version, all_routes, routes_with_ai,
+};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok};
 use nacre_testkit::server::Server;
@@ -387,12 +387,12 @@ impl SeededServer {
 fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
     let (mut problems, mut requests) = (Vec::new(), 0);
     let mut http = RawConnection::connect(server);
-    for row in &routes_with_ai() {
-        for method in methods(row.verb) {
+    for row in routes_with_ai() {
+        for method in row.methods() {
             let queries = bad_queries(method);
             requests += queries.len();
             for (_, query) in &queries {
-                http.send_request(method, &format!("{}?{query}", row.full_path("/nacos")), "", b"");
+                http.send_request(method, &format!("{}?{query}", row.full_path()), "", b"");
             }
             for (input, _) in queries {
                 let response = http.response().expect("a response to each request");
@@ -406,7 +406,7 @@ fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
 }
 
 fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response) -> Option<String> {
-    let is_unsupported = matches!(row.operation.handler, Handler::Unsupported(_));
+    let is_unsupported = row.has(Trait::Unsupported);
     let is_off = (is_unsupported || row.path.contains("/ai/")) && response.status == 501;
     let is_rejected = (400..500).contains(&response.status) || is_off;
     let is_ok = match is_rejected {
@@ -452,12 +452,12 @@ fn unsupported_methods_are_rejected_with_an_allow_header() {
     let server = shared_server();
     let mut http = RawConnection::connect(&server);
     for row in all_routes() {
-        let path = row.full_path("/nacos");
+        let path = row.full_path();
         let routes: Vec<&Route> =
-            all_routes().iter().filter(|other| other.path == row.path).collect();
+            all_routes().into_iter().filter(|other| other.path == row.path).collect();
         for method in ["GET", "POST", "PUT", "DELETE", "PATCH", "TRACE", "PROPFIND", "get"] {
             let is_supported = |row: &&Route| {
-                row.verb == Verb::Any && method == "PATCH" || methods(row.verb).contains(&method)
+                row.verb == Verb::Any && method == "PATCH" || row.methods().contains(&method)
             };
             if routes.iter().any(is_supported) {
                 continue;

@@ -1,17 +1,15 @@
 //! Config changes, approval policies and API tokens, over HTTP, Nacos' gRPC and the typed API.
 
-use crate::wire::support::{WAIT, client_as, methods, until, until_metric};
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::route::Action;
+use crate::wire::support::{WAIT, client_as, until, until_metric};
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config as typed;
-use nacre_shards::config::function_mode::Module;
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::{AuthNode, call};
+use nacre_testkit::catalog::{Action, Trait, all_routes};
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{Response, request};
+use nacre_testkit::values::md5_hex;
 use serde_json::{Value, json};
 use std::sync::mpsc::sync_channel;
 
@@ -31,7 +29,7 @@ fn set_approval_policy(node: &AuthNode) {
 }
 
 fn items(base: &str, content: &str) -> Value {
-    let base = Md5::digest(base).to_hex();
+    let base = md5_hex(base);
     json!([{ "action": "publish", "groupName": "g", "dataId": "a", "baseMd5": base, "content": content }])
 }
 
@@ -87,10 +85,9 @@ fn every_write_path_enforces_the_approval_policy() {
     set_approval_policy(&node);
     let history = || node.admin_ok("GET", &CONFIG.replace("config?", "history/list?")).data();
     let (before, mut checked, mut unchecked) = (history(), 0, Vec::new());
-    for route in all_routes().iter().filter(|route| route.operation.module == Some(Module::Config))
-    {
-        let is_write = matches!(route.access, Some((Action::Write, _)));
-        for method in methods(route.verb).iter().filter(|method| is_write && **method != "GET") {
+    for route in all_routes().iter().filter(|route| route.has(Trait::ConfigModule)) {
+        let is_write = route.action == Some(Action::Write);
+        for method in route.methods().iter().filter(|method| is_write && **method != "GET") {
             let responses = attempt_writes(&node, method, route.path, &archive);
             assert_eq!(history(), before, "{method} {}", route.path);
             if responses.contains("requires approval by policy p") {
@@ -145,7 +142,7 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
     let author = node.create_user("ann", "dev:g:*", "rw");
     let outsider = node.create_user("bo", "dev:other:*", "rw");
     let key = Some(typed::Key { group: "g".into(), data_id: "a".into(), ..Default::default() });
-    let (base_md5, content) = (Md5::digest("0").to_hex(), "1".into());
+    let (base_md5, content) = (md5_hex("0"), "1".into());
     let write = typed::ConfigWrite { key: key.clone(), base_md5, content, ..Default::default() };
     let save = |token, count| {
         let (namespace, writes) = ("dev".into(), vec![write.clone(); count]);

@@ -1,6 +1,5 @@
 //! Tests of `nacre check-config`. No setting or settings file may be ignored silently.
 
-#[cfg(feature = "sql")]
 mod image_swap;
 
 use crate::wire::auth::{log_in, post};
@@ -60,7 +59,6 @@ fn assert_entry(report: &Value, list: &str, parts: &[&str]) {
 }
 
 #[test]
-#[cfg(feature = "sql")]
 fn report_lists_values_and_sources_hides_secrets_and_writes_no_files() {
     let home = ImageHome::with_properties(
         "server.port=1000\nspring.sql.init.platform=mysql\ndb.url[0]=jdbc:mysql://[::1]/n\n\
@@ -106,7 +104,6 @@ fn check_config_reports_the_same_errors_as_startup() {
 }
 
 #[test]
-#[cfg(all(feature = "dns", feature = "sql", feature = "xds"))]
 fn settings_without_effect_cause_warnings() {
     for (properties, warning) in [
         (
@@ -235,7 +232,6 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
 }
 
 #[test]
-#[cfg(feature = "sql")]
 fn nacos_3_3_plugin_keys_take_precedence_over_older_keys() {
     let lines = [
         "datasource-dialect.type=mysql",
@@ -257,7 +253,6 @@ fn nacos_3_3_plugin_keys_take_precedence_over_older_keys() {
 }
 
 #[test]
-#[cfg(feature = "sql")]
 fn environment_variables_without_the_expected_effect_cause_warnings() {
     let postgres = "spring.sql.init.platform=postgresql\ndb.url=jdbc:postgresql://h/n";
     for (properties, variable) in [

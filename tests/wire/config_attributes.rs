@@ -2,32 +2,38 @@
 
 use crate::wire::config_files::{ADMIN, code_and_data, get_config_detail, import, publish_ok};
 use crate::wire::support::*;
-use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
+use nacre_testkit::catalog;
 use nacre_testkit::http::{send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-const ATTRIBUTES: ConfigAttributes<&str> = ConfigAttributes {
-    config_type: "properties",
-    encrypted_data_key: "",
-    app_name: "shop",
-    tags: "a,b",
-    description: "about",
-    usage: "u",
-    effect: "e",
-    schema: "s",
-};
+/// Each attribute's parameter, with a value.
+type Attributes = [(&'static str, &'static str); 8];
+
+const ATTRIBUTES: Attributes = [
+    ("type", "properties"),
+    ("encryptedDataKey", ""),
+    ("appName", "shop"),
+    ("configTags", "a,b"),
+    ("desc", "about"),
+    ("use", "u"),
+    ("effect", "e"),
+    ("schema", "s"),
+];
 
 fn publish_with_attributes(server: &Server, data_id: &str) {
-    let pairs = PARAMETERS.zip(ATTRIBUTES).map(|(name, value)| format!("{name}={value}"));
-    let query = Vec::from_iter(pairs.into_fields()).join("&");
+    assert_eq!(catalog::config_attributes(), ATTRIBUTES.map(|(name, _)| name));
+
+    let query = ATTRIBUTES.map(|(name, value)| format!("{name}={value}")).join("&");
     publish_ok(server, "public", data_id, "a%3D1", &query);
 }
 
 #[track_caller]
-fn assert_attributes(server: &Server, data_id: &str, expected: ConfigAttributes<&str>) {
+fn assert_attributes(server: &Server, data_id: &str, expected: Attributes) {
     let detail = get_config_detail(server, "public", data_id);
-    assert_eq!(PARAMETERS.map(|name| detail[name].as_str()), expected.map(Some));
+    for (name, value) in expected {
+        assert_eq!(detail[name], value, "{name}");
+    }
 }
 
 fn post_json(server: &Server, path: &str, body: &Value) -> Value {
@@ -44,7 +50,8 @@ fn editing_the_description_keeps_the_other_attributes() {
 
     send_ok(&server, "PUT", &format!("{ADMIN}/metadata?dataId={data_id}&groupName=G&desc=new"));
 
-    assert_attributes(&server, data_id, ConfigAttributes { description: "new", ..ATTRIBUTES });
+    let edited = ATTRIBUTES.map(|(name, value)| (name, if name == "desc" { "new" } else { value }));
+    assert_attributes(&server, data_id, edited);
 }
 
 #[test]

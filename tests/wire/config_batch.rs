@@ -5,11 +5,14 @@ use nacre_client::messages::GrpcStream;
 use nacre_proto::typed::config::{
     BatchWriteConfigsRequest, BatchWriteConfigsResponse, ConfigWrite, Key,
 };
-use nacre_shards::config::md5::Md5;
-use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use nacre_testkit::http::{Response, get_text, request, send_ok};
 use nacre_testkit::server::Server;
+use nacre_testkit::values::md5_hex;
 use serde_json::{Value, json};
+
+/// The documented limits of a batch.
+pub const BATCH_ITEMS_MAX: usize = 1_000;
+const BATCH_BYTES_MAX: usize = 12 << 20;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?group=g&dataId=";
 const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="config_batch"}"#;
@@ -17,7 +20,7 @@ const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="config_batch"}"#;
 fn md5(content: &str) -> String {
     match content {
         "" => String::new(),
-        _ => Md5::digest(content).to_hex(),
+        _ => md5_hex(content),
     }
 }
 

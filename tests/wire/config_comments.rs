@@ -1,9 +1,9 @@
 //! Tests of the comments that can be attached to a config publish.
 
-use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::tool::{data_dir, run_tool, scratch_dir};
+use nacre_testkit::values::url_encode;
 use serde_json::{Value, json};
 
 const CONFIG: &str = "/nacos/v3/admin/cs/config?groupName=g&dataId=d";

@@ -1,7 +1,6 @@
 //! `nacre events`: streams every change with its cause.
 
 use crate::wire::support::*;
-use nacre_admin::commands::client::connect;
 use nacre_client::instance;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
@@ -9,6 +8,7 @@ use nacre_testkit::server::{Server, binary};
 use nacre_testkit::tool::{data_dir, run_tool};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines, Write};
+use std::os::unix::net::UnixStream;
 use std::process::{ChildStdout, Command, Stdio};
 
 struct EventReader {
@@ -127,7 +127,8 @@ fn four_streams_are_served_and_the_fifth_is_rejected() {
 
     let mut streams = Vec::new();
     for expected in ["part", "part", "part", "part", "refused"] {
-        let mut stream = connect(&data_dir(&server)).unwrap().expect("a running node");
+        let mut stream =
+            UnixStream::connect(data_dir(&server).join("nacre.sock")).expect("a running node");
         writeln!(stream, "{request}").unwrap();
 
         let line = BufReader::new(&stream).lines().next().expect("a response").unwrap();

@@ -1,7 +1,6 @@
 //! `nacos.functionMode` disables a module's APIs and background work, but keeps its data.
 
 use crate::wire::support::*;
-use nacre_admin::table::all_routes;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{ClientError, Profile};
 use nacre_proto::request::{Kind, Module};
@@ -9,6 +8,7 @@ use nacre_proto::standard::health::{HealthListRequest, HealthListResponse};
 use nacre_proto::standard::reflection::{
     MessageRequest, MessageResponse, ServerReflectionRequest, ServerReflectionResponse,
 };
+use nacre_testkit::catalog::{all_routes, typed_methods};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::port::Port;
@@ -72,7 +72,7 @@ fn http_api_and_openapi_document_omit_the_disabled_module() {
                 || routes_without_module_prefix(disabled).contains(&route.path)
             {
                 assert!(!is_described, "{}", route.path);
-                let response = http.request(methods(route.verb)[0], &route.full_path("/nacos"));
+                let response = http.request(route.methods()[0], &route.full_path());
                 assert_eq!(response.status, 501, "{}: {response:?}", route.path);
                 let reason = format!("the {disabled} module is disabled");
                 assert!(response.text().contains(&reason), "{}: {response:?}", route.path);
@@ -103,7 +103,7 @@ fn typed_api_health_and_reflection_omit_the_disabled_module() {
     {
         let server = start_in_mode(mode);
         let client = unary_client(&server);
-        for path in nacre_api::typed_api::method_paths().filter(|path| path.contains(absent)) {
+        for path in typed_methods().into_iter().filter(|path| path.contains(absent)) {
             let error = client.call_bytes(path, vec![0; 5]).unwrap_err();
             assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");
         }

@@ -2,10 +2,10 @@
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
-use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{FORM, Response, send, send_ok, send_with};
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::tool::{data_dir, run_tool, scratch_dir};
+use nacre_testkit::values::url_encode;
 use serde_json::{Value, json};
 
 const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";

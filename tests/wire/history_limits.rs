@@ -1,9 +1,9 @@
 //! The limits of the config history on a standalone node: what they delete, and who is told.
 
 use super::support::{metric, until_metric};
-use nacre_runtime::clock::wall_ms;
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::server::Server;
+use nacre_testkit::values::wall_ms;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 

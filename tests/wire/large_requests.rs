@@ -5,10 +5,10 @@ use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::{self, AuthNode};
 use nacre_testkit::http::{request, send_ok};
 use nacre_testkit::server::Server;
+use nacre_testkit::values::md5_hex;
 use serde_json::json;
 
 fn call_typed_for_status(server: &Server, path: &str, message: &impl Message) -> String {
@@ -50,7 +50,7 @@ fn a_large_config_has_the_same_content_and_md5_in_every_api() {
         let (query, all) = (get("/v3/client/cs/config?"), get("/v1/cs/configs?show=all&"));
         for config in [details, query.data(), all.json()] {
             assert!(config["content"] == content);
-            assert_eq!(config["md5"], Md5::digest(&content).to_hex());
+            assert_eq!(config["md5"], md5_hex(&content));
         }
     }
 }

@@ -387,7 +387,10 @@ fn commands_handle_missing_empty_corrupt_and_stopped_data_directories() {
     }
     assert!(!missing.exists(), "no command creates the directory");
     // Another process has locked the directory, and nothing listens on the socket.
-    let lock = nacre::startup::data::DataDirectory::open(&stopped).expect("lock the directory");
+    let lock_file = stopped.join("nacre.lock");
+    std::fs::write(&lock_file, std::process::id().to_string()).expect("name the holder");
+    let lock = std::fs::File::open(lock_file).expect("the lock file");
+    lock.lock().expect("lock the directory");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
         run_tool(&stopped, arguments).assert_exit(2, "in use by process");
     }

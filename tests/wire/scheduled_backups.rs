@@ -1,44 +1,20 @@
 //! Scheduled backups of a running node, and the runbooks of `docs/disaster-recovery.md`.
 
 use crate::wire::support::*;
+use nacre_testkit::backups::*;
 use nacre_testkit::http::{send, send_ok};
-use nacre_testkit::server::{Server, binary, setting_args};
+use nacre_testkit::server::{Server, binary};
 use nacre_testkit::tool::*;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=saved&group=G";
-const SUCCESS_METRIC: &str = "nacre_backup_runs_total{outcome=\"success\"}";
 const FAILURE_METRIC: &str = "nacre_backup_runs_total{outcome=\"failure\"}";
-const KEEP_COUNT: usize = 2;
-const HOUR_S: u32 = 3_600;
-
-pub fn start_with_backups(directory: &Path, interval_s: u32, more: &[&str]) -> Server {
-    let settings = [
-        format!("nacre.backup.directory={}", directory.display()),
-        format!("nacre.backup.interval-seconds={interval_s}"),
-        format!("nacre.backup.keep={KEEP_COUNT}"),
-    ];
-    Server::start_with(&[&setting_args(&settings), more].concat())
-}
 
 /// Waits for `count` further backups. The first of them may have begun before this call.
 pub fn wait_for_backups(server: &Server, count: usize) {
     until_metric(server, SUCCESS_METRIC, metric(server, SUCCESS_METRIC) + count as f64);
-}
-
-/// Returns the backups in every series (subdirectory) of `directory`, sorted by path.
-pub fn list_backups(directory: &Path) -> Vec<PathBuf> {
-    let visible = |directory: &Path| -> Vec<PathBuf> {
-        let entries = fs::read_dir(directory).expect("a directory").map(Result::unwrap);
-        let entries = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'));
-        entries.map(|entry| entry.path()).collect()
-    };
-    let mut backups: Vec<_> =
-        visible(directory).iter().flat_map(|series| visible(series)).collect();
-    backups.sort();
-    backups
 }
 
 fn publish(server: &Server, content: &str) {
@@ -72,41 +48,6 @@ fn old_backups_are_pruned_but_a_wiped_node_keeps_earlier_backups() {
         run_tool(&target, &["restore", backup.to_str().unwrap()]).expect_ok();
         run_tool(&target, &["inspect", "configs"]).assert_exit(0, "saved");
     }
-}
-
-#[test]
-fn restarts_neither_repeat_nor_postpone_a_backup() {
-    let backups = scratch_dir("restarts");
-    let mut server = start_with_backups(backups.path(), HOUR_S, &[]);
-    until_metric(&server, SUCCESS_METRIC, 1.0);
-    let (first, created_s) = (list_backups(backups.path()), metric(&server, LAST_SUCCESS));
-    for _ in 0..2 {
-        server.kill_and_restart();
-        until_metric(&server, LAST_SUCCESS, created_s);
-    }
-    server.terminate();
-    assert_eq!(list_backups(backups.path()), first);
-
-    // Downtime counts toward the interval, so a backup is due immediately after this restart.
-    let interval = format!("nacre.backup.interval-seconds={}", HOUR_S / 2);
-    backdate_backup(&first[0], u64::from(HOUR_S) * 3 / 4);
-    server.add_arguments(&["-D", &interval]);
-    server.start_again();
-    until_metric(&server, SUCCESS_METRIC, 1.0);
-    assert_eq!(metric(&server, "nacre_backup_retained"), 2.0);
-}
-
-const LAST_SUCCESS: &str = "nacre_backup_last_success_timestamp_seconds";
-
-/// Rewrites a backup as if the schedule had made it `seconds` earlier.
-fn backdate_backup(backup: &Path, seconds: u64) {
-    use nacre_admin::commands::backup::{MANIFEST, Manifest};
-    let file = backup.join(MANIFEST);
-    let mut manifest = Manifest::parse(&fs::read_to_string(&file).unwrap()).unwrap();
-    manifest.made_ms -= seconds * 1_000;
-    fs::write(file, manifest.to_file_text().unwrap()).unwrap();
-    let time = nacre_transport::http1::date::iso_date(manifest.made_ms).replace(['-', ':'], "");
-    fs::rename(backup, backup.with_file_name(format!("00000001-{}Z", &time[..15]))).unwrap();
 }
 
 #[test]

@@ -6,6 +6,7 @@ use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_proto::xds::discovery::{DiscoveryRequest, DiscoveryResponse};
+use nacre_testkit::catalog::{all_routes, routes_with_ai};
 use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::{self, Response};
 use nacre_testkit::server::Server;
@@ -121,13 +122,13 @@ impl SharingFixture {
 
     /// Returns the read routes that reveal the data of `name` to the user of namespace `dev`.
     fn routes_that_expose(&self, name: &str) -> BTreeSet<String> {
-        let rows = routes_with_ai().into_iter().filter(|row| methods(row.verb).contains(&"GET"));
+        let rows = routes_with_ai().into_iter().filter(|row| row.methods().contains(&"GET"));
         let consul =
             CLIENT_READS.iter().filter(|it| it.starts_with("/v1")).map(|it| it.to_string());
         let variants = ["show=all", "search=blur", "export=true", "exportV2=true"];
         let variants = variants.map(|variant| format!("/nacos/v1/cs/configs?{variant}"));
         let (marker, mut found) = (format!("{name}-marker"), BTreeSet::new());
-        for path in rows.map(|row| row.full_path("/nacos")).chain(consul).chain(variants) {
+        for path in rows.map(|row| row.full_path()).chain(consul).chain(variants) {
             let start = path.replace("NAME", name) + if path.contains('?') { "&" } else { "?" };
             for target in
                 [query_string(name), query_string("")].map(|query| format!("{start}{query}"))
@@ -183,10 +184,9 @@ fn writes_to_a_linked_name_never_change_the_source_namespace() {
         ["ConfigQueryRequest", "ServiceQueryRequest"].map(read)
     };
     let before = source();
-    for row in nacre_admin::table::all_routes().iter().filter(|row| !row.path.contains("/auth")) {
-        for method in methods(row.verb).iter().filter(|method| **method != "GET") {
-            let target =
-                format!("{}?{}&content=x&weight=3", row.full_path("/nacos"), query_string("lent"));
+    for row in all_routes().iter().filter(|row| !row.path.contains("/auth")) {
+        for method in row.methods().iter().filter(|method| **method != "GET") {
+            let target = format!("{}?{}&content=x&weight=3", row.full_path(), query_string("lent"));
             let response = auth.send(method, &target, "", token);
             assert!(!response.text_lossy().contains("-marker"), "{method} {target}");
             assert_eq!(source(), before, "{method} {target}");

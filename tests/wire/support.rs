@@ -1,6 +1,5 @@
 //! Shared helpers: servers, clients, metrics, and waits with a timeout.
 
-use nacre_api::http_api::route::{Route, Verb};
 use nacre_client::{CallResponse, Client, ClientError, Profile, ServiceName};
 use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::server::Server;
@@ -16,13 +15,6 @@ pub const QUIET: Duration = Duration::from_millis(300);
 /// The server measures a delay in whole milliseconds from the start of the event-loop iteration
 /// that received the request, so a delayed message may arrive this much earlier.
 const TIMER_TOLERANCE: Duration = Duration::from_millis(20);
-
-/// The built-in routes and the AI registry's routes, excluding the console's AI routes.
-pub fn routes_with_ai() -> Vec<Route> {
-    let ai =
-        nacre_ai::http_routes().into_iter().filter(|row| !row.path.starts_with("/v3/console/"));
-    nacre_admin::table::all_routes().iter().copied().chain(ai).collect()
-}
 
 pub fn assert_elapsed(elapsed: Duration, min: Duration) {
     assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
@@ -125,16 +117,5 @@ pub fn assert_caught_up_or_ejected(client: &Client, paused: Instant, port: i64) 
         Ok(_) => {}
         Err(ClientError::Closed(_)) if paused > SAFE_PAUSE => {}
         Err(error) => panic!("paused for {paused:?}: {error}"),
-    }
-}
-
-pub fn methods(verb: Verb) -> &'static [&'static str] {
-    match verb {
-        Verb::Get => &["GET"],
-        Verb::Post => &["POST"],
-        Verb::Put => &["PUT"],
-        Verb::Delete => &["DELETE"],
-        Verb::Patch => &["PATCH"],
-        Verb::Any => &["GET", "POST", "PUT", "DELETE"],
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::wire::support::*;
 use nacre_client::instance;
-use nacre_runtime::clock::wall_ms;
 use nacre_testkit::auth_checks::AuthNode;
 use nacre_testkit::http::{request, send, send_ok};
 use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
 use nacre_testkit::server::{Server, binary, setting_args};
 use nacre_testkit::timeline::{ROUTE, expect_rows, fetch, summarize};
 use nacre_testkit::tool::{data_dir, run, run_tool, scratch_dir};
+use nacre_testkit::values::wall_ms;
 use serde_json::{Value, json};
 use std::process::Command;
 

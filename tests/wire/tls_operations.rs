@@ -96,7 +96,7 @@ fn next_api_token_expiry_is_exported_without_its_name() {
     create("pipeline", "2d");
 
     let expires_s = metric(&auth.server, "nacre_api_token_next_expiry_timestamp_seconds");
-    let left_s = expires_s - nacre_runtime::clock::wall_ms() as f64 / 1_000.0;
+    let left_s = expires_s - nacre_testkit::values::wall_ms() as f64 / 1_000.0;
     assert!((86_400.0..=172_800.0).contains(&left_s), "{left_s}");
     assert!(!crate::wire::support::metrics(&auth.server).contains("pipeline"));
     auth.server.run_command(&["status"]).assert_exit(0, "WARNING API token pipeline expires in");

@@ -488,7 +488,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
                  {hosts: [orders], http: \
                  [{route: [{destination: {host: orders.DEFAULT-GROUP.prod}}]}]}}";
     let config = "namespaceId=dev&dataId=rules&groupName=g&configTags=virtual-service&content=";
-    let rules = nacre_shards::config::entry::url_encode(rules);
+    let rules = nacre_testkit::values::url_encode(rules);
     auth.admin_ok("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
     anonymous.subscribe(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
     assert_eq!(route_targets(&anonymous.recv()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
@@ -514,7 +514,7 @@ fn admin_in_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
 /// cores then cache service names and see new ones late. Scope changes still apply immediately.
 fn create_private_mcp_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
-    let server = nacre_shards::config::entry::url_encode(server);
+    let server = nacre_testkit::values::url_encode(server);
     admin_in_dev(auth, "POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
     admin_in_dev(auth, "PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
     let instance = "groupName=mcp-endpoints&serviceName=m::1&ip=127.0.0.1&port=81&ephemeral=false";

@@ -2,11 +2,11 @@
 
 use super::skill_md;
 use crate::ai::support::*;
+use nacre_testkit::paths::repository;
 use nacre_testkit::prepared::{TOOL_SECONDS_MAX, can_run_sdk_driver};
 use nacre_testkit::server::Directory;
 use serde_json::Value;
 use std::fs;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The nacos-cli installation under `target/sdk`. Its `run` script sets the host to 127.0.0.1.
@@ -25,7 +25,7 @@ impl NacosCli {
         let port = self.cluster.servers[node].http_port().to_string();
         let output = Command::new("timeout")
             .arg(TOOL_SECONDS_MAX)
-            .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(CLI).join("run"))
+            .arg(repository().join("target/sdk").join(CLI).join("run"))
             .args(arguments.split(' '))
             .args(["--port", &port, "-u", "nacos", "-p", password])
             .current_dir(self.home.path())

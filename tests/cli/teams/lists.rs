@@ -2,9 +2,7 @@
 //! administrator's rows that it may read.
 
 use super::company::{self, GROUPS, NAMESPACES, STAGING, User};
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::operation::AuthRequirement;
-use nacre_api::http_api::route::Verb;
+use nacre_testkit::catalog::{Trait, Verb, all_routes};
 use nacre_testkit::http;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until_some;
@@ -97,9 +95,9 @@ fn every_route_that_filters_by_itself_is_classified() {
     let filtered = FILTERED.iter().filter_map(|[target, ..]| target.split('?').next());
     let known: Vec<_> = filtered.chain(OTHERS.iter().copied()).collect();
 
-    let routes = all_routes().iter().filter(|route| {
-        let only_login = route.operation.requirement == AuthRequirement::Authentication;
-        route.verb == Verb::Get && (only_login || route.operation.filters_rows)
+    let routes = all_routes().into_iter().filter(|route| {
+        let only_login = route.has(Trait::NeedsOnlyLogin);
+        route.verb == Verb::Get && (only_login || route.has(Trait::FiltersRows))
     });
     let paths = routes.filter_map(|route| route.path.strip_prefix("/v3/console/"));
     let unknown: Vec<_> = paths.filter(|path| !known.contains(path)).collect();

@@ -2,10 +2,10 @@
 
 use super::Scenario;
 use crate::kubernetes::support::CONFIG_MAPS;
-use nacre_shards::config::md5::Md5;
 use nacre_testkit::grpc;
 use nacre_testkit::http::{self, Request};
 use nacre_testkit::server::Server;
+use nacre_testkit::values::md5_hex;
 use serde_json::{Value, json};
 
 /// The group that is synced with the ConfigMap `app`.
@@ -23,7 +23,7 @@ impl Store {
 }
 
 pub fn md5(content: &str) -> String {
-    Md5::digest(content).to_hex()
+    md5_hex(content)
 }
 
 pub fn console_request(

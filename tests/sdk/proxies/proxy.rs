@@ -2,6 +2,7 @@
 
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::nodes::Nodes;
+use nacre_testkit::paths::repository;
 use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, free_port};
@@ -55,7 +56,7 @@ impl Proxy {
 
 /// Replaces the example addresses with the test's, and sets the source address.
 fn adapt(file: &str, nodes: &Nodes, port: u16, ca_file: Option<&str>) -> String {
-    let root = env!("CARGO_MANIFEST_DIR");
+    let root = repository().display();
     let text = fs::read_to_string(format!("{root}/tuning/proxies/{file}")).expect("the file");
     let lines = text.lines().filter(|line| ca_file.is_some() || !line.ends_with("# TLS"));
     let mut text = Vec::from_iter(lines).join("\n") + "\n";

@@ -5,6 +5,8 @@
 
 pub mod agent;
 pub mod auth_checks;
+pub mod backups;
+pub mod catalog;
 pub mod certificates;
 pub mod database;
 pub mod failure;
@@ -26,4 +28,5 @@ pub mod skip;
 pub mod testbed;
 pub mod timeline;
 pub mod tool;
+pub mod values;
 pub mod wait;

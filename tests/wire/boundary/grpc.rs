@@ -164,7 +164,7 @@ fn xds_resource_names_handle_boundary_values() {
 /// Returns the recorded request with the most fields for each request type and operation.
 pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
     let mut largest = BTreeMap::<_, Value>::new();
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../proto/testdata/requests");
     let mut files: Vec<_> = std::fs::read_dir(dir).unwrap().map(|it| it.unwrap().path()).collect();
     files.sort();
     for text in files.iter().map(|file| std::fs::read_to_string(file).unwrap()) {

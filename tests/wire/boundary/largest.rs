@@ -5,9 +5,9 @@ use super::grpc::{call_encoded, json_pointers, recorded_requests, valid_message}
 use super::http::{Parameter, create_config_and_instance, parameters, target_headers_and_body};
 use crate::wire::memory::memory_limited_server_with;
 use crate::wire::support::*;
-use nacre_api::http_api::consul;
 use nacre_proto::standard::reflection::DESCRIPTORS;
 use nacre_testkit::auth_checks::{AuthNode, PASSWORD};
+use nacre_testkit::catalog::{consul_routes, routes_with_ai};
 use nacre_testkit::http::raw::RawConnection;
 use prost::Message;
 use protox::prost_reflect::{
@@ -82,16 +82,16 @@ fn every_http_route_survives_its_largest_request() {
     let document = node.admin_ok("GET", "/openapi.json").json();
     let (mut handlers, mut requests) = (Vec::new(), 0);
     for route in routes_with_ai() {
-        for method in methods(route.verb) {
+        for method in route.methods() {
             let operation = &document["paths"][route.path][method.to_ascii_lowercase()];
-            let handler = (std::ptr::from_ref(route.operation), method);
+            let handler = (route.operation(), method);
             let is_duplicate =
                 handlers.contains(&handler) || route.path.starts_with("/v3/console/ai/");
             if !operation["responses"]["200"].is_object() || is_duplicate && !is_complete {
                 continue;
             }
             handlers.push(handler);
-            let (all, bytes) = (parameters(operation), route.operation.body_bytes_max);
+            let (all, bytes) = (parameters(operation), route.body_bytes_max);
             let is_text = |it: &&Parameter| {
                 !it.is_number && it.value != "false" && ["query", "json"].contains(&&*it.location)
             };
@@ -122,16 +122,13 @@ fn every_consul_route_survives_its_largest_request() {
     /// The longest request target that hyper accepts, less space for the path.
     const QUERY_BYTES: usize = 65_000;
     let (node, tokens) = start_memory_limited_node();
-    for route in consul::routes() {
-        let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
+    for route in consul_routes() {
+        let (method, path) = (route.methods()[0], route.path.replace(['{', '}'], ""));
         let body = match method {
-            "PUT" => expand_template(
-                [r#"{"Tags":["#, r#""a","#, r#""a"]}"#],
-                route.operation.body_bytes_max,
-            ),
+            "PUT" => expand_template([r#"{"Tags":["#, r#""a","#, r#""a"]}"#], route.body_bytes_max),
             _ => String::new(),
         };
-        let names = route.operation.parameters.iter().flat_map(|names| names.split(' '));
+        let names = route.parameters.iter().flat_map(|names| names.split(' '));
         for name in names.map(|name| name.trim_end_matches(":b")).filter(|name| *name != "{}") {
             let (start, repeated) = (format!("{name}="), format!("{name}=a&"));
             for template in [["", &*repeated, ""], [&*start, "a,", "a"]] {

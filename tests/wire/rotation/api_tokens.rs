@@ -1,7 +1,9 @@
 use super::{as_administrator, create_token, is_accepted};
 use crate::wire::auth::AuthServer;
 use crate::wire::support::until_metric;
-use nacre_shards::auth::api_token::TOKENS_MAX;
+
+/// The documented limit of API tokens.
+const TOKENS_MAX: usize = 1_024;
 
 #[test]
 fn expired_tokens_make_room_and_valid_ones_do_not() {

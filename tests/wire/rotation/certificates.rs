@@ -1,9 +1,9 @@
 use super::{nacre, until_status};
 use crate::wire::support::{metric, until};
-use nacre_runtime::clock::wall_ms;
 use nacre_testkit::certificates::Certificates;
 use nacre_testkit::http::Client;
 use nacre_testkit::server::{Directory, Server, free_port, setting_args};
+use nacre_testkit::values::wall_ms;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use std::fs;
 use std::ops::Range;

@@ -1,7 +1,7 @@
 //! The fields of a `ServiceEntry` that decide where a sidecar sends traffic.
 
 use super::*;
-use nacre_shards::config::entry::url_encode;
+use nacre_testkit::values::url_encode;
 use serde_json::{Value, json};
 
 type Entries = BTreeMap<String, ServiceEntry>;

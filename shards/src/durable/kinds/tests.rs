@@ -1,5 +1,5 @@
-//! Checks each resource kind's declarations against its examples. `tests/crash/kinds.rs` runs the
-//! same examples through the Raft group.
+//! Checks each resource kind's declarations against its examples. `tests/linked/crash/kinds.rs`
+//! runs the same examples through the Raft group.
 
 use super::*;
 use crate::durable::Record;

@@ -4,10 +4,9 @@
 //! No response may leak a secret string that was not in its request; no request may change data.
 
 use super::{AuthNode, call};
+use crate::catalog::{all_routes, typed_methods};
 use crate::http::raw::RawConnection;
 use crate::wait::WAIT;
-use nacre_admin::table::all_routes;
-use nacre_api::http_api::route::Verb;
 use nacre_client::Client;
 use nacre_client::messages::GrpcStream;
 use nacre_proto::request::Kind;
@@ -132,13 +131,8 @@ fn check_http_routes(node: &AuthNode, reader: &str, revoked: &str) {
     };
     let mut allowed = 0;
     for row in all_routes() {
-        let methods = if row.verb == Verb::Any {
-            "GET, POST, PUT, DELETE"
-        } else {
-            row.verb.allowed_methods()
-        };
-        let path = row.full_path("/nacos").replace("{namespaceId}", "dev");
-        for method in methods.split(", ").filter(|method| *method != "HEAD") {
+        let path = row.full_path().replace("{namespaceId}", "dev");
+        for &method in row.methods() {
             let variants = if method == "GET" { &VARIANTS[..] } else { &VARIANTS[..1] };
             for ((group, name), variant) in
                 TARGETS.iter().flat_map(|it| variants.iter().map(move |of| (it, of)))
@@ -188,7 +182,7 @@ fn check_grpc_requests(node: &AuthNode, reader: &str, revoked: &str) {
 }
 
 fn check_typed_methods(node: &AuthNode, reader: &str, revoked: &str) {
-    for path in nacre_api::typed_api::method_paths() {
+    for path in typed_methods() {
         let status = |target, token| {
             node.call_typed(path, target, token).wait_status(WAIT).expect("a status")
         };

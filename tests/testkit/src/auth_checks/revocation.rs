@@ -93,7 +93,8 @@ impl LongLivedSessions {
 
 fn open_typed_streams(node: &AuthNode, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
-        let path = nacre_api::typed_api::method_paths()
+        let path = crate::catalog::typed_methods()
+            .into_iter()
             .find(|path| path.ends_with(method))
             .expect("a method");
         let mut stream = node.call_typed(path, ("g", "held"), token);

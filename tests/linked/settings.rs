@@ -1,10 +1,11 @@
 //! Generates `docs/settings.md` from the key table and checks that the committed page is current.
 
-use super::repo_root;
 use nacre::settings::keys::{Key, NACOS_3_3_NAMES, documented};
+use nacre_testkit::paths::repository;
 use std::fs;
 
-const UPDATE_COMMAND: &str = "NACRE_BLESS=1 cargo test --workspace --test tidy settings";
+const UPDATE_COMMAND: &str =
+    "NACRE_BLESS=1 cargo test --workspace --test server settings_reference";
 
 /// Section titles with their key prefixes. A key belongs to the section with the longest match.
 const SECTIONS: &[(&str, &[&str])] = &[
@@ -101,7 +102,7 @@ fn render_settings_page() -> String {
 
 #[test]
 fn settings_reference_doc_matches_the_key_table() {
-    let (path, page) = (repo_root().join("docs/settings.md"), render_settings_page());
+    let (path, page) = (repository().join("docs/settings.md"), render_settings_page());
     if std::env::var_os("NACRE_BLESS").is_some() {
         fs::write(&path, &page).expect("write docs/settings.md");
     }
