@@ -138,6 +138,21 @@ module.exports = {
     },
   },
 
+  "the maintenance of a host is one sentence": {
+    async run(tab) {
+      const { server, open } = tab;
+      await logInAsReader(tab);
+      await startProvider(server, "127.0.0.13", ["billing"]);
+      const drain = { namespaceId: NAMESPACE, ip: "127.0.0.13", maintenance: true, force: true };
+      await server.api("POST", "v3/console/ns/drain", drain);
+
+      await open(`#/timeline?namespaceId=${NAMESPACE}`);
+      await expectSentences(tab, /^nacos drained /, [
+        "nacos drained 127.0.0.13 for maintenance · billing · 1 of 1 instance",
+      ]);
+    },
+  },
+
   "an action without typed values, as of release 0.5.0, is still a sentence": {
     async run(tab) {
       const { page, open, see } = tab;
