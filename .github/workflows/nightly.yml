@@ -34,7 +34,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - id: list
-        run: echo "names=$(tests/run --parts | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+        run: echo "names=$(tests/run --parts | jq -Rnc '["first", inputs]')" >>"$GITHUB_OUTPUT"
 
   part:
     needs: parts
@@ -57,10 +57,15 @@ jobs:
       - run: .ci/install --all
       - run: .ci/install --release
         if: matrix.name == 'arm64'
+      # Each change is tested on the unoptimized server, so each night tests the optimized one.
+      - run: cargo build --release --locked
+        env:
+          NACRE_CONSOLE: required
       # On a runner without cgroup v1, the part kubelet reports a skip as a warning.
       - run: tests/run --part "$PART"
         env:
           PART: ${{ matrix.name }}
+          NACRE_BIN: target/release/nacre
           NACRE_CONSOLE: required
       - uses: actions/upload-artifact@v4
         if: failure() || cancelled()

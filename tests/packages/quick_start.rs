@@ -155,7 +155,7 @@ impl Drop for Sandbox {
 }
 
 fn assert_run_by_ci(command: &str) {
-    let scripts = read_repo_file(".ci/run") + &read_repo_file("tests/run");
+    let scripts = [".ci/run", "tests/runner/suites"].map(read_repo_file).concat();
     let mut lines = scripts.lines().filter(|line| !line.trim_start().starts_with('#'));
     assert!(lines.any(|line| line.contains(command)), "CI does not run `{command}`");
 }
