@@ -4,6 +4,7 @@ mod citations;
 mod guides;
 mod imports;
 mod profiles;
+mod queue;
 mod readmes;
 
 use std::fs;
