@@ -23,6 +23,7 @@ fn shard_cpu_ns(server: &Server) -> BTreeMap<String, u64> {
 }
 
 #[test]
+#[ignore = "needs an optimized server: tests/run --part load"]
 fn start_of_a_shard_costs_the_same_among_many() {
     let cost = |shards| shard_cpu_ns(&start_node(shards)).values().sum::<u64>() / shards;
     let [few, many] = [4, 48].map(cost);
