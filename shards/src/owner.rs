@@ -89,7 +89,7 @@ use crate::owner::retention::Retention;
 use crate::owner::subscribers::{Subscriber, WaitingSubscribers};
 use crate::owner::table::ServiceTable;
 use crate::response;
-use crate::time::Now;
+use crate::time::{Lag, Lateness, Now};
 use crate::wheel::{Timer, Wheel};
 use ahash::RandomState;
 use bytes::Bytes;
@@ -541,6 +541,18 @@ impl OwnerState {
     pub fn stop(&mut self) {
         self.stopping = true;
         self.health.stop_probing();
+    }
+
+    /// See [`crate::shard::Shard::on_lag`].
+    pub fn on_lag(&mut self, now: Now, lag: Lag) {
+        self.env.lateness.observe(now.tick_ms, lag);
+        if lag.stall_ms > 0 {
+            self.on_process_stall(now, lag.stall_ms);
+        }
+    }
+
+    pub fn lateness(&self) -> Lateness {
+        self.env.lateness
     }
 
     /// Records a process stall of `gap_ms`, during which the node counts as isolated.

@@ -2,7 +2,7 @@
 //! owner (the services it holds).
 //!
 //! State changes only in [`Shard::handle`], [`Shard::drain`], [`Shard::tick`] and
-//! [`Shard::on_stall`], which take the time as an argument and never block. The first three append
+//! [`Shard::on_lag`], which take the time as an argument and never block. The first three append
 //! [`Effects`] that the caller must execute in order. Requests to the local core complete within
 //! the call.
 
@@ -27,7 +27,7 @@ use crate::owner;
 use crate::owner::OwnerState;
 use crate::problems::{Client, Problems};
 use crate::settings::Settings;
-use crate::time::Now;
+use crate::time::{Lag, Lateness, Now};
 use ahash::RandomState;
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -266,12 +266,16 @@ impl Shard {
         self.home.has_overdue_timers(run_time_ms) || self.owner.has_due_timers(now)
     }
 
-    /// Reports that the process did not run for `gap_ms`, which postpones all client deadlines.
-    /// Call it before handling the input that arrived meanwhile.
-    pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
-        self.stalled_ms += gap_ms;
-        self.owner.on_process_stall(now, gap_ms);
-        self.clients_may_have_left |= gap_ms >= FAILOVER_STALL_MS;
+    /// Reports the node's lag. Call it at the start of every turn, before the input is handled.
+    pub fn on_lag(&mut self, now: Now, lag: Lag) {
+        self.stalled_ms += lag.stall_ms;
+        self.owner.on_lag(now, lag);
+        self.clients_may_have_left |= lag.stall_ms >= FAILOVER_STALL_MS;
+    }
+
+    /// Whether this node is late, as of the last [`Shard::on_lag`].
+    pub fn lateness(&self) -> Lateness {
+        self.owner.lateness()
     }
 
     /// The next monotonic time at which [`Shard::tick`] or [`Shard::drain`] has work.

@@ -1,6 +1,7 @@
 //! Helpers for the timestamps that the event loop passes to a shard.
 
 pub use nacre_types::Now;
+pub use nacre_types::lag::{Lag, Lateness};
 
 /// Expands a deadline from the low 32 bits of its ms time. It must be within 24 days of `now_ms`.
 pub(crate) fn expand_deadline(deadline: u32, now_ms: u64) -> u64 {

@@ -170,9 +170,11 @@ impl Clock {
     }
 
     /// Excludes a sleep from stall detection, up to its planned end (`None`: until woken).
-    pub fn record_sleep(&mut self, until_ms: Option<u64>) {
+    /// Returns the end of the excluded time.
+    pub fn record_sleep(&mut self, until_ms: Option<u64>) -> u64 {
         let now = self.elapsed_ms();
         self.last_ms = self.last_ms.max(until_ms.map_or(now, |until| until.min(now)));
+        self.last_ms
     }
 
     /// Nanoseconds since the process started, read from the clock on each call. For latencies.

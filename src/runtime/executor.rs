@@ -37,6 +37,7 @@ pub use timers::{Sleep, sleep, tick};
 pub use wakers::WakerSet;
 
 use descriptors::Poller;
+use nacre_types::lag::Lateness;
 use rustix::thread::CpuSet;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -68,10 +69,14 @@ struct LocalExecutor {
     /// When this round's time slice ends; `None` until a time-sliced task has run in this round.
     slice_end: Cell<Option<Instant>>,
     round: Cell<u64>,
+    /// Whether the last poll of the descriptors may have left events.
+    has_event_backlog: Cell<bool>,
+    has_completed_pass: Cell<bool>,
 }
 
 thread_local! {
     static CURRENT: RefCell<Option<Rc<LocalExecutor>>> = const { RefCell::new(None) };
+    static LATENESS: Cell<Lateness> = Cell::default();
 }
 
 fn current() -> Rc<LocalExecutor> {
@@ -115,6 +120,8 @@ fn run_with_cpu_set<T>(cpus: Option<CpuSet>, work: impl Future<Output = T>) -> i
         rounds_since_poll: Cell::new(0),
         slice_end: Cell::new(None),
         round: Cell::new(0),
+        has_event_backlog: Cell::new(false),
+        has_completed_pass: Cell::new(false),
     });
     let previous = CURRENT.with_borrow_mut(|current| current.replace(Rc::clone(&local)));
     assert!(previous.is_none(), "one executor a thread");
@@ -174,8 +181,15 @@ impl LocalExecutor {
 
     fn poll_events(&self, timeout: Option<Duration>) {
         self.rounds_since_poll.set(0);
-        self.descriptors.poll_events(timeout);
+        let polled = self.descriptors.poll_events(timeout);
         self.tasks.drain_remote_wakeups();
+
+        // The kernel reports events in order, so a wake-up marks the end of those pending now.
+        if polled.is_full {
+            self.tasks.wake_executor();
+        }
+        self.has_event_backlog.set(polled.is_full);
+        self.has_completed_pass.set(self.has_completed_pass.get() || polled.has_wake_up);
     }
 }
 
@@ -210,6 +224,23 @@ pub fn fire_due_timers() {
 /// Handles events of descriptors and wake-ups from other threads, without blocking.
 pub fn poll_events() {
     current().poll_events(Some(Duration::ZERO));
+}
+
+/// Whether the descriptors have no backlog of events, or a pass over all of them has been completed
+/// since the last call.
+pub fn take_completed_pass() -> bool {
+    let local = current();
+    local.has_completed_pass.take() || !local.has_event_backlog.get()
+}
+
+/// Whether this node is late, as of this core's latest turn. Other threads never see it late.
+pub fn lateness() -> Lateness {
+    LATENESS.get()
+}
+
+/// Called by the event loop at the start of each turn.
+pub fn set_lateness(lateness: Lateness) {
+    LATENESS.set(lateness);
 }
 
 /// The current time, for timers and rate limits. It is never sent to clients.

@@ -368,7 +368,7 @@ impl SettingLayers {
 }
 
 /// Variables of the project's build, tests and load generator, which spawned servers inherit.
-const TEST_VARIABLES: [&str; 22] = [
+const TEST_VARIABLES: [&str; 23] = [
     "NACRE_AVAILABILITY",
     "NACRE_BIN",
     "NACRE_BOUNDARY_ALL",
@@ -378,6 +378,7 @@ const TEST_VARIABLES: [&str; 22] = [
     "NACRE_EXPLORER_JOBS",
     "NACRE_EXPLORER_OPERATIONS",
     "NACRE_EXPLORER_SEEDS",
+    "NACRE_FAILPOINT_LAG",
     "NACRE_FAILPOINT_PANIC",
     "NACRE_FLIPS",
     "NACRE_FLOOD_SECONDS",

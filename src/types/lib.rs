@@ -2,8 +2,10 @@
 //!
 //! [`Core`] is the index of a core, and [`Now`] the time of one turn of its event loop. Both are
 //! `Copy`. Use [`Now::tick_ms`] for durations, because [`Now::unix_ms`] can decrease.
-//! [`ResourceName`] is the owned name of a service or a config.
+//! [`ResourceName`] is the owned name of a service or a config. [`lag`] tells whether a node is
+//! late.
 
+pub mod lag;
 mod name;
 
 pub use name::ResourceName;

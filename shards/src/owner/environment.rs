@@ -7,7 +7,7 @@ use crate::naming::host::HeartbeatTimes;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::ViewContext;
 use crate::owner::heartbeat::Timeouts;
-use crate::time::Now;
+use crate::time::{Lateness, Now};
 use ahash::RandomState;
 use std::sync::Arc;
 
@@ -23,6 +23,7 @@ pub struct OwnerEnv {
     pub reachability: Reachability,
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
     pub stalled_ms: u64,
+    pub lateness: Lateness,
     /// The configured `cacheMillis` for instance lists. A runtime switch may override it.
     configured_cache_ms: u64,
 }
@@ -45,6 +46,7 @@ impl OwnerEnv {
             members: None,
             reachability: Reachability::default(),
             stalled_ms: 0,
+            lateness: Lateness::default(),
         }
     }
 

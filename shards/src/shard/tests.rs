@@ -5,6 +5,7 @@ use crate::limits::PUSHES_PER_TURN_MAX;
 use crate::message::CoreReply;
 use crate::message::SubscribeRequest;
 use crate::message::effect::CloseReason;
+use crate::time::Lag;
 use nacre_proto::request::Request;
 
 fn now(tick_ms: u64) -> Now {
@@ -123,7 +124,7 @@ fn process_stall_extends_client_deadlines() {
     handle(&mut shard, 0, Message::Started);
     let peer = "10.0.0.7:5000".parse().unwrap();
     handle(&mut shard, 0, Message::Connected { conn: conn_key(1), peer, id_ms: 1 });
-    shard.on_stall(now(40_000), 30_000);
+    shard.on_lag(now(40_000), Lag::stall(30_000));
     let mut effects = Effects::default();
     shard.tick(now(40_000), &mut effects);
     assert_eq!(effects.list, []);

@@ -15,7 +15,7 @@ use crate::sim::reading::DecodedMessage;
 use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::workload::WorkloadAction;
 use crate::sim::{Summary, oracle, workload};
-use crate::time::Now;
+use crate::time::{Lag, Now};
 use std::collections::VecDeque;
 
 /// Unix time of tick 0.
@@ -257,9 +257,8 @@ impl World {
         let at = usize::from(core.0);
         let now = self.now();
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
-        if gap_ms > 1_000 {
-            self.servers[at].shard.on_stall(now, gap_ms);
-        }
+        let lag = if gap_ms > 1_000 { Lag::stall(gap_ms) } else { Lag::NONE };
+        self.servers[at].shard.on_lag(now, lag);
         let mut effects = Effects::default();
         for _ in 0..self.random.in_range(1, self.faults.turn_inputs_max) {
             if !self.handle_message_or_input(core, &mut effects) {

@@ -5,6 +5,7 @@ use super::datagram::DatagramSocket;
 use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, failed_read_reply};
 use super::delayed::DelayedReplies;
 use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNOWN_PEER};
+use super::lag::LagMeter;
 use super::link::{GrpcConnection, GrpcConnections, conn_key};
 use super::moderation::WakeModerator;
 use super::node::NodeState;
@@ -91,6 +92,7 @@ pub struct CoreState {
     /// `None` if no UDP socket could be opened: HTTP clients then only see changes by polling.
     pub datagrams: Option<DatagramSocket>,
     pub clock: Clock,
+    pub(super) lag: LagMeter,
     pub moderator: WakeModerator,
     pub now: Now,
     /// The last precise clock reading, taken once per event-loop iteration and after each received
@@ -144,6 +146,7 @@ impl CoreState {
             task_calls,
             datagrams: None,
             clock,
+            lag: LagMeter::new(home.0, node.progress.clone()),
             moderator: WakeModerator::default(),
             now,
             read_ns: 0,

@@ -95,6 +95,9 @@ pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 /// The last write of the `instances` file may take this long, even with a shorter drain period.
 pub const STOP_SAVE_MS_MIN: u64 = 10_000;
 
+/// How often a busy core reads the progress of the others, which costs a cache miss for each.
+pub const LAG_SAMPLE_MS: u64 = 50;
+
 pub const METRICS_INTERVAL_MS: u64 = 100;
 
 /// A node with many cores updates each core's metrics less often, by this time per core, and up to

@@ -1,6 +1,7 @@
 //! State shared by the cores of one node: settings and the connection count.
 
 use super::compression::NodeCompression;
+use super::lag::CoreProgress;
 use crate::rate_limit::RateLimits;
 use crate::telemetry::health::Readiness;
 use nacre_transport::proxy_protocol::ProxyProtocol;
@@ -22,6 +23,7 @@ pub struct NodeState {
     pub readiness: Readiness,
     pub limits: Arc<RateLimits>,
     pub(super) gzip: Arc<NodeCompression>,
+    pub(super) progress: CoreProgress,
     connections: AtomicU64,
 }
 
@@ -38,6 +40,7 @@ impl NodeState {
             readiness: Readiness::new(),
             limits: Arc::default(),
             gzip: Arc::new(NodeCompression::new(cores)),
+            progress: CoreProgress::new(cores),
             connections,
         }
     }

@@ -527,8 +527,8 @@ impl ReplicaHandle {
         self.proposals.get() + self.state_reads.get()
     }
 
-    pub fn is_outbox_empty(&self) -> bool {
-        self.outbox.messages.borrow().is_empty()
+    pub fn outbox_len(&self) -> usize {
+        self.outbox.messages.borrow().len()
     }
 }
 

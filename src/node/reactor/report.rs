@@ -86,6 +86,7 @@ impl MetricsReporter {
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Only core 0 sets node-wide gauges, because gauges are summed over all cores.
         if core_state.home.0.0 == 0 {
+            metrics.set_gauge(Gauge::Late, core_state.shard.lateness().is_late().into());
             metrics.set_gauge(
                 Gauge::ClientAuthDisabled,
                 u64::from(

@@ -1,6 +1,7 @@
 //! The event loop of one core: read input, handle it, send, and sleep when nothing is left.
 
 use super::core_state::CoreState;
+use super::lag::{QueueProgress, ServedInput};
 use super::limits::{
     BACKLOGGED_PUSHES_PER_TURN, CALLS_PER_TURN_MAX, CORE_MESSAGES_PER_TURN_MAX,
     MESSAGES_PER_TIME_CHECK, OUTSTANDING_BYTES_MAX, PHASE_BUDGET_NS, PUSH_BURST_MAX,
@@ -11,6 +12,7 @@ use super::locks::LockService;
 use super::parker::Parker;
 use super::replica::ReplicaHandle;
 use super::report::MetricsReporter;
+use super::slowdown::Slowdown;
 use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
@@ -22,6 +24,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use nacre_shards::shard::DrainLimits;
+use nacre_shards::time::Lag;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -66,7 +69,12 @@ impl Reactor {
 
     async fn run(mut self: Box<Self>) {
         let mut timer = TurnTimer::new(self.core_state.clock.precise_ns());
+        let mut slowdown = Slowdown::from_environment();
         while !self.advance_shutdown() {
+            if let Some(slowdown) = &mut slowdown {
+                slowdown.pause_if_due(self.core_state.clock.elapsed_ms());
+            }
+
             let started_ns = self.core_state.clock.precise_ns();
             // Ignore iterations during startup: loading the state is slow, but delays no client.
             if let Some(cpu_us) =
@@ -77,37 +85,10 @@ impl Reactor {
             self.core_state.read_ns = started_ns;
             self.core_state.shard.set_loop_start_us(started_ns / 1_000);
             let progress = self.run_iteration();
-            self.reporter.busy_ns += self.core_state.clock.precise_ns() - started_ns;
-            let now_ms = self.core_state.now.tick_ms;
-            let wake_at_ms = self.core_state.next_deadline_ms().unwrap_or(u64::MAX);
-            let wake_at_ms = wake_at_ms.min(self.reporter.wake_at_ms(self.engine.sends()));
-            let stopping = self.stopping_since_ms.is_some();
-            // Poll during shutdown: the core is not woken when a task stops delaying the shutdown.
-            let wake_at_ms =
-                if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
-            let connections = self.core_state.conns.len();
-            self.parker.nap = self.core_state.moderator.next_nap(now_ms, connections);
-            let (port, stop, shard_client) =
-                (&self.port, &self.stop, &self.core_state.shard_client);
-            let (authenticator, deferred) =
-                (&self.core_state.authenticator, &self.core_state.deferred);
-            let (prober, tasks) = (&self.core_state.prober, &self.core_state.task_calls);
-            let replica = &self.replica;
-            let compressor = &self.core_state.compressor;
-            let is_idle = || {
-                let keeps_running = stopping || stop.phase() == StopPhase::Running;
-                let calls_idle = authenticator.has_no_worker_jobs()
-                    && deferred.has_no_ready_calls()
-                    && prober.has_no_results();
-                let calls_idle = calls_idle && tasks.is_idle() && !compressor.has_finished_jobs();
-                let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_outbox_empty());
-                port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
-            };
-            let (parker, engine) = (&self.parker, &mut self.engine);
-            if parker.park(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
-                self.core_state.metrics.inc(parker.nap.map_or(Counter::Sleeps, |_| Counter::Naps));
-                self.core_state.clock.record_sleep(Some(wake_at_ms));
-            }
+            let ended_ns = self.core_state.clock.precise_ns();
+            self.reporter.busy_ns += ended_ns - started_ns;
+
+            self.park(progress, ended_ns / 1_000_000).await;
         }
 
         if self.replica.is_some() && self.stop.is_shutdown_delayed() {
@@ -117,6 +98,43 @@ impl Reactor {
                  raise nacre.stop.drain-ms"
             );
         }
+    }
+
+    /// Runs the core's tasks, or sleeps, after a turn that has ended at `ended_ms`.
+    async fn park(&mut self, progress: TurnProgress, ended_ms: u64) {
+        let now_ms = self.core_state.now.tick_ms;
+        let wake_at_ms = self.core_state.next_deadline_ms().unwrap_or(u64::MAX);
+        let wake_at_ms = wake_at_ms.min(self.reporter.wake_at_ms(self.engine.sends()));
+        let stopping = self.stopping_since_ms.is_some();
+        // Poll during shutdown: the core is not woken when a task stops delaying the shutdown.
+        let wake_at_ms = if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
+        let connections = self.core_state.conns.len();
+        self.parker.nap = self.core_state.moderator.next_nap(now_ms, connections);
+
+        let (port, stop, replica, core) = (&self.port, &self.stop, &self.replica, &self.core_state);
+        let may_sleep = || {
+            let is_idle = port.is_idle()
+                && replica.as_ref().is_none_or(|replica| replica.outbox_len() == 0)
+                && core.shard_client.is_idle()
+                && core.authenticator.has_no_worker_jobs()
+                && core.deferred.has_no_ready_calls()
+                && core.prober.has_no_results()
+                && core.task_calls.is_idle()
+                && !core.compressor.has_finished_jobs()
+                && (stopping || stop.phase() == StopPhase::Running);
+            if is_idle && core.shard.is_started() {
+                core.lag.announce_sleep(wake_at_ms.max(ended_ms));
+            }
+            is_idle
+        };
+        if !self.parker.park(&mut self.engine, progress, now_ms, Some(wake_at_ms), may_sleep).await
+        {
+            return;
+        }
+
+        self.core_state.metrics.inc(self.parker.nap.map_or(Counter::Sleeps, |_| Counter::Naps));
+        let woken_ms = self.core_state.clock.record_sleep(Some(wake_at_ms));
+        self.core_state.lag.record_sleep(woken_ms.saturating_sub(ended_ms));
     }
 
     fn run_iteration(&mut self) -> TurnProgress {
@@ -136,6 +154,7 @@ impl Reactor {
             + self.run_phase(CORE_MESSAGES_PER_TURN_MAX, Self::handle_next_raft_message);
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
+        self.record_served_input(progress, messages, calls);
 
         let is_behind = !progress.has_completed_pass || progress.is_backlogged;
         let all_input_seen = !is_behind
@@ -175,8 +194,29 @@ impl Reactor {
         self.core_state.codec.set_now(tick.now.tick_ms);
         if tick.stall_ms > 0 {
             self.core_state.metrics.inc(Counter::Stalls);
-            self.core_state.shard.on_stall(tick.now, tick.stall_ms);
         }
+
+        // Loading the state is slow, but delays no client.
+        let lag = if self.core_state.shard.is_started() {
+            self.core_state.lag.measure(tick.now.tick_ms, tick.stall_ms)
+        } else {
+            self.core_state.lag.restart(tick.now.tick_ms);
+            Lag::NONE
+        };
+        self.core_state.shard.on_lag(tick.now, lag);
+        executor::set_lateness(self.core_state.shard.lateness());
+    }
+
+    fn record_served_input(&mut self, progress: TurnProgress, messages: usize, calls: usize) {
+        let raft_messages = self.replica.as_ref().map_or(0, |replica| replica.outbox_len());
+        let messages_left = self.port.queue_len() + raft_messages;
+        let served = ServedInput {
+            has_passed_sockets: progress.has_completed_pass,
+            has_passed_tasks: executor::take_completed_pass(),
+            messages: QueueProgress { handled: messages, left: messages_left },
+            calls: QueueProgress { handled: calls, left: self.core_state.shard_client.queue_len() },
+        };
+        self.core_state.lag.record_turn(self.core_state.now.tick_ms, served);
     }
 
     /// Calls `handle_next` until it returns false, `count_max` is reached, or the time of a phase

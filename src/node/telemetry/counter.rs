@@ -474,6 +474,7 @@ entries! {
     "nacre_clock_behind_seconds", "How far the system clock is behind after a recent step back" {
         ClockBehind []
     }
+    "nacre_late", "1 while the node is too slow to judge its clients and peers" { Late [] }
     "nacre_publishers", "Clients with registered instances" { Publishers [] = owner.publications }
     "nacre_subscribers", "Subscriptions" { Subscribers [] = shard.subscriptions }
     "nacre_fuzzy_watches", "Fuzzy watches" { FuzzyWatches [] = shard.patterns }

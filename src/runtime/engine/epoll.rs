@@ -12,7 +12,7 @@ mod receive;
 mod send;
 
 use super::limits::{EVENTS_PER_TURN_MAX, REJECT_SLOTS};
-use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen};
+use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen, sys};
 use rustix::buffer::spare_capacity;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -37,12 +37,22 @@ const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 mod source {
     pub const CORE_WAKER: u64 = 0;
     pub const TASKS: u64 = 1;
+    pub const PASS_END: u64 = 2;
     /// The epoll token of the first listener. Listener `n` uses `LISTENER + n`.
-    pub const LISTENER: u64 = 2;
+    pub const LISTENER: u64 = 3;
 }
 
 fn token(Socket { slot, generation }: Socket) -> EventData {
     EventData::new_u64(u64::from(generation) << 32 | u64::from(slot))
+}
+
+/// The progress of a pass over more events than one poll returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Started,
+    /// [`source::PASS_END`] follows the events of the pass in the kernel's queue.
+    Marked,
+    Fetched,
 }
 
 pub(super) struct Engine {
@@ -57,6 +67,9 @@ pub(super) struct Engine {
     /// Events that were fetched and not handled yet.
     events: VecDeque<epoll::Event>,
     fetched: Vec<epoll::Event>,
+    pass: Pass,
+    /// The eventfd of [`source::PASS_END`].
+    pass_end: OwnedFd,
     /// Sockets that still had input when their read budget ran out. Edge-triggered epoll does not
     /// report them again.
     unread: Vec<Socket>,
@@ -79,6 +92,9 @@ impl Engine {
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, core_waker, EventData::new_u64(source::CORE_WAKER), flags)
             .map_err(|error| failed("wait for other cores")(error.into()))?;
+        let pass_end = sys::event_fd().map_err(failed("create an eventfd"))?;
+        epoll::add(&epoll, &pass_end, EventData::new_u64(source::PASS_END), flags)
+            .map_err(|error| failed("watch an eventfd")(error.into()))?;
         Ok(Self {
             epoll,
             sends: SendQueues::new(config.backlog_bytes_max),
@@ -88,6 +104,8 @@ impl Engine {
             connections_max: config.connections_max.min(u32::MAX - REJECT_SLOTS),
             events: VecDeque::new(),
             fetched: Vec::with_capacity(EVENTS_PER_POLL),
+            pass: Pass::Started,
+            pass_end,
             unread: Vec::new(),
             sent: Vec::new(),
             is_notify_urgent: false,
@@ -132,7 +150,7 @@ impl Engine {
         let mut progress = TurnProgress::default();
         self.notify_completed_sends(&mut progress, handler);
 
-        // A pass handles the events of one poll, and the input that the previous pass has left.
+        // Handle the events of one poll, and the input that the previous poll has left.
         if self.events.is_empty() {
             self.fetch_events(Some(NO_WAIT));
             let readable = |socket| epoll::Event { flags: EventFlags::IN, data: token(socket) };
@@ -148,8 +166,23 @@ impl Engine {
 
         let was_poll_full = self.fetched.len() >= EVENTS_PER_POLL;
         progress.has_more = was_poll_full || !self.events.is_empty() || !self.unread.is_empty();
-        progress.has_completed_pass = !progress.has_more;
+        progress.has_completed_pass = self.advance_pass(was_poll_full);
         progress
+    }
+
+    /// Returns true if the pass is complete. On a busy core, every poll may be full.
+    fn advance_pass(&mut self, was_poll_full: bool) -> bool {
+        if self.events.is_empty() && (!was_poll_full || self.pass == Pass::Fetched) {
+            self.pass = Pass::Started;
+            return true;
+        }
+
+        if was_poll_full && self.pass == Pass::Started {
+            // The write cannot fail: the eventfd counter overflows only after 2^64 passes.
+            let _ = rustix::io::write(&self.pass_end, &1_u64.to_ne_bytes());
+            self.pass = Pass::Marked;
+        }
+        false
     }
 
     pub fn send_now(&mut self) {
@@ -193,6 +226,7 @@ impl Engine {
         let data = event.data.u64();
         match data {
             source::CORE_WAKER => {}
+            source::PASS_END => self.pass = Pass::Fetched,
             source::TASKS => progress.has_task_events = true,
             _ if data >> 32 == 0 => self.accept((data - source::LISTENER) as usize, handler),
             _ => {

@@ -27,6 +27,13 @@ pub trait EventListener {
     fn on_event(&self, flags: EventFlags);
 }
 
+pub(super) struct Polled {
+    /// More events may be pending.
+    pub is_full: bool,
+    /// The executor's own eventfd was among the events.
+    pub has_wake_up: bool,
+}
+
 pub(super) struct Poller {
     epoll: OwnedFd,
     listeners: RefCell<HashMap<u64, Rc<dyn EventListener>, ahash::RandomState>>,
@@ -53,7 +60,7 @@ impl Poller {
     }
 
     /// Fetches events and calls their listeners. Blocks up to `duration`, or forever if `None`.
-    pub fn poll_events(&self, duration: Option<Duration>) {
+    pub fn poll_events(&self, duration: Option<Duration>) -> Polled {
         let mut events = self.events.take();
         let timeout = duration.map(|time| Timespec {
             tv_sec: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
@@ -61,13 +68,16 @@ impl Poller {
         });
         // An interrupt by a signal counts as no event: the caller tries again.
         let _ = epoll::wait(&self.epoll, spare_capacity(&mut events), timeout.as_ref());
+        let mut polled = Polled { is_full: events.len() >= EVENTS_PER_POLL, has_wake_up: false };
         for epoll::Event { flags, data } in events.drain(..) {
+            polled.has_wake_up |= data.u64() == CORE_WAKER;
             let listener = self.listeners.borrow().get(&data.u64()).cloned();
             if let Some(listener) = listener {
                 listener.on_event(flags);
             }
         }
         self.events.replace(events);
+        polled
     }
 
     /// Wakes all waiting tasks, because a task that holds its own waker would never be dropped.

@@ -85,6 +85,10 @@ impl RunQueue {
         }
     }
 
+    pub fn wake_executor(&self) {
+        self.remote.wake_executor();
+    }
+
     pub fn drain_remote_wakeups(&self) {
         // Reset the flag before reading the queue, so that a later push writes the eventfd again.
         self.remote.is_signalled.store(false, Ordering::SeqCst);

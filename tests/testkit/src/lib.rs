@@ -16,6 +16,7 @@ pub mod guard;
 pub mod hosts_file;
 pub mod http;
 pub mod http2_peer;
+pub mod lag;
 pub mod nodes;
 pub mod paths;
 pub mod port;

@@ -17,7 +17,7 @@ use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::world::EPOCH_MS;
-use crate::time::Now;
+use crate::time::{Lag, Now};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -280,9 +280,8 @@ impl Node {
         let (at, now) = (usize::from(core.0), self.now(now_ms));
         let (mut effects, mut external) = (Effects::default(), Vec::new());
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
-        if gap_ms > 1_000 {
-            self.servers[at].shard.on_stall(now, gap_ms);
-        }
+        let lag = if gap_ms > 1_000 { Lag::stall(gap_ms) } else { Lag::NONE };
+        self.servers[at].shard.on_lag(now, lag);
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];
             if let Some((from, message)) = self.net.receive_random(server.addr, now_ms, random) {
