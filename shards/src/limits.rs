@@ -424,9 +424,6 @@ pub const HISTORY_EXIT_MS: u64 = 60_000;
 /// Subscribers of one service that a core names, or remembers after they have left.
 pub const HISTORY_NAMES_MAX: usize = 20;
 
-/// An application that has deregistered all its instances counts as shutting down for this long.
-pub const HISTORY_SHUTDOWN_MS: u32 = 60_000;
-
 /// A service still counts as used for this long after its last subscriber has left, because the
 /// same fault may have hit the subscriber first.
 pub const HISTORY_UNSUBSCRIBED_MS: u64 = 15_000;
@@ -544,22 +541,9 @@ pub const RELAY_REQUEST_DELAY_MS: u64 = 1_000;
 /// Default of `nacre.naming.unreachable-retention-ms`; Nacos keeps a peer's clients equally long.
 pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
 
-/// Minimum retention of a disconnected Python SDK's instances. The SDK notices a closed connection
-/// within 5 s and retries registrations every 30 s, so this covers three attempts.
-pub const SLOW_REDO_MS: u64 = 120_000;
-
 /// Period after a client has replaced its retained instance, in which a disconnect counts as a
 /// redirect. An SDK that loses its old connection while it reconnects does so a second time.
 pub const SECOND_RECONNECT_MS: u64 = 5_000;
-
-/// The time that an SDK gets to subscribe again after a redirect. The Java SDK tries every 3 s.
-pub const RESUBSCRIBE_MS: u64 = 5_000;
-
-/// Like [`RESUBSCRIBE_MS`], after the loss of its connection. It retries at least every 5 s.
-pub const RECONNECT_AND_RESUBSCRIBE_MS: u64 = 10_000;
-
-/// Retention after such a disconnect. The client is connected again, and Java registers within 3 s.
-pub const SECOND_RECONNECT_GRACE_MS: u64 = 10_000;
 
 /// Connections of a proxy that end within this time have ended together. It is also how long the
 /// instances of a client behind a proxy stay listed after its exit.

@@ -3,8 +3,9 @@
 //! [`Core`] is the index of a core, and [`Now`] the time of one turn of its event loop. Both are
 //! `Copy`. Use [`Now::tick_ms`] for durations, because [`Now::unix_ms`] can decrease.
 //! [`ResourceName`] is the owned name of a service or a config. [`lag`] tells whether a node is
-//! late.
+//! late, and [`absence`] how long its clients may be away.
 
+pub mod absence;
 pub mod lag;
 mod name;
 

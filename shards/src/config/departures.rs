@@ -4,7 +4,7 @@
 //! the remaining listeners do not prove that all processes have started since a change.
 
 use crate::key::ConfigName;
-use crate::limits::RECONNECT_AND_RESUBSCRIBE_MS;
+use nacre_types::absence::RECONNECT_MS;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Configs are hashed to these slots. A collision only delays a confirmation.
@@ -28,7 +28,7 @@ impl ListenerDepartures {
 
     pub(crate) fn record(&self, name: ConfigName<'_>, unix_ms: u64) {
         let slot = self.slot(name);
-        let until_ms = unix_ms + RECONNECT_AND_RESUBSCRIBE_MS;
+        let until_ms = unix_ms + RECONNECT_MS;
 
         // In a mass disconnect, most listeners of a config then only read the shared slot.
         if slot.load(Ordering::Relaxed) != until_ms {
@@ -41,7 +41,7 @@ impl ListenerDepartures {
         let remaining_ms = self.slot(name).load(Ordering::Relaxed).saturating_sub(unix_ms);
 
         // The clock may have been set back.
-        remaining_ms.min(RECONNECT_AND_RESUBSCRIBE_MS)
+        remaining_ms.min(RECONNECT_MS)
     }
 }
 
@@ -55,8 +55,8 @@ mod tests {
         let departures = ListenerDepartures::default();
         departures.record(name("a"), 1_000);
 
-        assert_eq!(departures.remaining_ms(name("a"), 1_001), RECONNECT_AND_RESUBSCRIBE_MS - 1);
-        assert_eq!(departures.remaining_ms(name("a"), 1_000 + RECONNECT_AND_RESUBSCRIBE_MS), 0);
+        assert_eq!(departures.remaining_ms(name("a"), 1_001), RECONNECT_MS - 1);
+        assert_eq!(departures.remaining_ms(name("a"), 1_000 + RECONNECT_MS), 0);
         assert_eq!(departures.remaining_ms(name("b"), 1_001), 0);
     }
 }

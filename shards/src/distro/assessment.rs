@@ -9,7 +9,7 @@ use super::limits::{
     LEADER_TRANSFER_MS, RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_STABLE_MS,
 };
 use super::retention::Reach;
-use crate::limits::RESUBSCRIBE_MS;
+use nacre_types::absence::RESUBSCRIBE_MS;
 use std::collections::BTreeMap;
 
 /// The state of instance replication from a voter to this node.

@@ -3,8 +3,8 @@
 
 use super::SlotItem;
 use super::item::RunId;
-use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
+use nacre_types::absence::SLOW_REDO_MS;
 
 // Item type tags. They must not collide with the tags in `item.rs`.
 const RETAINED: u8 = 5;

@@ -6,8 +6,9 @@ use super::control::{ExpirySchedule, RetentionStage};
 use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
 use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
-use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
+use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS};
 use crate::naming::version::Flags;
+use nacre_types::absence::SLOW_REDO_MS;
 
 /// How much of the cluster this node can reach. A missing client may be on an unreachable node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use crate::home::push::Subscriptions;
 use crate::home::push::subscription::{FORMER_PROVIDER, Subscription};
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{
-    HISTORY_EXIT_MS, HISTORY_EXITS_MAX, HISTORY_NAMES_MAX, HISTORY_SHUTDOWN_MS,
-    HISTORY_UNSUBSCRIBED_MS,
+    HISTORY_EXIT_MS, HISTORY_EXITS_MAX, HISTORY_NAMES_MAX, HISTORY_UNSUBSCRIBED_MS,
 };
 use crate::message::inspection::history::ServiceState;
 use ahash::RandomState;
+use nacre_types::absence::SHUTDOWN_MS;
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -245,7 +245,7 @@ fn is_provider(
 fn is_shutting_down(connection: &Connection, now_ms: u64) -> bool {
     let Some(resources) = &connection.resources else { return false };
     let age_ms = resources.deregistered_ms.map(|ms| (now_ms as u32).wrapping_sub(ms.get()));
-    resources.published.is_empty() && age_ms.is_some_and(|ms| ms < HISTORY_SHUTDOWN_MS)
+    resources.published.is_empty() && age_ms.is_some_and(|ms| u64::from(ms) < SHUTDOWN_MS)
 }
 
 /// The name of a connection's application, as far as the connection alone shows it. It is only

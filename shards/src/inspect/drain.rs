@@ -3,7 +3,7 @@
 use crate::durable::drain::Target;
 use crate::home::HomeState;
 use crate::key::ServiceKey;
-use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, RECONNECT_AND_RESUBSCRIBE_MS};
+use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::InspectionReply;
 use crate::message::inspection::drain::{
     DrainAddress, DrainedRow, ListState, NAMED_MAX, ServiceAtAddress,
@@ -12,6 +12,7 @@ use crate::naming::host::Host;
 use crate::naming::services::Service;
 use crate::owner::OwnerState;
 use crate::time::Now;
+use nacre_types::absence::RECONNECT_MS;
 use std::collections::BTreeSet;
 
 /// Bounds the size of a command. If this many are all drained concurrently, a drain is refused.
@@ -103,7 +104,7 @@ impl OwnerState {
             is_reconnecting: self.is_reconnecting(name, |host| address.has(host)),
             is_watched: service.is_watched(),
             has_lost_subscribers: service.unsubscribed_ms > 0
-                && now.tick_ms < service.unsubscribed_ms + RECONNECT_AND_RESUBSCRIBE_MS,
+                && now.tick_ms < service.unsubscribed_ms + RECONNECT_MS,
             pollers: pollers.filter_map(|at| Some(self.pollers().info(*at)?.to.ip())).collect(),
             poll_interval_ms: self.poll_interval_ms(),
         }

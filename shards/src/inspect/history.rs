@@ -8,9 +8,7 @@ use crate::naming::history::{LossCause, hash_ip};
 use crate::naming::host::Host;
 use crate::owner::OwnerState;
 use crate::time::Now;
-
-/// How long a provider may still poll after it has deregistered.
-const SHUTDOWN_MS: u64 = 15_000;
+use nacre_types::absence::LAST_POLL_MS;
 
 pub(crate) fn respond(
     home: &mut HomeState,
@@ -65,7 +63,7 @@ fn state_of(
 
         // A provider polls its own service, also while it shuts down.
         let may_be_provider = pollers.lost_hosts.contains(&hash_ip(poller.to.ip()));
-        let shutdown_ms = if may_be_provider && state.is_withdrawn { SHUTDOWN_MS } else { 0 };
+        let shutdown_ms = if may_be_provider && state.is_withdrawn { LAST_POLL_MS } else { 0 };
 
         let name = || poller.to.ip().to_string();
         if state.available > 0 || after_loss_ms >= Some(shutdown_ms) {

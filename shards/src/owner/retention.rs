@@ -14,7 +14,7 @@ use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, PURGE_VISITS_MAX,
-    REPLACEMENT_SCAN_MAX, SECOND_RECONNECT_GRACE_MS, SECOND_RECONNECT_MS,
+    REPLACEMENT_SCAN_MAX, SECOND_RECONNECT_MS,
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
@@ -24,6 +24,7 @@ use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::context::Context;
 use crate::owner::environment::OwnerEnv;
+use nacre_types::absence::RECONNECT_MS;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The maximum number of retained publications. Above it, an HTTP client that its node drops is not
@@ -173,7 +174,7 @@ impl Retention {
         let redirect_grace_ms = cx.env.rules.redirect_grace_ms;
         let grace_ms = match reason {
             RetainReason::Disconnected => redirect_grace_ms,
-            RetainReason::Reconnecting => redirect_grace_ms.min(SECOND_RECONNECT_GRACE_MS),
+            RetainReason::Reconnecting => redirect_grace_ms.min(RECONNECT_MS),
             RetainReason::SlowRedo | RetainReason::Redirected => return,
         };
         let since_ms = cx.run_time_ms();

@@ -14,12 +14,12 @@ use nacre_node::reactor::scan;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::limits::RECONNECT_AND_RESUBSCRIBE_MS;
 use nacre_shards::message::inspection::drain::{DrainAddress, ListState, NAMED_MAX};
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_transport::http1::pause;
 use nacre_types::ResourceName;
+use nacre_types::absence::RECONNECT_MS;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -252,7 +252,7 @@ fn summarize(replies: &Replies, missing: &[String], elapsed_ms: u64) -> DrainDel
         gaps.push(reason!(ClientsReconnecting, "clients are reconnecting"));
     }
     // Those that leave later have been sent the new list, so a long rebalancing fails no wait.
-    if elapsed_ms < RECONNECT_AND_RESUBSCRIBE_MS && may_miss_subscribers(replies) {
+    if elapsed_ms < RECONNECT_MS && may_miss_subscribers(replies) {
         gaps.push(reason!(SubscribersReconnecting, "subscribers may be reconnecting"));
     }
     if nodes().any(|it| it.has_address) {

@@ -12,6 +12,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::message::inspection::processes::{ProcessPage, Scope, Table};
 use nacre_shards::message::result::CallError;
+use nacre_types::absence::FAILOVER_MS;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -28,9 +29,6 @@ const LOOKUP_DIVISOR: usize = 10;
 
 /// The most hosts in a query.
 pub(super) const HOSTS_MAX: usize = 500;
-
-/// The time that clients need to return to a node that has restarted.
-const RETURN_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ProcessesQuery {
@@ -113,7 +111,7 @@ async fn survey_this_node(
         fleet: Fleet::default(),
         is_truncated,
         is_reconnecting: cx.tables.expects_resubscriptions(now_ms),
-        started_ms: (uptime_ms < RETURN_MS).then(|| now_ms.saturating_sub(uptime_ms)),
+        started_ms: (uptime_ms < FAILOVER_MS).then(|| now_ms.saturating_sub(uptime_ms)),
     };
     let build = move || {
         let mut builder = FleetBuilder::default();

@@ -7,6 +7,7 @@ use super::{
     State, Status,
 };
 use crate::record::{Kind, Record, Scope};
+use nacre_types::absence::{SLOW_SUBSCRIBER_GAP_MS, SUBSCRIBER_GAP_MS};
 use nacre_types::{Now, ResourceName};
 use std::collections::BTreeMap;
 
@@ -15,12 +16,6 @@ pub const UNNEEDED_MAX: usize = 1_000;
 
 /// Unless the providers have just crashed, a subscriber counts once it has stayed for this long.
 pub const CONFIRMATION_MS: u64 = 3_000;
-
-/// A service is still needed for this long after its last subscriber has left.
-const RECONNECT_MS: u64 = 20_000;
-
-/// The same after an election, and for the 1.x SDK, which polls an empty service once a minute.
-const SLOW_RECONNECT_MS: u64 = 90_000;
 
 /// The state of each service on all nodes.
 pub type Observations = BTreeMap<ResourceName, Observation>;
@@ -128,12 +123,12 @@ impl Tracker {
     /// Whether the service has a subscriber, or one may be about to return.
     fn is_needed(&mut self, service: &ResourceName, clients: &Clients, now: Now) -> bool {
         let until_ms = self.needed_until_ms.entry(service.clone());
-        let until_ms = until_ms.or_insert(now.tick_ms + SLOW_RECONNECT_MS);
+        let until_ms = until_ms.or_insert(now.tick_ms + SLOW_SUBSCRIBER_GAP_MS);
 
         if clients.has_poller {
-            *until_ms = now.tick_ms + SLOW_RECONNECT_MS;
+            *until_ms = now.tick_ms + SLOW_SUBSCRIBER_GAP_MS;
         } else if clients.connected.count > 0 {
-            *until_ms = now.tick_ms + RECONNECT_MS;
+            *until_ms = now.tick_ms + SUBSCRIBER_GAP_MS;
         }
         now.tick_ms < *until_ms
     }

@@ -2,19 +2,8 @@
 
 use super::observation::{Client, DrainKind, Drains, Observation, Share, SignalKind};
 use super::selection::{ClientId, Selection};
+use nacre_types::absence::{POLL_GAP_MS, RECONNECT_MS, SHUTDOWN_MS};
 use std::collections::BTreeSet;
-
-/// A shorter absence means nothing: an HTTP client is absent between two long polls.
-pub const POLL_GAP_MS: u64 = 3_000;
-
-/// The time that an application gets to reconnect.
-pub const RECONNECT_MS: u64 = 10_000;
-
-/// The time that an application gets to exit after its instance is gone, or to be replaced.
-pub const SHUTDOWN_MS: u64 = 60_000;
-
-/// The time that clients get to resume listening after a node failure or a leader election.
-pub const RECONNECT_GRACE_MS: u64 = 15_000;
 
 /// The circumstances of one observation.
 #[derive(Clone, Copy)]

@@ -3,7 +3,7 @@
 //! A stage passes after an undisturbed bake time, and a change is rolled back when failures
 //! accumulate. Whatever has neither kind of evidence waits. Each service is judged by itself.
 
-use super::application::{RECONNECT_GRACE_MS, Round};
+use super::application::Round;
 use super::check::RunnerWatch;
 use super::choice;
 use super::evidence::EvidenceCollector;
@@ -17,6 +17,7 @@ use super::record::{Baseline, Failures, GateRecord};
 use super::selection::Selection;
 use super::{Change, ChangeState, Reason};
 use crate::codec::fields::encoded;
+use nacre_types::absence::RECONNECT_GRACE_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A stage that is still disturbed after this many bake times is paused.

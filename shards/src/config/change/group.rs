@@ -1,13 +1,12 @@
 //! Counts the applications of one service, or those of one config that have no instance, for the
 //! two rules of the gate: [`Group::undisturbed_ms`] and [`Group::has_too_many_failures`].
 
-use super::application::{
-    Application, Outcome, POLL_GAP_MS, RECONNECT_GRACE_MS, RECONNECT_MS, Round, SHUTDOWN_MS,
-};
+use super::application::{Application, Outcome, Round};
 use super::observation::{Drains, Share, Subject};
 use super::record::{Baseline, Failures};
 use super::restarts::Restarts;
 use super::selection::Selection;
+use nacre_types::absence::{POLL_GAP_MS, RECONNECT_GRACE_MS, RECONNECT_MS, SHUTDOWN_MS};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One in this many selected applications may be disturbed or missing.

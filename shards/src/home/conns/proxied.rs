@@ -6,11 +6,12 @@ use crate::home::conns::connection::Stage;
 use crate::home::env::Env;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, ServiceKey};
-use crate::limits::{PROXY_WINDOW_MS, RECONNECT_AND_RESUBSCRIBE_MS, RETAINED_CAPACITY};
+use crate::limits::{PROXY_WINDOW_MS, RETAINED_CAPACITY};
 use crate::message::RetainReason;
 use crate::proxies::Proxy;
 use crate::wheel::Timer;
 use ahash::RandomState;
+use nacre_types::absence::RECONNECT_MS;
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -74,7 +75,7 @@ impl Connections {
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
         if !will_reconnect && proxy.has_restarted_around(lost_ms) {
-            let until_ms = turn.now.unix_ms + RECONNECT_AND_RESUBSCRIBE_MS;
+            let until_ms = turn.now.unix_ms + RECONNECT_MS;
             env.tables.expect_resubscriptions_until(until_ms);
         }
         if services.is_empty() {

@@ -7,7 +7,7 @@ use crate::home::conns::{Connections, MustClose};
 use crate::home::env::Env;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
-use crate::limits::{CLIENT_IP_BYTES_MAX, RESUBSCRIBE_MS, WITHDRAWALS_PER_TURN_MAX};
+use crate::limits::{CLIENT_IP_BYTES_MAX, WITHDRAWALS_PER_TURN_MAX};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::{ClientProfile, ClientSource, Module};
 use crate::message::waiter::Waiter;
@@ -16,6 +16,7 @@ use crate::response;
 use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::quirks::Quirks;
+use nacre_types::absence::RESUBSCRIBE_MS;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 

@@ -2,13 +2,13 @@
 //! redirects, single crashes and long partitions. Each provider has its own service.
 
 use crate::key::Core;
-use crate::limits::SLOW_REDO_MS;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::events::Event;
 use crate::sim::cluster::faults::Fault;
 use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
+use nacre_types::absence::SLOW_REDO_MS;
 
 const SETUP_MS: u64 = 12_000;
 
