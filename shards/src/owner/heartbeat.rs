@@ -177,6 +177,11 @@ impl HeartbeatTable {
         self.records[at].registered
     }
 
+    /// The registration that other nodes know. It is older than the latest one after a repeat.
+    pub fn replicated_registration(&self, at: u32) -> Registration {
+        self.records[at].identity
+    }
+
     /// Derives the instance's client key from its latest registration, and returns the new key.
     pub fn update_client_key(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];

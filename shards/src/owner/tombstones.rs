@@ -18,19 +18,21 @@ fn tombstone_key(service: &ServiceKey, ip: &str, port: i32) -> u64 {
 }
 
 impl Tombstones {
-    /// Records that this address's registrations up to `end` have been deregistered.
+    /// Records that this address's registrations up to `end` have been deregistered. A known
+    /// tombstone keeps its expiry time, or two nodes could keep it alive by repeating it.
     pub fn insert(
         &mut self,
         now_ms: u64,
         (service, ip, port): (&ServiceKey, &str, i32),
         end: Registration,
     ) {
+        let hash = tombstone_key(service, ip, port);
+        let is_known = self.ended.get(&hash).is_some_and(|(last, _)| end <= *last);
+
         // If the queue is full, a peer's stale instance stays listed until it misses heartbeats.
-        if self.queue.len() < DISTRO_CHANGES_MAX {
-            let hash = tombstone_key(service, ip, port);
+        if !is_known && self.queue.len() < DISTRO_CHANGES_MAX {
             let until_ms = now_ms + TOMBSTONE_TTL_MS;
-            let last = self.ended.entry(hash).or_insert((end, until_ms));
-            *last = (end.max(last.0), until_ms);
+            self.ended.insert(hash, (end, until_ms));
             self.queue.push_back((until_ms, hash));
         }
     }
@@ -44,11 +46,30 @@ impl Tombstones {
         while let Some((until_ms, hash)) = self.queue.front()
             && *until_ms <= now_ms
         {
-            // The tombstone may have been renewed since this queue entry was added.
+            // The tombstone may have been replaced since this queue entry was added.
             if self.ended.get(hash).is_some_and(|(_, until_ms)| *until_ms <= now_ms) {
                 self.ended.remove(hash);
             }
             self.queue.pop_front();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_deregistration_extends_a_tombstone() {
+        let service = ServiceKey::from_valid("public", "g", "orders");
+        let end = |at_ms| Registration::new(at_ms, "127.0.0.1", 80, 1);
+        for (second_ms, expected) in [(4, None), (5, None), (6, Some(end(6)))] {
+            let mut tombstones = Tombstones::default();
+            tombstones.insert(0, (&service, "127.0.0.1", 80), end(5));
+            tombstones.insert(1_000, (&service, "127.0.0.1", 80), end(second_ms));
+
+            tombstones.expire(TOMBSTONE_TTL_MS);
+            assert_eq!(tombstones.lookup(&service, "127.0.0.1", 80), expected);
         }
     }
 }

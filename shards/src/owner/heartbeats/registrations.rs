@@ -198,10 +198,17 @@ impl Heartbeats {
         (ip, port): (&str, i32),
         cutoff: Registration,
     ) {
-        let local = self.table.find(id, ip, port);
-        if local.is_some_and(|at| self.table.latest_registration(at) < cutoff) {
-            self.remove_local(cx, id, ip, port);
+        match self.table.find(id, ip, port) {
+            Some(at) if self.table.latest_registration(at) < cutoff => {
+                self.remove_local(cx, id, ip, port);
+            }
+            // Peers do not know of a repeated registration, and would reject the first one forever.
+            Some(at) if self.table.replicated_registration(at) < cutoff => {
+                self.rekey_client(cx, id, at);
+            }
+            _ => {}
         }
+
         let Some(service) = cx.services.get_ref(id) else { return };
         let others = registrations_at(service, ip, port).filter(|(registration, client, _)| {
             matches!(client, ClientKey::Remote { .. })

@@ -175,6 +175,20 @@ fn latest_registration_wins_even_if_it_repeats_the_old_values() {
     assert_eq!(nodes.each_ref().map(instance_labels), [["first"]; 3]);
 }
 
+/// Node 1 is paused while its client restarts, and then finds the same registration in its socket.
+#[test]
+fn repeated_registration_outlives_a_deregistration_that_its_node_has_missed() {
+    for order in ORDERS {
+        let mut nodes = three_nodes();
+        deregister(&mut nodes[1], 1_000);
+        register(&mut nodes[0], 2_000, "first");
+
+        exchange_changes(&mut nodes, 2_100, order);
+        nodes.iter_mut().for_each(|node| node.tick(now(2_100 + HANDOVER_MS)));
+        assert_eq!(nodes.each_ref().map(instance_labels), [["first"]; 3], "{order:?}");
+    }
+}
+
 #[test]
 fn late_heartbeat_does_not_undo_deregistration() {
     for order in ORDERS {
