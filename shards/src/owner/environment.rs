@@ -86,6 +86,11 @@ impl OwnerEnv {
         if i64::from(interval_ms) != HeartbeatTimes::DEFAULT.interval_ms {
             return interval_ms;
         }
+        self.default_heartbeat_interval()
+    }
+
+    /// The `clientBeatInterval` switch, which a client also gets if its instance is unknown.
+    pub fn default_heartbeat_interval(&self) -> u32 {
         let switched = self.tables.switches().load().client_beat_interval_ms;
         u32::try_from(switched).unwrap_or(u32::MAX)
     }

@@ -217,15 +217,23 @@ impl HeartbeatTable {
         self.arm_timer(at, wheel);
     }
 
+    /// Starts the timeouts one interval before `due_ms`, if the client will be silent until then.
+    pub fn expect_heartbeat_at(&mut self, at: u32, due_ms: u64) {
+        let record = &mut self.records[at];
+        let Timeouts { interval, timeout, delete } = record.times;
+        let interval_ms = u64::from(interval.min(timeout).min(delete));
+        record.last_ms = record.last_ms.max(due_ms.saturating_sub(interval_ms));
+    }
+
     /// Records a heartbeat. Returns true if the instance was unhealthy.
     pub fn record_heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
         let record = &mut self.records[at];
-        record.last_ms = now_ms;
-        if std::mem::replace(&mut record.healthy, true) {
-            return false;
+        let is_early = now_ms < std::mem::replace(&mut record.last_ms, now_ms);
+        let was_unhealthy = !std::mem::replace(&mut record.healthy, true);
+        if is_early || was_unhealthy {
+            self.arm_timer(at, wheel);
         }
-        self.arm_timer(at, wheel);
-        true
+        was_unhealthy
     }
 
     /// Records the node to which the client sent a request. Returns true if its route changed.

@@ -3,6 +3,7 @@
 //! Each heartbeat record has one publication in the service table, under the record's client key.
 //! Both are added, rekeyed and removed together.
 
+mod next_heartbeats;
 mod registrations;
 
 use crate::distro::registration::Registration;
@@ -23,6 +24,7 @@ use crate::owner::retention::Retention;
 use crate::owner::tombstones::Tombstones;
 use crate::wheel::Tick;
 use ahash::RandomState;
+use next_heartbeats::NextHeartbeats;
 use std::sync::Arc;
 
 type CallOutcome = Result<CallResult, CallError>;
@@ -32,6 +34,7 @@ pub struct Heartbeats {
     table: HeartbeatTable,
     /// Tombstones of deregistered addresses; empty on a standalone node.
     tombstones: Tombstones,
+    next_heartbeats: NextHeartbeats,
     timed_out: u64,
     expired: u64,
 }
@@ -41,6 +44,7 @@ impl Heartbeats {
         Self {
             table: HeartbeatTable::new(hasher),
             tombstones: Tombstones::default(),
+            next_heartbeats: NextHeartbeats::default(),
             timed_out: 0,
             expired: 0,
         }
@@ -72,10 +76,15 @@ impl Heartbeats {
             cx.services.drains.on_new_client(&entry, std::slice::from_ref(&host), u64::MAX);
         }
         let registration = self.new_registration(cx, key, ip, port);
-        self.register(cx, retention, key, (host, timeouts), registration, via)
+        let due_ms = self.next_heartbeats.due_ms(ip, port);
+
+        let at = self.register(cx, retention, key, (host, timeouts), registration, via)?;
+        self.table.expect_heartbeat_at(at, due_ms);
+        Ok(CallResult::Done)
     }
 
-    pub fn register(
+    /// Returns the index of the instance's heartbeat record.
+    fn register(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,
@@ -83,7 +92,7 @@ impl Heartbeats {
         (host, timeouts): (Host, HeartbeatTimes),
         registration: Registration,
         via: Route,
-    ) -> CallOutcome {
+    ) -> Result<u32, CallError> {
         let (run_time_ms, times) = (cx.run_time_ms(), cx.env.heartbeat_timeouts(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
@@ -128,7 +137,7 @@ impl Heartbeats {
                 self.remove_superseded(cx, id, publisher);
                 self.update_timeouts(cx, id, &ip, port);
                 self.replicate_direct_flag(cx, id, at);
-                Ok(CallResult::Done)
+                Ok(at)
             }
             Err(text) => {
                 self.table.remove(at);
@@ -138,6 +147,23 @@ impl Heartbeats {
     }
 
     pub fn api_heartbeat(
+        &mut self,
+        cx: &mut Context<'_>,
+        retention: &mut Retention,
+        key: &ServiceKey,
+        address: &InstanceAddr,
+        register: Option<(Host, HeartbeatTimes)>,
+        via: Route,
+    ) -> CallOutcome {
+        let result = self.apply_heartbeat(cx, retention, key, address, register, via)?;
+        if result == CallResult::UnknownInstance {
+            let due_ms = cx.run_time_ms() + u64::from(cx.env.default_heartbeat_interval());
+            self.next_heartbeats.expect(&address.ip, address.port, due_ms);
+        }
+        Ok(result)
+    }
+
+    fn apply_heartbeat(
         &mut self,
         cx: &mut Context<'_>,
         retention: &mut Retention,

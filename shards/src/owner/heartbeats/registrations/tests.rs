@@ -13,6 +13,7 @@ use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
 use crate::time::Now;
 use nacre_proto::naming::Instance;
+use nacre_proto::text::Pairs;
 
 const IP: &str = "10.0.0.1";
 
@@ -224,6 +225,42 @@ fn instance_stays_listed_while_moving_between_nodes() {
     assert_eq!(instance_labels(&unreported[2]), ["first"]);
     unreported[2].tick(now(1_002 + HANDOVER_MS));
     assert!(instance_labels(&unreported[2]).is_empty(), "no node has reported the instance");
+}
+
+#[test]
+fn client_that_was_told_to_wait_outlives_its_short_timeouts_once() {
+    let timeouts = HeartbeatTimes { interval_ms: 1_000, timeout_ms: 3_000, delete_ms: 3_000 };
+    let removed_ms = |was_unknown: bool, heartbeat_ms: Option<u64>| {
+        let mut node = new_node(1);
+        if was_unknown {
+            let (service, address) = (service(), sample_address());
+            let call = CheckedCall::Heartbeat { service, address, register: None };
+            assert_eq!(node.execute(now(0), call), CallResult::UnknownInstance);
+        }
+
+        let metadata = [
+            ("preserved.heart.beat.interval", "1000"),
+            ("preserved.heart.beat.timeout", "3000"),
+            ("preserved.ip.delete.timeout", "3000"),
+        ];
+        let metadata = Pairs(metadata.map(|(key, value)| (key.into(), value.into())).into());
+        let instance = Instance { ip: Some(IP.into()), port: 80, metadata, ..Instance::default() };
+        let host = Host::new(&instance, &service(), &mut IdGenerator::new(Core(0)), now(0));
+        node.execute(now(0), CheckedCall::Register { service: service(), host, timeouts });
+
+        (0..20_000).step_by(500).find(|at_ms| {
+            if heartbeat_ms == Some(*at_ms) {
+                send_heartbeat(&mut node, *at_ms);
+            }
+            node.handle_timers(now(*at_ms));
+            instance_labels(&node).is_empty()
+        })
+    };
+
+    assert_eq!(removed_ms(false, None), Some(3_500));
+    assert_eq!(removed_ms(true, None), Some(7_500));
+    assert_eq!(removed_ms(true, Some(5_000)), Some(8_500));
+    assert_eq!(removed_ms(true, Some(3_500)), Some(7_000));
 }
 
 #[test]
