@@ -13,6 +13,7 @@ pub mod control;
 pub mod core_links;
 pub mod digests;
 pub mod item;
+pub mod late_members;
 pub mod limits;
 pub mod link;
 pub mod link_calls;

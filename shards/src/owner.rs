@@ -56,6 +56,7 @@ use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::link::{LinkReply, LinkRequest};
 use crate::distro::link_calls::{self, CallBatch};
+use crate::distro::retention::ClusterState;
 use crate::distro::{LiveNodes, Reply, Request, Route};
 use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome};
 use crate::key::{Core, CoreMap, ServiceKey};
@@ -314,10 +315,14 @@ impl OwnerState {
             }
             Request::Reachability(reachability) => {
                 self.log.set_cleanup_blocked(now, reachability.blocks_cleanup);
-                self.env.reachability = reachability;
+                self.env.set_reachability(now, reachability);
                 Reply::Done
             }
-            Request::Conditions => Reply::Conditions(self.env.reachability.conditions),
+            Request::Conditions => {
+                let conditions = self.env.reachability.conditions;
+                let is_late = conditions.is_late || self.env.lateness.is_late();
+                Reply::Conditions(ClusterState { is_late, ..conditions })
+            }
             Request::Execute { from, call } => {
                 Reply::Executed { response: self.execute_forwarded(now, from, &call) }
             }
@@ -549,6 +554,7 @@ impl OwnerState {
         if lag.stall_ms > 0 {
             self.on_process_stall(now, lag.stall_ms);
         }
+        self.heartbeats.on_lag(&self.env);
     }
 
     pub fn lateness(&self) -> Lateness {

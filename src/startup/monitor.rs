@@ -12,7 +12,7 @@ use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::CONNECTION_GAUGES;
 use nacre_node::telemetry::health::{Impairment, ReadinessState};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
-use nacre_runtime::executor::{now, tick};
+use nacre_runtime::executor::{lateness, now, tick};
 use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
@@ -154,6 +154,7 @@ impl ClusterMonitor {
             is_serving: node.local_node.is_serving(),
             is_running: readiness.state() != ReadinessState::Stopping,
             has_stale_store: readiness.has_stale_store(),
+            is_late: lateness().is_late(),
             leader: cluster.leader_with_quorum(),
             voters: &cluster
                 .other_voters(|member, incarnation| node.distro.inbound_state(member, incarnation)),
@@ -213,7 +214,8 @@ impl ClusterMonitor {
         readiness.set_impairment(Impairment::IncompleteView, complete.is_some());
         // A stale store also makes persistent instances and overrides in instance lists stale.
         // Redirect clients only to a ready member, so that at least one node keeps serving lists.
-        let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
+        let ready = cluster.peers().filter(|hello| hello.accepts_clients(&assessment.late));
+        let ready = ready.filter(|_| readiness.has_stale_store());
         readiness.set_replacement(complete.or_else(|| least_loaded_peer(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             StopPhase::Running => {

@@ -35,8 +35,9 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
             (node.cluster_survey(&status, &observations), node.assessment());
         // Clients are sent only to nodes that serve every module that this node serves.
         let mode = node.shared.tables.modules().local();
-        let is_eligible =
-            |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
+        let is_eligible = |hello: &&Hello| {
+            hello.accepts_clients(&assessment.late) && hello.view.function_mode.includes(mode)
+        };
         let has_alternative =
             cluster.peers().chain(cluster.nodes_of_other_clusters()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.local_node.clients.get(), &node.shared.readiness);

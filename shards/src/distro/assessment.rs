@@ -2,8 +2,10 @@
 //! cleanup, leadership and alerts.
 //!
 //! Refused connections and timeouts are treated alike: a firewall can cause either while the member
-//! keeps serving its clients.
+//! keeps serving its clients. A late member is at fault itself: no node is incomplete because its
+//! instances do not arrive, and none leaves its clients to it.
 
+use super::late_members::{LateMembers, Pace};
 use super::limits::{
     CLIENT_FAILOVER_MS, INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX,
     LEADER_TRANSFER_MS, RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_STABLE_MS,
@@ -66,6 +68,7 @@ pub struct Voter<'a> {
     pub node: u64,
     pub inbound: Inbound,
     pub response: Option<ProbeResponse<'a>>,
+    pub pace: Pace,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +79,8 @@ pub struct AssessmentInputs<'a> {
     pub is_running: bool,
     /// This node is unready because its replicated state is behind or has diverged.
     pub has_stale_store: bool,
+    /// This node is behind with its input.
+    pub is_late: bool,
     /// The leader whose heartbeats this node receives; `None` if that leader has lost its quorum.
     pub leader: Option<u64>,
     pub voters: &'a [Voter<'a>],
@@ -91,6 +96,8 @@ enum VoterPresence {
     Idle,
     /// The voter or a peer reports that the voter is serving, but this node gets no instances.
     Missing,
+    /// The voter is late, which explains why its instances do not arrive.
+    Late,
     /// No node receives anything from the voter: it is dead, or serves clients behind a partition.
     Lost,
 }
@@ -112,7 +119,8 @@ pub struct Assessment {
     pub vacated: Vec<u64>,
     /// The voters with complete instance lists that can take this node's clients if it redirects.
     pub replacements: Vec<u64>,
-    /// The nodes that must not own health checks, as they are starting or lack current instances.
+    pub late: LateMembers,
+    /// The nodes that must not own health checks: they are starting, late, or lack instances.
     pub excluded: Vec<u64>,
     /// Set on the leader: a voter that is connected to more members and should take over.
     pub better_leader: Option<u64>,
@@ -183,12 +191,22 @@ impl Voter<'_> {
         self.response?.report
     }
 
+    fn is_late(&self) -> bool {
+        self.pace == Pace::Late
+    }
+
+    /// A late voter's lists do not count as complete, because it has yet to apply some changes.
     fn reports(&self, lists: ListState) -> bool {
-        self.report().is_some_and(|report| report.lists == lists)
+        let is_outdated = lists == ListState::Complete && self.is_late();
+        !is_outdated && self.report().is_some_and(|report| report.lists == lists)
     }
 
     fn is_starting(&self) -> bool {
         self.response.is_some_and(|response| !response.is_serving)
+    }
+
+    fn is_source(&self) -> bool {
+        self.inbound == Inbound::Synced && !self.is_starting()
     }
 
     /// Whether the voter responds to this node's requests and replicates its instances here.
@@ -207,6 +225,7 @@ impl Voter<'_> {
         match self.inbound {
             Inbound::Synced => VoterPresence::Synced,
             _ if self.is_starting() => VoterPresence::Idle,
+            _ if self.is_late() && self.inbound != Inbound::ShutDown => VoterPresence::Late,
             Inbound::Syncing => VoterPresence::Syncing,
             Inbound::Failing => VoterPresence::Missing,
             _ if reports.any(|report| report.sources.contains(&self.node)) => {
@@ -249,6 +268,14 @@ impl AssessmentInputs<'_> {
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
     }
 
+    /// Whether another voter may have a quorum, and so may serve this node's clients better.
+    fn may_have_quorum_elsewhere(&self) -> bool {
+        self.voters.iter().any(|voter| match voter.response {
+            Some(_) => voter.reports(ListState::Complete),
+            None => !voter.is_late() && voter.presence(self.voters) != VoterPresence::Idle,
+        })
+    }
+
     /// Whether this node and the voters that `is_selected` accepts form a majority together.
     fn is_majority(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> bool {
         (self.voter_ids(is_selected).len() + 1) * 2 > self.voters.len() + 1
@@ -279,7 +306,8 @@ impl AssessmentInputs<'_> {
     fn better_leader(&self, links: u16) -> Option<u64> {
         let rank = |voter: &Voter<'_>| {
             let report = voter.report().filter(|report| report.lists != ListState::Isolated)?;
-            Some((report.links, report.lists == ListState::Complete, voter.node))
+            let rank = (report.links, report.lists == ListState::Complete, voter.node);
+            (!voter.is_late()).then_some(rank)
         };
         let (most, _, node) = self.voters.iter().filter_map(rank).max()?;
         (most > links).then_some(node)
@@ -309,6 +337,17 @@ impl AssessmentInputs<'_> {
         self.voter_ids(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
+    /// Whether some node could take over health checks. It needs no leader, which may be late.
+    fn has_punctual_member(&self, lists: ListState) -> bool {
+        let is_usable = |lists| matches!(lists, ListState::Complete | ListState::Unknown);
+        let is_punctual = |voter: &Voter<'_>| {
+            !voter.is_late()
+                && !voter.is_starting()
+                && voter.report().is_some_and(|report| is_usable(report.lists))
+        };
+        self.is_serving && !self.is_late && is_usable(lists) || self.voters.iter().any(is_punctual)
+    }
+
     fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Reach {
         match has_unreachable {
             _ if self.is_isolated() || now_ms < timers.isolation.grace_end_ms => Reach::Isolated,
@@ -316,6 +355,7 @@ impl AssessmentInputs<'_> {
                 Reach::Fragmented
             }
             _ if self.any_has_presence(VoterPresence::Missing)
+                || self.any_has_presence(VoterPresence::Late)
                 || self.any_has_presence(VoterPresence::Syncing) =>
             {
                 Reach::Incomplete
@@ -358,7 +398,20 @@ impl Assessment {
 
     /// Computes the assessment at `now_ms`. `self` is the previous assessment, and only supplies
     /// how long each condition has held.
-    pub fn reassess(&self, now_ms: u64, inputs: &AssessmentInputs<'_>) -> Self {
+    pub fn reassess<'a>(&self, now_ms: u64, inputs: &AssessmentInputs<'a>) -> Self {
+        let pace = |is_late| if is_late { Pace::Late } else { Pace::NotLate };
+        let own = (inputs.node, pace(inputs.is_late));
+        let paces = inputs.voters.iter().map(|voter| (voter.node, voter.pace)).chain([own]);
+        let late = self.late.updated(now_ms, paces, inputs.retention_ms);
+
+        let judged = |voter: &Voter<'a>| Voter { pace: pace(late.contains(voter.node)), ..*voter };
+        let voters: Vec<_> = inputs.voters.iter().map(judged).collect();
+        let is_late = late.contains(inputs.node);
+        self.assess(now_ms, &AssessmentInputs { voters: &voters, is_late, ..*inputs }, late)
+    }
+
+    /// In `inputs`, exactly the members of `late` are late.
+    fn assess(&self, now_ms: u64, inputs: &AssessmentInputs<'_>, late: LateMembers) -> Self {
         let presence = |voter: &Voter<'_>| voter.presence(inputs.voters);
         let has_quorum = inputs.has_quorum();
         let missing = inputs.voter_ids(|voter| presence(voter) == VoterPresence::Missing);
@@ -382,18 +435,13 @@ impl Assessment {
         let mut excluded = inputs.nodes_excluded_from_ownership(lists == ListState::Complete);
         let lacks_instances = is_incomplete || lists == ListState::Stale;
         excluded.extend((lacks_instances && is_replaced).then_some(inputs.node));
-        let is_source =
-            |voter: &Voter<'_>| voter.inbound == Inbound::Synced && !voter.is_starting();
-        let may_have_quorum = |voter: &Voter<'_>| match voter.response {
-            Some(_) => voter.reports(ListState::Complete),
-            None => presence(voter) != VoterPresence::Idle,
-        };
+        excluded.extend(late.lasting().filter(|_| inputs.has_punctual_member(lists)));
         let is_unready = inputs.is_serving && has_held(timers.missing, INCOMPLETE_UNREADY_MS);
-        let sources = inputs.voter_ids(is_source);
+        let sources = inputs.voter_ids(|voter| voter.is_source());
         let is_synced = sources.len() == inputs.voters.len();
         Self {
             has_quorum,
-            is_in_minority: !has_quorum && inputs.voters.iter().any(may_have_quorum),
+            is_in_minority: !has_quorum && inputs.may_have_quorum_elsewhere(),
             visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
             is_synced,
             missing: match is_unready {
@@ -406,20 +454,24 @@ impl Assessment {
             unreachable,
             vacated: timers.vacated_voters(now_ms, inputs),
             replacements: match is_unready && is_replaced {
-                true => non_empty_or(complete, &self.replacements),
+                true => {
+                    let nodes = non_empty_or(complete, &self.replacements);
+                    nodes.into_iter().filter(|node| !late.contains(*node)).collect()
+                }
                 false => Vec::new(),
             },
             excluded,
             better_leader: better_leader.filter(|_| {
                 timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
             }),
-            may_clean_up: is_leader && lists == ListState::Complete && is_synced,
+            may_clean_up: is_leader && lists == ListState::Complete && is_synced && late.is_empty(),
             report: AssessmentReport {
                 lists,
                 links,
                 reachable_voters: inputs.voter_ids(|voter| voter.response.is_some()),
                 sources,
             },
+            late,
             timers,
         }
     }

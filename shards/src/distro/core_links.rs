@@ -2,7 +2,7 @@
 //! the incoming links whose messages may be applied.
 
 use super::item::{self, Items};
-use super::limits::LINK_QUEUE_BYTES_MIN;
+use super::limits::{LINK_QUEUE_BYTES_MIN, STALE_QUEUE_MS};
 use super::link::{LinkReply, LinkReport, SlotRange};
 use super::link_calls::{CallOutcome, CallQueue};
 use super::message::{EncodedDigests, SyncResponse};
@@ -140,10 +140,10 @@ impl<W> CoreLinks<W> {
         self.reports.insert(ReportKey::Outgoing(link), LinkReport::Closed { link, is_overflow });
     }
 
-    /// Closes all outgoing links if the core has stalled since the last call. Their queued changes
-    /// could revive instances that clients have meanwhile deregistered through other nodes.
+    /// Closes all outgoing links if the core has had a long stall since the last call. Their queued
+    /// changes could revive instances that clients have meanwhile deregistered through other nodes.
     pub fn close_if_stalled(&mut self, stalled_ms: u64) {
-        if std::mem::replace(&mut self.stalled_ms, stalled_ms) != stalled_ms {
+        if stalled_ms >= std::mem::replace(&mut self.stalled_ms, stalled_ms) + STALE_QUEUE_MS {
             while let Some(&link) = self.outgoing.keys().next() {
                 self.close_outgoing(link, false);
             }

@@ -76,3 +76,15 @@ pub const LINK_CALL_BATCH_MAX: usize = 256;
 /// Time after which a heartbeat on a core link is sent on the control connection instead. With that
 /// connection's timeout, it stays below the 3 s for which clients wait.
 pub const LINK_CALL_TIMEOUT_MS: u64 = 500;
+
+/// How long a member still counts as late after it has caught up. Its links reopen meanwhile, and
+/// the heartbeats that have waited for it arrive.
+pub const LATE_HOLD_MS: u64 = 3_000;
+
+/// How long a member must be late before the others take over its heartbeats and health checks. A
+/// burst must not move them, because each move is replicated.
+pub const LATE_HANDOVER_MS: u64 = 3_000;
+
+/// After a stall this long, a node discards the changes that it has queued for its peers: its
+/// clients, which wait for 3 s, may have moved. After a shorter one, the repair would only add load.
+pub const STALE_QUEUE_MS: u64 = 2_000;

@@ -24,6 +24,8 @@ pub use feed::PeerIdentity;
 
 use super::control::Control;
 use super::item::{self, Items, RunId};
+use super::late_members::LateMembers;
+use super::limits::STALE_QUEUE_MS;
 use super::link::{self, LinkRequest, SlotRange};
 use super::message::{self, EncodedDigests, PolledPage, SyncResponse};
 use super::queue::QueueEntry;
@@ -142,6 +144,7 @@ pub struct Peers {
     reachability: Reachability,
     /// The nodes that must not run health checks.
     excluded: Vec<u64>,
+    late: LateMembers,
     /// The nodes whose instances this node polls.
     polled: Vec<u64>,
     /// How long to keep unreachable nodes' instances (`nacre.naming.unreachable-retention-ms`).
@@ -175,6 +178,7 @@ impl Peers {
             members: LiveNodes::default(),
             reachability: Reachability::default(),
             excluded: Vec::new(),
+            late: LateMembers::default(),
             polled: Vec::new(),
             retention_ms,
             is_complete: false,
@@ -234,9 +238,9 @@ impl Peers {
         self.sweep_departed(now_ms);
     }
 
-    /// After a process stall, drops all queues and repeats the handshakes. Clients may have moved
-    /// to other nodes and deregistered meanwhile; stale changes, queued here or still to be
-    /// reported by the cores, would list their instances again.
+    /// After a process stall, postpones the peers' timeouts. After a long one, also drops all
+    /// queues and repeats the handshakes. Clients may have moved to other nodes and deregistered
+    /// meanwhile; stale changes, queued here or still in the cores, would list them again.
     fn reset_if_stalled(&mut self, now_ms: u64) {
         let gap_ms = now_ms - self.last_tick_ms;
         if gap_ms <= STALL_MS {
@@ -244,6 +248,10 @@ impl Peers {
         }
         self.last_tick_ms = now_ms;
         self.senders.values_mut().for_each(|sender| sender.postpone_timers(gap_ms));
+        if gap_ms < STALE_QUEUE_MS {
+            return;
+        }
+
         let mut parked = Vec::new();
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.waiting_jobs);

@@ -3,6 +3,7 @@
 
 use super::PurgeScope;
 use super::control::{ExpirySchedule, RetentionStage};
+use super::late_members::PausableClock;
 use super::limits::{HANDOVER_MS, IDLE_SWEEP_MS};
 use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
@@ -61,6 +62,8 @@ pub struct ClusterState {
     /// Whether this node has the current instances of every voter. May be true while `visibility`
     /// is still degraded by the grace period after an outage.
     pub is_synced: bool,
+    /// This node or another member is late, so a missing client may be waiting for it.
+    pub is_late: bool,
     /// How long to keep unreachable nodes' instances (`nacre.naming.unreachable-retention-ms`).
     pub retention_ms: u64,
 }
@@ -96,7 +99,13 @@ pub fn decide(retained: Retained, conditions: ClusterState) -> ExpiryDecision {
         (Reach::Isolated, _) => u64::MAX,
     };
     let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
-    match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms) {
+    let for_lateness_ms = match cause {
+        _ if !conditions.is_late => 0,
+        // The limit keeps one slow member from suspending the expiry of all HTTP clients for good.
+        Cause::HeartbeatTimeout { .. } => conditions.retention_ms,
+        _ => u64::MAX,
+    };
+    match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms).max(for_lateness_ms) {
         until_ms if elapsed_ms < until_ms => ExpiryDecision::Keep { until_ms },
         _ => ExpiryDecision::Expire,
     }
@@ -115,7 +124,8 @@ impl Retained {
 }
 
 /// Schedules the removal of the publications of a departed node, or of this node's previous run.
-/// Times count from the departed node's last message or the end of startup, respectively.
+/// Times count from the departed node's last message or the end of startup, respectively. The time
+/// during which a member is late does not count.
 #[derive(Debug, Clone, Copy)]
 pub struct PurgeTimer {
     /// Which of the departed node's publications are still listed.
@@ -127,6 +137,7 @@ pub struct PurgeTimer {
     next_count_ms: u64,
     /// When idle HTTP clients are next swept; `None` if no sweep remains.
     idle_sweep_ms: Option<u64>,
+    clock: PausableClock,
 }
 
 impl PurgeTimer {
@@ -137,6 +148,7 @@ impl PurgeTimer {
         reconnect_until_ms: 0,
         next_count_ms: 0,
         idle_sweep_ms: Some(0),
+        clock: PausableClock::RUNNING,
     };
 
     pub const LAST_RUN: Self = Self { guards_loss: false, ..Self::NODE };
@@ -162,6 +174,7 @@ impl PurgeTimer {
     /// Exports the expiry schedule for a starting peer. Older releases read only the remaining
     /// times, so a time above `DISTRO_EXPIRY_MS` tells them that clients are still reconnecting.
     pub fn export_schedule(&self, elapsed_ms: u64) -> ExpirySchedule {
+        let elapsed_ms = self.clock.time_ms(elapsed_ms);
         let is_returning = self.reconnects.is_some_and(ReconnectProgress::may_extend_retention);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
         let left_ms =
@@ -193,7 +206,10 @@ impl PurgeTimer {
     }
 
     /// Returns the sweep that is due. Call [`Self::on_swept`] with its result before calling again.
-    pub fn due_sweep(&self, elapsed_ms: u64, conditions: ClusterState) -> Option<PurgeScope> {
+    pub fn due_sweep(&mut self, elapsed_ms: u64, conditions: ClusterState) -> Option<PurgeScope> {
+        self.clock.set_paused(elapsed_ms, conditions.is_late);
+        let elapsed_ms = self.clock.time_ms(elapsed_ms);
+
         let Some(returns) = self.reconnects else { return Some(PurgeScope::Moved) };
         let sees_returns = conditions.visibility != Reach::Isolated;
         if returns.may_extend_retention() && sees_returns && elapsed_ms >= self.next_count_ms {
@@ -224,6 +240,7 @@ impl PurgeTimer {
         guarded: u32,
         kept: u32,
     ) -> bool {
+        let elapsed_ms = self.clock.time_ms(elapsed_ms);
         let next_ms = elapsed_ms + DISTRO_EXPIRY_MS;
         match (scope, &mut self.reconnects) {
             (PurgeScope::Moved, None) => {

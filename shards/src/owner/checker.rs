@@ -8,7 +8,7 @@
 //! Ephemeral instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
 //! apply immediately ([`EphemeralCheckResult`]), with different thresholds.
 //!
-//! Times exclude process stalls, and a probe that timed out during a stall is ignored.
+//! Times exclude process stalls, and a probe that timed out while the node was late is ignored.
 
 use crate::containers::index::RecordIndex;
 use crate::containers::intern::Interner;
@@ -70,8 +70,8 @@ pub struct CheckedInstance<'a> {
 pub struct CheckContext<'a> {
     /// Milliseconds for which the process has been running.
     pub now_ms: u64,
-    /// Total time for which the process did not run, ms.
-    pub stalled_ms: u64,
+    /// Total time for which the node has been late, including its stalls.
+    pub late_ms: u64,
     pub switches: &'a Switches,
     pub policy: &'a Policy,
     pub wheel: &'a mut Wheel,
@@ -136,7 +136,7 @@ struct RunningProbe {
     /// `None` for a host name.
     host: Option<IpAddr>,
     started_ms: u64,
-    stalled_ms: u64,
+    late_ms: u64,
 }
 
 impl Record {
@@ -520,7 +520,7 @@ impl Scheduler {
                     is_opt_in,
                     host,
                     started_ms: context.now_ms,
-                    stalled_ms: context.stalled_ms,
+                    late_ms: context.late_ms,
                 }),
                 generation: self.generation,
             };
@@ -552,9 +552,9 @@ impl Scheduler {
                 self.hosts.remove(&probe.host);
             }
         }
-        let has_stalled = context.stalled_ms != probe.stalled_ms;
+        let was_late = context.late_ms != probe.late_ms;
         let outcome = match outcome {
-            ProbeOutcome::TimedOut | ProbeOutcome::Failed if has_stalled => ProbeOutcome::NotSent,
+            ProbeOutcome::TimedOut | ProbeOutcome::Failed if was_late => ProbeOutcome::NotSent,
             outcome => outcome,
         };
         match outcome {

@@ -37,6 +37,10 @@ impl<'a> Context<'a> {
         self.env.run_time_ms(self.now)
     }
 
+    pub fn retention_time_ms(&self) -> u64 {
+        self.env.retention_time_ms(self.now)
+    }
+
     /// Stores a client's publication (its instances of a service). `version` is 0 unless another
     /// node has assigned one. Fails with Nacos' error text if the service is persistent.
     pub fn put_publication(

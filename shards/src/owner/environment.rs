@@ -1,6 +1,7 @@
 //! The owner core's settings, shared tables and cluster state. Only `OwnerState` modifies them.
 
 use crate::config::table::Tables;
+use crate::distro::late_members::PausableClock;
 use crate::distro::{LiveNodes, Reachability};
 use crate::key::{Core, CoreMap};
 use crate::naming::host::HeartbeatTimes;
@@ -24,6 +25,7 @@ pub struct OwnerEnv {
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
     pub stalled_ms: u64,
     pub lateness: Lateness,
+    retention_clock: PausableClock,
     /// The configured `cacheMillis` for instance lists. A runtime switch may override it.
     configured_cache_ms: u64,
 }
@@ -47,6 +49,7 @@ impl OwnerEnv {
             reachability: Reachability::default(),
             stalled_ms: 0,
             lateness: Lateness::default(),
+            retention_clock: PausableClock::RUNNING,
         }
     }
 
@@ -63,6 +66,17 @@ impl OwnerEnv {
     /// Milliseconds since the process started, excluding the time during which it was stalled.
     pub fn run_time_ms(&self, now: Now) -> u64 {
         now.tick_ms.saturating_sub(self.stalled_ms)
+    }
+
+    /// The clock of retained instances. It stands still while this node or another one is late.
+    pub fn retention_time_ms(&self, now: Now) -> u64 {
+        self.retention_clock.time_ms(self.lateness.on_time_ms(now.tick_ms))
+    }
+
+    pub fn set_reachability(&mut self, now: Now, reachability: Reachability) {
+        let on_time_ms = self.lateness.on_time_ms(now.tick_ms);
+        self.retention_clock.set_paused(on_time_ms, reachability.conditions.is_late);
+        self.reachability = reachability;
     }
 
     pub fn heartbeat_timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {

@@ -59,7 +59,7 @@ impl HealthChecks {
         let switches = env.tables.switches().load();
         let mut context = CheckContext {
             now_ms,
-            stalled_ms: env.stalled_ms,
+            late_ms: env.lateness.late_ms(),
             switches: &switches,
             policy: &env.rules.probe_policy,
             wheel,

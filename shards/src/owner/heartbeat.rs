@@ -3,6 +3,7 @@
 //!
 //! A heartbeat only updates a timestamp, which a timer checks once per timeout, so a million
 //! instances need one table and one wheel. All times are process run time, which excludes stalls.
+//! The time during which this node is late does not count towards a timeout either.
 
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
@@ -71,6 +72,7 @@ struct Record {
     service: ServiceId,
     ip: Box<str>,
     port: i32,
+    /// The time of the last heartbeat, minus the table's `late_ms` at that time.
     last_ms: u64,
     times: Timeouts,
     /// `identity` is the registration known to other nodes; `registered` is the most recent one.
@@ -107,11 +109,22 @@ pub struct HeartbeatTable {
     records: Slab<Record>,
     /// Index of `records` by (service, ip, port).
     index: RecordIndex,
+    /// The run time for which this node has been late. As it grows, all deadlines move with it.
+    late_ms: u64,
 }
 
 impl HeartbeatTable {
     pub fn new(hasher: RandomState) -> Self {
-        Self { records: Slab::default(), index: RecordIndex::new(hasher) }
+        Self { records: Slab::default(), index: RecordIndex::new(hasher), late_ms: 0 }
+    }
+
+    /// Sets the total run time for which this node has been late.
+    pub fn set_late_ms(&mut self, late_ms: u64) {
+        self.late_ms = late_ms;
+    }
+
+    fn on_time_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.late_ms)
     }
 
     pub fn len(&self) -> usize {
@@ -140,11 +153,12 @@ impl HeartbeatTable {
         if self.records.len() >= HEARTBEATS_PER_CORE_MAX {
             return None;
         }
+        let last_ms = self.on_time_ms(now_ms);
         let at = self.records.insert(Record {
             service,
             ip: ip.into(),
             port,
-            last_ms: now_ms,
+            last_ms,
             times,
             identity: registered,
             registered,
@@ -165,6 +179,7 @@ impl HeartbeatTable {
     pub fn inspection_row(&self, at: u32) -> Option<HeartbeatRow<'_>> {
         let record = self.records.get(at)?;
         let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
+        let last_ms = last_ms + self.late_ms;
         let unhealthy_ms = (!healthy).then(|| last_ms + u64::from(times.timeout));
         Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
     }
@@ -203,9 +218,10 @@ impl HeartbeatTable {
         now_ms: u64,
         wheel: &mut Wheel,
     ) {
+        let last_ms = self.on_time_ms(now_ms);
         let record = &mut self.records[at];
         record.registered = registered;
-        record.last_ms = now_ms;
+        record.last_ms = last_ms;
         record.times = times;
         record.healthy = healthy;
         self.arm_timer(at, wheel);
@@ -219,6 +235,7 @@ impl HeartbeatTable {
 
     /// Starts the timeouts one interval before `due_ms`, if the client will be silent until then.
     pub fn expect_heartbeat_at(&mut self, at: u32, due_ms: u64) {
+        let due_ms = self.on_time_ms(due_ms);
         let record = &mut self.records[at];
         let Timeouts { interval, timeout, delete } = record.times;
         let interval_ms = u64::from(interval.min(timeout).min(delete));
@@ -227,6 +244,7 @@ impl HeartbeatTable {
 
     /// Records a heartbeat. Returns true if the instance was unhealthy.
     pub fn record_heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
+        let now_ms = self.on_time_ms(now_ms);
         let record = &mut self.records[at];
         let is_early = now_ms < std::mem::replace(&mut record.last_ms, now_ms);
         let was_unhealthy = !std::mem::replace(&mut record.healthy, true);
@@ -262,7 +280,7 @@ impl HeartbeatTable {
             // No timeout is needed here, because the record's own timer enforces it.
             false => Cause::HeartbeatTimeout { timeout_ms: 0 },
         };
-        Some(Retained::new(cause, now_ms.saturating_sub(record.last_ms)))
+        Some(Retained::new(cause, self.on_time_ms(now_ms).saturating_sub(record.last_ms)))
     }
 
     pub fn remove(&mut self, at: u32) {
@@ -271,14 +289,15 @@ impl HeartbeatTable {
     }
 
     /// When the instance becomes unhealthy or is removed: strictly after the timeout, as in Nacos.
-    fn next_deadline_ms(record: &Record) -> u64 {
+    fn next_deadline_ms(record: &Record, late_ms: u64) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
-        (record.last_ms + u64::from(allowed) + 1).next_multiple_of(DEADLINE_GRANULARITY_MS)
+        (record.last_ms + late_ms + u64::from(allowed) + 1)
+            .next_multiple_of(DEADLINE_GRANULARITY_MS)
     }
 
     fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
-        let deadline = Self::next_deadline_ms(&self.records[at]);
+        let deadline = Self::next_deadline_ms(&self.records[at], self.late_ms);
         let record = &mut self.records[at];
         if !wheel.entry_fires_by(record.tick, deadline) {
             record.tick = wheel.insert(deadline, Timer::Heartbeat(at));
@@ -288,7 +307,7 @@ impl HeartbeatTable {
     /// Returns the service and client key of a timer's instance, if its heartbeats are overdue.
     pub fn find_overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
-        (Self::next_deadline_ms(record) <= now_ms)
+        (Self::next_deadline_ms(record, self.late_ms) <= now_ms)
             .then(|| (record.service, record.identity.client_key()))
     }
 
@@ -317,12 +336,12 @@ impl HeartbeatTable {
     ) -> Option<MissedHeartbeats> {
         let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
         record.tick = NO_TICK;
-        if Self::next_deadline_ms(record) > now_ms {
+        if Self::next_deadline_ms(record, self.late_ms) > now_ms {
             self.arm_timer(at, wheel);
             return None;
         }
         let (service, publisher) = (record.service, record.identity.client_key());
-        if now_ms.saturating_sub(record.last_ms) > u64::from(record.times.delete) {
+        if now_ms.saturating_sub(record.last_ms + self.late_ms) > u64::from(record.times.delete) {
             self.remove(at);
             return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });
         }

@@ -19,6 +19,7 @@ use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::ServiceId;
 use crate::owner::admission::admit_publication;
 use crate::owner::context::Context;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::heartbeat::{HeartbeatTable, MissedHeartbeats, TimeoutAction};
 use crate::owner::retention::Retention;
 use crate::owner::tombstones::Tombstones;
@@ -294,6 +295,11 @@ impl Heartbeats {
     ) -> Option<(ServiceId, u32)> {
         let id = cx.services.find(key)?;
         Some((id, self.table.find(id, &address.ip, address.port)?))
+    }
+
+    /// Stops all timeouts while this node is late: the missing heartbeats may be waiting here.
+    pub fn on_lag(&mut self, env: &OwnerEnv) {
+        self.table.set_late_ms(env.lateness.late_ms().saturating_sub(env.stalled_ms));
     }
 
     /// Handles a process stall of `gap_ms`. Instances that other nodes have expired during the

@@ -34,7 +34,7 @@ pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_
 #[derive(Debug, Default)]
 pub struct Retention {
     departed: Vec<PeerId>,
-    /// Retained publications, keyed by deadline (in running time) and then by a sequence number.
+    /// Retained publications, keyed by deadline (in retention time) and then by sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
     /// Publications that have just superseded a retained one, each with the time until which a
@@ -59,9 +59,9 @@ impl Retention {
         self.sequence
     }
 
-    fn schedule_expiry(&mut self, run_time_ms: u64, moving: MovingPublication) {
+    fn schedule_expiry(&mut self, due_ms: u64, moving: MovingPublication) {
         let sequence = self.next_sequence();
-        self.deadlines.insert((run_time_ms, sequence), moving);
+        self.deadlines.insert((due_ms, sequence), moving);
     }
 
     pub(super) fn set_departed(&mut self, peer: PeerId, is_departed: bool) {
@@ -177,7 +177,7 @@ impl Retention {
             RetainReason::Reconnecting => redirect_grace_ms.min(RECONNECT_MS),
             RetainReason::SlowRedo | RetainReason::Redirected => return,
         };
-        let since_ms = cx.run_time_ms();
+        let since_ms = cx.retention_time_ms();
         let cause = retention::Cause::Redirect { grace_ms };
         self.schedule_expiry(
             since_ms + grace_ms,
@@ -214,7 +214,7 @@ impl Retention {
         id: ServiceId,
         cause: retention::Cause,
     ) -> ClientKey {
-        let (since_ms, slot) = (cx.run_time_ms(), self.next_sequence());
+        let (since_ms, slot) = (cx.retention_time_ms(), self.next_sequence());
         let client = ClientKey::Remote { peer: PeerId::MOVING, core: 0, slot, generation: 0 };
         let due_ms = since_ms + DISTRO_COMPARE_MS;
         self.schedule_expiry(due_ms, MovingPublication { id, client, since_ms, cause });
@@ -247,7 +247,7 @@ impl Retention {
         }
         let cause =
             retention::Cause::Handover { timeout_ms: orphan_timeout_ms(cx.env, publication) };
-        let since_ms = cx.run_time_ms();
+        let since_ms = cx.retention_time_ms();
         let retained = MovingPublication { id, client: moving, since_ms, cause };
         self.schedule_expiry(since_ms + HANDOVER_MS, retained);
         cx.services.rekey_remote(id, client, moving, version);
@@ -267,10 +267,11 @@ impl Retention {
             true => RECONNECT_WAIT_MS_MAX,
             false => (moving * RECONNECT_MS_PER_CLIENT).min(RECONNECT_WAIT_MS_MAX),
         };
+        let now_ms = cx.retention_time_ms();
         let mut left = CLEANED_PER_TICK_MAX;
         while left > 0
             && let Some(first) = self.deadlines.first_entry()
-            && first.key().0 <= run_time_ms
+            && first.key().0 <= now_ms
         {
             let moving @ MovingPublication { id, client, since_ms, cause } = first.remove();
             let service = cx.services.get_ref(id);
@@ -284,13 +285,12 @@ impl Retention {
                 cause,
                 is_slow_sdk: is_slow_sdk(client, version),
                 reconnect_until_ms,
-                elapsed_ms: run_time_ms.saturating_sub(since_ms),
+                elapsed_ms: now_ms.saturating_sub(since_ms),
             };
             match decide(retained, cx.env.reachability.conditions) {
                 // Recheck before `until_ms`, because the cluster's conditions may improve earlier.
                 ExpiryDecision::Keep { until_ms } => {
-                    let at_ms =
-                        since_ms.saturating_add(until_ms).min(run_time_ms + DISTRO_COMPARE_MS);
+                    let at_ms = since_ms.saturating_add(until_ms).min(now_ms + DISTRO_COMPARE_MS);
                     self.schedule_expiry(at_ms, moving);
                 }
                 ExpiryDecision::Expire if matches!(client, ClientKey::Remote { .. }) => {

@@ -2,10 +2,11 @@
 
 use super::inbound::{InboundConnections, PeerIps};
 use bytes::{Buf, BufMut, Bytes, TryGetError};
-use nacre_runtime::executor::now;
+use nacre_runtime::executor::{lateness, now};
 use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::distro::assessment::{AssessmentReport, ListState};
 use nacre_shards::distro::item::RunId;
+use nacre_shards::distro::late_members::LateMembers;
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -69,6 +70,8 @@ pub struct ClusterView {
     pub peer_ips: PeerIps,
     /// Addresses that have belonged to members, and no longer do. Sent only with a report.
     pub former_members: Vec<String>,
+    /// The node is behind with its input. Sent only with a report, and not by releases up to 0.6.0.
+    pub is_late: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,7 +104,8 @@ impl LocalNode {
             is_settled: self.grace_ends_at.get().is_some_and(|end| now() >= end),
             clients: self.clients.get(),
             is_serving: self.is_serving(),
-            view: self.view.borrow().clone(),
+            // Read the lateness now: a late node may respond before it has updated its view.
+            view: ClusterView { is_late: lateness().is_late(), ..self.view.borrow().clone() },
         }
     }
 
@@ -176,6 +180,12 @@ impl Hello {
 
     pub fn is_ready(&self) -> bool {
         if self.version == 1 { self.is_serving } else { self.view.is_ready }
+    }
+
+    /// Whether clients may be redirected to the node, given the members that are `late`.
+    pub fn accepts_clients(&self, late: &LateMembers) -> bool {
+        let was_late = self.identity.is_some_and(|identity| late.contains(identity.node));
+        self.is_ready() && !self.view.is_late && !was_late
     }
 
     /// Whether rebalancing may send clients to the node. A node that has just started is still
@@ -276,18 +286,21 @@ impl ClusterView {
         out.put_u64_le(self.memory_limit);
         out.put_u8(self.function_mode.bits());
         if let Some(report) = &self.report {
-            out.put_u8(report.lists as u8);
+            // Older releases do not read `is_late`, but send no clients to a node in this state.
+            let is_outdated = self.is_late && report.lists == ListState::Complete;
+            out.put_u8(if is_outdated { ListState::Unknown } else { report.lists } as u8);
             out.put_u16_le(report.links);
             for nodes in [&report.reachable_voters, &report.sources] {
                 out.put_u16_le(nodes.len() as u16);
                 nodes.iter().for_each(|node| out.put_u64_le(*node));
             }
             self.encode_addresses(out);
+            out.extend(self.is_late.then_some(1));
         }
     }
 
     fn encode_addresses(&self, out: &mut Vec<u8>) {
-        if self.peer_ips.is_empty() && self.former_members.is_empty() {
+        if self.peer_ips.is_empty() && self.former_members.is_empty() && !self.is_late {
             return;
         }
 
@@ -323,6 +336,7 @@ impl ClusterView {
                 .map_err(truncated)?,
             peer_ips: decode_optional_list(bytes, decode_peer_ip)?,
             former_members: decode_optional_list(bytes, read_prefixed_string)?,
+            is_late: bytes.try_get_u8().is_ok_and(|is_late| is_late != 0),
         })
     }
 }
@@ -499,6 +513,23 @@ pub(super) mod tests {
         assert_eq!(bytes, [&older[..], b"\x01\0\x03\0b:2\x03\0::1\x01\0\x03\0c:3"].concat());
         assert!(Hello::decode(bytes.slice(..bytes.len() - 1)).is_err());
         assert_eq!(Hello::decode(bytes), Ok((hello, PeerChannel::Control)));
+    }
+
+    #[test]
+    fn late_node_appends_a_flag_and_reports_no_complete_lists() {
+        let mut hello = member_hello("a:1", 1, 2);
+        let older = hello.encode(PeerChannel::Control);
+
+        let report = AssessmentReport { lists: ListState::Complete, ..Default::default() };
+        hello.view.report = Some(report);
+        hello.view.is_late = true;
+        let bytes = hello.encode(PeerChannel::Control);
+        assert_eq!(bytes, [&older[..], b"\0\0\0\0\0\0\0", b"\0\0\0\0\x01"].concat());
+
+        let (decoded, _) = Hello::decode(bytes.clone()).unwrap();
+        assert!(decoded.view.is_late);
+        let (without_flag, _) = Hello::decode(bytes.slice(..bytes.len() - 1)).unwrap();
+        assert!(!without_flag.view.is_late && !without_flag.accepts_rebalanced_clients());
     }
 
     #[test]

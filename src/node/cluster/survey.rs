@@ -5,6 +5,7 @@ use super::hello::{Hello, LocalNode};
 use super::limits::STARTUP_GRACE;
 use super::probe::{ObservationsByAddress, PeerProbeOutcome};
 use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
+use nacre_shards::distro::late_members::Pace;
 use nacre_storage::raft::GroupStatus;
 use std::fmt;
 use std::time::Instant;
@@ -131,11 +132,22 @@ impl<'a> ClusterSurvey<'a> {
                 is_serving: it.is_serving,
                 report: it.view.report.as_ref(),
             });
-            Voter { node, inbound: inbound(node, hello.map(|it| it.incarnation)), response }
+            let inbound = inbound(node, hello.map(|it| it.incarnation));
+            Voter { node, inbound, response, pace: self.pace(node) }
         };
         let members = self.status.members.iter();
         let others = members.filter(|(node, _, is_voter)| *is_voter && *node != self.status.node);
         others.map(|(node, ..)| voter(*node)).collect()
+    }
+
+    /// A starting member is never late, because no client can be waiting for it.
+    fn pace(&self, node: u64) -> Pace {
+        let seen = self.address(node).and_then(|address| self.observations.get(address));
+        match (self.peer(node), seen.map(|seen| &seen.outcome)) {
+            (Some(hello), _) if hello.view.is_late && hello.is_serving => Pace::Late,
+            (None, Some(PeerProbeOutcome::Unreachable)) => Pace::Unknown,
+            _ => Pace::NotLate,
+        }
     }
 
     pub fn address(&self, node: u64) -> Option<&'a str> {

@@ -1,10 +1,12 @@
 //! Tests the nodes' assessment of readiness and visibility in a simulated cluster with bad links.
 
 use super::*;
+use crate::distro::limits::{LATE_HANDOVER_MS, LATE_HOLD_MS};
 
 const STEP_MS: u64 = 500;
 
 /// A simulated cluster. Node 0 is the leader while it reaches a quorum.
+#[derive(Default)]
 struct Cluster {
     nodes: Vec<Assessment>,
     now_ms: u64,
@@ -14,13 +16,13 @@ struct Cluster {
     failing_links: Vec<(u64, u64)>,
     shut_down: Vec<u64>,
     behind: Vec<u64>,
+    late: Vec<u64>,
 }
 
 impl Cluster {
     fn new(size: usize) -> Self {
         let nodes = vec![Assessment::default(); size];
-        let (blocked, failing_links, shut_down, behind) = Default::default();
-        let mut cluster = Self { nodes, now_ms: 0, blocked, failing_links, shut_down, behind };
+        let mut cluster = Self { nodes, ..Self::default() };
         cluster.run_for(2_000);
         cluster
     }
@@ -48,6 +50,12 @@ impl Cluster {
                 is_serving: true,
                 report: Some(&self.nodes[other as usize].report),
             }),
+            pace: match () {
+                () if self.shut_down.contains(&other) => Pace::NotLate,
+                () if !self.can_reach(node, other) => Pace::Unknown,
+                () if self.late.contains(&other) => Pace::Late,
+                () => Pace::NotLate,
+            },
         };
         let size = self.nodes.len() as u64;
         let voters: Vec<_> = (0..size).filter(|other| *other != node).map(voter).collect();
@@ -58,6 +66,7 @@ impl Cluster {
             is_serving: true,
             is_running: true,
             has_stale_store: self.behind.contains(&node),
+            is_late: self.late.contains(&node),
             leader: has_leader.then_some(0),
             voters: &voters,
             retention_ms: 180_000,
@@ -256,8 +265,8 @@ fn nodes_with_incomplete_lists_stay_ready_briefly_after_a_peer_recovers() {
 fn losing_a_member_degrades_visibility_when_a_voter_runs_an_old_release() {
     let response = Some(ProbeResponse { is_serving: true, report: None });
     let voters = [
-        Voter { node: 1, inbound: Inbound::Synced, response },
-        Voter { node: 2, inbound: Inbound::Disconnected, response: None },
+        Voter { node: 1, inbound: Inbound::Synced, response, pace: Pace::NotLate },
+        Voter { node: 2, inbound: Inbound::Disconnected, response: None, pace: Pace::NotLate },
     ];
     let (serves, is_running, leader) = (true, true, Some(0));
     let inputs = AssessmentInputs {
@@ -265,6 +274,7 @@ fn losing_a_member_degrades_visibility_when_a_voter_runs_an_old_release() {
         is_serving: serves,
         is_running,
         has_stale_store: false,
+        is_late: false,
         leader,
         voters: &voters,
         retention_ms: 1,
@@ -367,4 +377,63 @@ fn voter_that_a_peer_reaches_keeps_its_clients() {
     cluster.blocked.extend([(1, 2), (2, 1)]);
     cluster.run_for(2 * CLIENT_FAILOVER_MS);
     assert!(cluster.nodes.iter().all(|it| it.vacated.is_empty()));
+}
+
+#[test]
+fn late_sender_takes_no_receiver_out_of_service() {
+    for failing_links in [vec![(2, 0), (2, 1)], vec![(2, 1)]] {
+        let mut cluster = Cluster::new(3);
+        cluster.late = vec![2];
+        cluster.failing_links = failing_links;
+        cluster.run_for(60_000);
+        assert_eq!(cluster.readiness(), [true; 3]);
+        assert_eq!(cluster.map_nodes(|node| node.missing.len()), [0; 3]);
+        assert_eq!(cluster.map_nodes(|node| node.excluded.clone()), [[2]; 3]);
+        assert!(!cluster.nodes[1].has_complete_lists() && !cluster.nodes[0].may_clean_up);
+
+        cluster.late.clear();
+        cluster.run_for(LATE_HOLD_MS + INCOMPLETE_UNREADY_MS + STEP_MS);
+        assert!(!cluster.readiness()[1], "a link that stays down is a fault of its own");
+    }
+}
+
+#[test]
+fn incomplete_nodes_return_to_service_when_their_replacement_becomes_late() {
+    let mut cluster = Cluster::new(3);
+    cluster.blocked = vec![(1, 2), (2, 1)];
+    cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
+    assert_eq!(cluster.readiness(), [true, false, false]);
+
+    cluster.late = vec![0];
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.readiness(), [true; 3]);
+}
+
+#[test]
+fn health_checks_leave_a_late_node_only_for_a_lasting_reason_and_a_better_node() {
+    let mut cluster = Cluster::new(3);
+    cluster.late = vec![1];
+    cluster.run_for(LATE_HANDOVER_MS);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.len()), [0; 3]);
+
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.clone()), [[1]; 3]);
+
+    cluster.late = vec![0, 1, 2];
+    cluster.run_for(2 * LATE_HANDOVER_MS);
+    assert_eq!(cluster.map_nodes(|node| node.excluded.len()), [0; 3]);
+}
+
+#[test]
+fn late_member_that_stops_responding_stays_late_for_the_retention_time() {
+    let mut cluster = Cluster::new(3);
+    cluster.late = vec![0];
+    cluster.run_for(STEP_MS);
+    cluster.isolate(0);
+    cluster.run_for(180_000);
+    assert!(cluster.nodes[1].late.contains(0));
+    assert!(!cluster.nodes[1].is_in_minority, "its clients would move to the late leader");
+
+    cluster.run_for(LATE_HOLD_MS);
+    assert!(cluster.nodes[1].late.is_empty());
 }

@@ -64,6 +64,15 @@ fn core_stall_closes_links_and_discards_queued_changes() {
 }
 
 #[test]
+fn short_stalls_keep_links_open() {
+    let mut links = open_two_links();
+    for stalls in 1..5 {
+        links.close_if_stalled(stalls * (STALE_QUEUE_MS - 1));
+        assert_eq!(replies(&mut links), []);
+    }
+}
+
+#[test]
 fn repair_is_paged_and_skipped_on_a_stopping_node() {
     let mut links = open_two_links();
     let differ = |slots| Some(SyncResponse { has_compared: true, slots }.encode());

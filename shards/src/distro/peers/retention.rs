@@ -66,6 +66,7 @@ impl Peers {
             conditions: ClusterState {
                 visibility,
                 is_synced: assessment.is_synced,
+                is_late: !assessment.late.is_empty(),
                 retention_ms: self.retention_ms,
             },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
@@ -75,6 +76,7 @@ impl Peers {
             peers_may_differ: assessment.peer_lists_may_differ(),
             is_in_minority: assessment.is_in_minority,
         };
+        self.late.clone_from(&assessment.late);
         self.excluded.clone_from(&assessment.excluded);
         self.polled =
             if self.uses_core_links { assessment.voters_to_poll().to_vec() } else { Vec::new() };
@@ -97,7 +99,10 @@ impl Peers {
         // Use a timeout, because the kernel keeps a frozen process's connections open.
         self.mark_departed(|sender| !sender.is_responsive(now_ms));
         for sender in self.senders.values_mut() {
+            let is_late =
+                self.late.contains(self.local_node) || self.late.contains(sender.run.node);
             let is_down = !sender.is_departed
+                && !is_late
                 && sender.links_since_ms.is_some()
                 && (sender.lacks_core_links() || !sender.is_in_contact(now_ms));
             sender.links_down_ms = is_down.then(|| sender.links_down_ms.unwrap_or(now_ms));

@@ -4,6 +4,7 @@ use super::*;
 use crate::distro::DigestSpan;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
+use crate::distro::late_members::Pace;
 use crate::limits::{
     DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS,
     UNREACHABLE_RETENTION_MS,
@@ -91,6 +92,7 @@ impl Node {
                     .peers
                     .inbound_replication_state(node, run.map(|live| live.incarnation)),
                 response,
+                pace: Pace::NotLate,
             }
         };
         let inputs = AssessmentInputs {
@@ -98,6 +100,7 @@ impl Node {
             is_serving: !self.peers.is_starting,
             is_running: true,
             has_stale_store: false,
+            is_late: false,
             leader: None,
             voters: &self.peers.feeds.keys().map(voter).collect::<Vec<_>>(),
             retention_ms: UNREACHABLE_RETENTION_MS,

@@ -11,7 +11,7 @@ const VISIBILITIES: [Reach; 5] = [
 ];
 
 fn conditions(visibility: Reach) -> ClusterState {
-    ClusterState { visibility, is_synced: false, retention_ms: 180_000 }
+    ClusterState { visibility, is_synced: false, is_late: false, retention_ms: 180_000 }
 }
 
 /// The expected values are those of the table in `shards/src/distro/README.md`, in seconds.
@@ -114,11 +114,40 @@ fn reconnecting_clients_extend_the_retention() {
 
 #[test]
 fn departure_relayed_by_another_node_keeps_its_purge_deadline() {
-    let relayed = PurgeTimer::from_relayed(PurgeTimer::NODE.export_schedule(170_000));
-    let due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Reach::Incomplete));
+    let mut relayed = PurgeTimer::from_relayed(PurgeTimer::NODE.export_schedule(170_000));
+    let mut due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Reach::Incomplete));
     assert_eq!((due(179_999), due(180_000)), (None, Some(PurgeScope::All)));
 
     let mut returning = PurgeTimer::NODE;
     returning.on_swept(0, PurgeScope::Moved, 0, 500);
     assert!(PurgeTimer::from_relayed(returning.export_schedule(10_000)).has_many_clients());
+}
+
+#[test]
+fn lateness_suspends_expiry_and_limits_only_the_wait_for_heartbeats() {
+    let late = ClusterState { is_late: true, ..conditions(Reach::Complete) };
+    let causes = [
+        Cause::Redirect { grace_ms: 30_000 },
+        Cause::Departure,
+        Cause::SuddenLoss,
+        Cause::Handover { timeout_ms: 15_000 },
+        Cause::Repair,
+    ];
+    assert!(causes.iter().all(|cause| !Retained::new(*cause, 3_600_000).has_expired(late)));
+
+    let silent = Retained::new(Cause::HeartbeatTimeout { timeout_ms: 15_000 }, 20_000);
+    assert_eq!(decide(silent, late), ExpiryDecision::Keep { until_ms: 180_000 });
+}
+
+#[test]
+fn late_time_does_not_count_towards_the_retention_of_a_departed_node() {
+    let mut departure = PurgeTimer::NODE;
+    let expired = (0..1_000).find(|second| {
+        let is_late = (5..305).contains(second);
+        let conditions = ClusterState { is_late, ..conditions(Reach::Complete) };
+        let scope = departure.due_sweep(second * 1_000, conditions);
+        scope.inspect(|scope| _ = departure.on_swept(second * 1_000, *scope, 0, 0))
+            == Some(PurgeScope::WithinLossLimit)
+    });
+    assert_eq!(expired, Some(315));
 }

@@ -7,7 +7,7 @@ struct Fixture {
     switches: Switches,
     policy: Policy,
     now_ms: u64,
-    stalled_ms: u64,
+    late_ms: u64,
     service: ServiceKey,
     probe: Option<Probe>,
     /// The port to probe; `None` for the instance's own port.
@@ -24,7 +24,7 @@ impl Fixture {
             switches: Switches::default(),
             policy: Policy::default(),
             now_ms: 0,
-            stalled_ms: 0,
+            late_ms: 0,
             service: ServiceKey::from_valid("n", "g", "s"),
             probe: Some(Probe::Connect),
             check_port: None,
@@ -38,7 +38,7 @@ impl Fixture {
     ) -> T {
         let mut context = CheckContext {
             now_ms: self.now_ms,
-            stalled_ms: self.stalled_ms,
+            late_ms: self.late_ms,
             switches: &self.switches,
             policy: &self.policy,
             wheel: &mut self.wheel,
@@ -287,7 +287,7 @@ fn probe_timeout_during_stall_is_ignored() {
         bench.switches.check_times = 1;
         bench.put("10.0.0.1", 80, true);
         let check = bench.await_next_probe();
-        bench.stalled_ms += 5_000;
+        bench.late_ms += 5_000;
         bench.finish_probe(&check, outcome);
         assert_eq!(bench.checks.take_updates(10).pop().map(|update| update.healthy), expected);
     }

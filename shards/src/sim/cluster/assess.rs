@@ -1,6 +1,7 @@
 //! Simulates each node's assessment of the cluster. Probes between nodes are instantaneous.
 
 use crate::distro::assessment::{AssessmentInputs, ProbeResponse, Voter};
+use crate::distro::late_members::Pace;
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::sim::cluster::node::NodePhase;
 use crate::sim::cluster::world::World;
@@ -27,6 +28,11 @@ impl World {
                     is_serving: matches!(peer.phase, NodePhase::Serving | NodePhase::Stopping),
                     report: Some(&peer.assessment.report),
                 }),
+                pace: match peer {
+                    Some(peer) if peer.is_late() && peer.is_serving() => Pace::Late,
+                    None if other_host.node.is_some() || is_cut => Pace::Unknown,
+                    _ => Pace::NotLate,
+                },
             }
         };
         let voters: Vec<_> =
@@ -37,6 +43,7 @@ impl World {
             is_serving: matches!(node.phase, NodePhase::Serving | NodePhase::Stopping),
             is_running: node.is_serving(),
             has_stale_store: false,
+            is_late: node.is_late(),
             // Raft is not simulated: any node that reaches a majority could be the leader.
             leader: ((responding + 1) * 2 > self.hosts.len()).then_some(node.run.node),
             voters: &voters,

@@ -149,6 +149,10 @@ impl Node {
         self.phase == NodePhase::Serving
     }
 
+    pub fn is_late(&self) -> bool {
+        self.servers[usize::from(self.map.raft_core().0.0)].shard.lateness().is_late()
+    }
+
     pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
         self.servers[usize::from(core.0)].inbox.push_back(input);
         self.wakeups.push((core, now_ms));
@@ -198,7 +202,7 @@ impl Node {
         let (elapsed_ms, conditions) =
             (now_ms - self.serving_since_ms, self.peers.retention_conditions());
         if let Some(scope) =
-            self.last_run.and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
+            self.last_run.as_mut().and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
         {
             self.purge_last_run(scope, now_ms);
         }

@@ -11,7 +11,7 @@ use crate::message::waiter::Waiter;
 use crate::naming::host::IdGenerator;
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
-use crate::time::Now;
+use crate::time::{Lag, Now};
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 
@@ -261,6 +261,20 @@ fn client_that_was_told_to_wait_outlives_its_short_timeouts_once() {
     assert_eq!(removed_ms(true, None), Some(7_500));
     assert_eq!(removed_ms(true, Some(5_000)), Some(8_500));
     assert_eq!(removed_ms(true, Some(3_500)), Some(7_000));
+}
+
+#[test]
+fn late_time_does_not_count_towards_a_heartbeat_timeout() {
+    let mut node = new_node(1);
+    register(&mut node, 0, "first");
+
+    let removed_ms = (0..400_000).step_by(100).find(|at_ms| {
+        let is_behind = (10_000..310_000).contains(at_ms);
+        node.on_lag(now(*at_ms), if is_behind { Lag::behind(600) } else { Lag::NONE });
+        node.handle_timers(now(*at_ms));
+        instance_labels(&node).is_empty()
+    });
+    assert!(matches!(removed_ms, Some(329_000..332_000)), "{removed_ms:?}");
 }
 
 #[test]
