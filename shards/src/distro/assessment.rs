@@ -268,6 +268,15 @@ impl AssessmentInputs<'_> {
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
     }
 
+    /// Whether the voter may lack instances that this node lists. A voter still reports complete
+    /// lists while it repairs a link, so its sources count too.
+    fn may_lack_instances(&self, voter: &Voter<'_>) -> bool {
+        let Some(report) = voter.report() else { return false };
+        let others = self.voters.iter().filter(|it| it.is_source() && it.node != voter.node);
+        let mut sources = others.map(|it| it.node).chain(self.is_serving.then_some(self.node));
+        !voter.reports(ListState::Complete) || sources.any(|it| !report.sources.contains(&it))
+    }
+
     /// Whether another voter may have a quorum, and so may serve this node's clients better.
     fn may_have_quorum_elsewhere(&self) -> bool {
         self.voters.iter().any(|voter| match voter.response {
@@ -391,7 +400,7 @@ impl Assessment {
     }
 
     /// Returns true if a client may arrive with a list that differs from this node's: a voter is
-    /// unreachable or does not report complete lists, or did so until just now.
+    /// unreachable, is late or lacks instances, or was so until just now.
     pub fn peer_lists_may_differ(&self) -> bool {
         self.timers.disagreement.is_some()
     }
@@ -524,9 +533,9 @@ impl Timers {
         let may_differ = |voter: &Voter<'_>| {
             let is_serving = !voter.is_starting() && voter.inbound != Inbound::ShutDown;
             absent_since_ms.get(&voter.node).is_some_and(is_recent)
-                || is_serving && voter.report().is_some() && !voter.reports(ListState::Complete)
+                || is_serving && inputs.may_lack_instances(voter)
         };
-        let any_may_differ = inputs.voters.iter().any(may_differ);
+        let any_may_differ = inputs.is_late || inputs.voters.iter().any(may_differ);
         Self {
             disagreement: ConditionStreak::updated(self.disagreement, now_ms, any_may_differ),
             absent_since_ms,

@@ -14,6 +14,7 @@ struct Cluster {
     blocked: Vec<(u64, u64)>,
     /// (from, to) pairs whose core links fail while probes still succeed.
     failing_links: Vec<(u64, u64)>,
+    repairing_links: Vec<(u64, u64)>,
     shut_down: Vec<u64>,
     behind: Vec<u64>,
     late: Vec<u64>,
@@ -44,6 +45,7 @@ impl Cluster {
                 () if self.shut_down.contains(&other) => Inbound::ShutDown,
                 () if !self.can_reach(other, node) => Inbound::Disconnected,
                 () if self.failing_links.contains(&(other, node)) => Inbound::Failing,
+                () if self.repairing_links.contains(&(other, node)) => Inbound::Syncing,
                 () => Inbound::Synced,
             },
             response: self.can_reach(node, other).then(|| ProbeResponse {
@@ -131,6 +133,26 @@ fn peers_may_differ_is_true_only_during_and_just_after_a_network_fault() {
         assert!(cluster.nodes[0].peer_lists_may_differ(), "redirected clients are still arriving");
         cluster.run_for(2 * INTERRUPTION_MS_MAX);
         assert_eq!(cluster.map_nodes(Assessment::peer_lists_may_differ), [false; 3]);
+    }
+}
+
+/// Otherwise a subscriber that arrives from that voter ignores the better list, which is older.
+#[test]
+fn lists_of_a_voter_that_is_late_or_repairs_a_link_may_differ() {
+    let faults: [fn(&mut Cluster); 3] = [
+        |cluster| cluster.repairing_links = vec![(0, 1)],
+        |cluster| cluster.repairing_links = vec![(2, 1)],
+        |cluster| cluster.late = vec![1],
+    ];
+    for fault in faults {
+        let mut cluster = Cluster::new(3);
+        cluster.run_for(INTERRUPTION_MS_MAX);
+        assert!(!cluster.nodes[0].peer_lists_may_differ());
+
+        fault(&mut cluster);
+        cluster.run_for(2 * STEP_MS);
+        assert_eq!(cluster.nodes[1].report.lists, ListState::Complete);
+        assert!(cluster.nodes[0].peer_lists_may_differ());
     }
 }
 
