@@ -22,6 +22,7 @@ mod hosts;
 mod identity;
 mod instances;
 mod isolated_xds;
+mod late_members;
 mod leadership;
 mod linearizable;
 mod listeners;

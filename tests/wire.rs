@@ -87,6 +87,7 @@ mod scheduled_backups;
 mod sdk_models;
 mod shard_shares;
 pub mod sharing;
+mod short_heartbeats;
 mod shortages;
 mod spare_shards;
 mod starting;
