@@ -35,7 +35,7 @@ pub const EXPIRY_MS: u64 = 86_400_000;
 /// What the leader has decided. All nodes store a copy.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Outages {
-    /// The Raft term of the last change, and the number of changes.
+    /// The Raft term of the last change, and a number that rises with each change of that term.
     pub version: (u64, u64),
     /// The open outages, sorted by service.
     pub services: Vec<Outage>,
@@ -154,10 +154,11 @@ impl Outages {
         self.services.iter().chain(&self.closed)
     }
 
-    /// Makes a changed table newer than the one that it was copied from.
-    pub fn raise_version(&mut self, term: u64) {
-        let (last_term, changes) = self.version;
-        self.version = (term.max(last_term), changes.saturating_add(1));
+    /// Makes a changed table newer than the one that it was copied from. `tick_ms` is the leader's
+    /// monotonic time, so the table is also newer than one that only a slow node has received.
+    pub fn raise_version(&mut self, term: u64, tick_ms: u64) {
+        let (last_term, number) = self.version;
+        self.version = (term, tick_ms).max((last_term, number.saturating_add(1)));
     }
 
     /// Returns the selected outages, latest first. With `merges`, those of services that have lost

@@ -1,8 +1,8 @@
 //! Three nodes track outages through crashes, partitions, elections, restarts and dismissals.
 //!
 //! The tracker, the notifier, the evidence and their encodings are the real ones. The rounds follow
-//! `src/control/timeline/outages/leader.rs`, with crashes between their steps. A table reaches
-//! either all nodes that the leader reaches, or none.
+//! `src/control/timeline/outages/leader.rs`, with crashes between their steps. A new table may
+//! reach only some nodes, and the response of a slow one may come too late.
 
 use crate::outages::evidence::{Evidence, Loss};
 use crate::outages::notifier::{Notifier, Shortfalls};
@@ -25,6 +25,7 @@ enum PlantedFault {
     OnlyOwnEvidence,
     ReceiptsBeforeQuorum,
     EvidenceNotStored,
+    VersionIsReused,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +39,8 @@ struct Service {
     /// Whether it has recovered, or has died without a subscriber, since the last quiet period.
     has_changed: bool,
     last_event: Option<Kind>,
+    /// Only a minority is known to have that event, so a later table need not follow from it.
+    is_event_unconfirmed: bool,
     notified: Status,
 }
 
@@ -66,6 +69,12 @@ struct Leader {
     node: usize,
     tracker: Tracker,
     notifier: Notifier,
+}
+
+impl Leader {
+    fn new(node: usize) -> Self {
+        Self { node, tracker: Tracker::default(), notifier: Notifier::new(DELAY_MS, 100) }
+    }
 }
 
 struct Cluster {
@@ -198,10 +207,10 @@ impl Cluster {
     fn review(&mut self) {
         let mut leader = self.leader.take().unwrap_or_else(|| {
             self.term += 1;
-            let node = self.random.random_range(0..3);
-            Leader { node, tracker: Tracker::default(), notifier: Notifier::new(DELAY_MS, 100) }
+            Leader::new(self.random.random_range(0..3))
         });
-        let quorum = self.reachable_from(leader.node);
+        let mut quorum = self.reachable_from(leader.node);
+        quorum.retain(|node| *node == leader.node || !self.chance(15));
         if quorum.len() < 2 {
             return;
         }
@@ -225,17 +234,43 @@ impl Cluster {
             return self.stop(leader.node);
         }
 
-        for event in events {
-            self.services.get_mut(&event.name).unwrap().last_event = Some(event.kind);
+        let is_changed = table != self.nodes[leader.node].table;
+        if is_changed && !self.replicate(leader.node, &quorum, &table, events) {
+            self.leader = Some(Leader::new(leader.node));
+            return;
         }
-        self.nodes[leader.node].table = table;
-        self.copy_latest_table(&quorum);
         if self.chance(5) {
             return self.stop(leader.node);
         }
 
         quorum.iter().for_each(|node| self.nodes[*node].evidence.confirm(&receipts));
         self.leader = Some(leader);
+    }
+
+    /// Sends a table with its events. The leader keeps it only if a peer confirms it in time.
+    fn replicate(
+        &mut self,
+        leader: usize,
+        quorum: &[usize],
+        table: &Outages,
+        events: Vec<Record>,
+    ) -> bool {
+        let peers = quorum.iter().copied().filter(|node| *node != leader);
+        let mut receivers: Vec<usize> = peers.filter(|_| !self.chance(30)).collect();
+        let is_confirmed = receivers.iter().any(|_| !self.chance(30));
+        receivers.extend(is_confirmed.then_some(leader));
+
+        for event in events.iter().filter(|_| !receivers.is_empty()) {
+            let service = self.services.get_mut(&event.name).unwrap();
+            service.last_event = Some(event.kind);
+            service.is_event_unconfirmed = !is_confirmed;
+        }
+        for node in receivers {
+            if self.nodes[node].table.version < table.version {
+                self.nodes[node].table = table.clone();
+            }
+        }
+        is_confirmed
     }
 
     fn decide(&mut self, leader: &mut Leader, evidence: &Evidence) -> (Outages, Vec<Record>) {
@@ -250,12 +285,24 @@ impl Cluster {
         }
 
         if table != self.nodes[leader.node].table {
-            table.raise_version(self.term);
+            let is_counted = self.fault == Some(PlantedFault::VersionIsReused);
+            table.raise_version(self.term, if is_counted { 0 } else { self.now_ms });
         }
         (table, events)
     }
 
-    fn run(&mut self, seconds: u64) {
+    /// Nodes compare only versions, so two tables with the same one would stay different.
+    fn check_versions(&self) -> Result<(), String> {
+        for (one, other) in [(0, 1), (0, 2), (1, 2)] {
+            let (one, other) = (&self.nodes[one].table, &self.nodes[other].table);
+            if one.version == other.version && one != other {
+                return Err(format!("two tables have the version {:?}", one.version));
+            }
+        }
+        Ok(())
+    }
+
+    fn run(&mut self, seconds: u64) -> Result<(), String> {
         for _ in 0..seconds {
             self.now_ms += 1_000;
             if self.chance(15) {
@@ -266,8 +313,10 @@ impl Cluster {
             }
             if self.now_ms.is_multiple_of(5_000) {
                 self.review();
+                self.check_versions()?;
             }
         }
+        Ok(())
     }
 
     fn settle_and_check(&mut self) -> Result<(), String> {
@@ -276,18 +325,19 @@ impl Cluster {
             node.is_isolated = false;
         }
         self.is_quiet = true;
-        self.run(QUIET_SECONDS);
+        self.run(QUIET_SECONDS)?;
         self.is_quiet = false;
 
         for (name, service) in &mut self.services {
             let is_down = service.is_down();
-            let tables_agree =
-                self.nodes.iter().all(|it| it.table.find(name.parts()).is_some() == is_down);
-            let timeline_agrees = (service.last_event == Some(Kind::ServiceDown)) == is_down;
+            let tables_agree = self.nodes.iter().all(|it| it.table == self.nodes[0].table)
+                && self.nodes[0].table.find(name.parts()).is_some() == is_down;
+            let timeline_agrees = service.is_event_unconfirmed
+                || (service.last_event == Some(Kind::ServiceDown)) == is_down;
             let is_notified = !is_down || service.notified == Status::Down;
             if !tables_agree || !timeline_agrees || !is_notified {
                 return Err(format!(
-                    "{service:?} has {:?}",
+                    "{service:?} has {:?}; the tables agree: {tables_agree}",
                     self.nodes[0].table.record_of(name.parts())
                 ));
             }
@@ -304,7 +354,7 @@ impl Cluster {
 fn simulate(seed: u64, fault: Option<PlantedFault>) -> Result<(), String> {
     let mut cluster = Cluster::new(seed, fault);
     (0..4).try_for_each(|_| {
-        cluster.run(120);
+        cluster.run(120)?;
         cluster.settle_and_check()
     })
 }
@@ -319,8 +369,8 @@ fn outage_invariants() {
 
 #[test]
 fn planted_faults_are_caught() {
-    use PlantedFault::{EvidenceNotStored, OnlyOwnEvidence, ReceiptsBeforeQuorum};
-    for fault in [OnlyOwnEvidence, ReceiptsBeforeQuorum, EvidenceNotStored] {
+    use PlantedFault::{EvidenceNotStored, OnlyOwnEvidence, ReceiptsBeforeQuorum, VersionIsReused};
+    for fault in [OnlyOwnEvidence, ReceiptsBeforeQuorum, EvidenceNotStored, VersionIsReused] {
         assert!((0..100).any(|seed| simulate(seed, Some(fault)).is_err()), "{}", fault as u8);
     }
 }

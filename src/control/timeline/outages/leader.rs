@@ -184,7 +184,7 @@ impl Leader {
         }
 
         let has_changed = table != *agenda.table;
-        table.raise_version(self.term);
+        table.raise_version(self.term, now.tick_ms);
         Outcome { table: has_changed.then_some(table), decision, notifications }
     }
 
