@@ -7,11 +7,11 @@
 
 use super::late_members::{LateMembers, Pace};
 use super::limits::{
-    CLIENT_FAILOVER_MS, INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX,
-    LEADER_TRANSFER_MS, RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_STABLE_MS,
+    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LEADER_TRANSFER_MS,
+    RECONNECT_GRACE_FACTOR, REPLACEMENT_STABLE_MS,
 };
 use super::retention::Reach;
-use nacre_types::absence::RESUBSCRIBE_MS;
+use nacre_types::absence::{FAILOVER_MS, RECONNECT_GRACE_MS, RESUBSCRIBE_MS};
 use std::collections::BTreeMap;
 
 /// The state of instance replication from a voter to this node.
@@ -497,7 +497,7 @@ impl Timers {
                 VoterPresence::Idle => RESUBSCRIBE_MS,
                 // In a minority, the clients are moving to the voters that seem lost.
                 _ if !inputs.is_connected() => return false,
-                _ => CLIENT_FAILOVER_MS,
+                _ => FAILOVER_MS,
             };
             self.inactive_since_ms.get(&voter.node).is_some_and(|at_ms| now_ms >= at_ms + needed_ms)
         })

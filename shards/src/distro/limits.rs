@@ -51,12 +51,6 @@ pub const INTERRUPTION_MS_MAX: u64 = 3_000;
 /// this delay and one probe timeout, writes resume within 10 s.
 pub const LEADER_TRANSFER_MS: u64 = 2_000;
 
-/// Maximum grace period after a node regains the quorum, during which no instance expires.
-pub const RECONNECT_GRACE_MS: u64 = 15_000;
-
-/// The time that SDKs get to notice that their node is lost, and to subscribe on another one.
-pub const CLIENT_FAILOVER_MS: u64 = 30_000;
-
 /// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 

@@ -384,7 +384,7 @@ fn voter_is_vacated_once_its_clients_have_had_time_to_move() {
     let mut isolated = Cluster::new(3);
     isolated.isolate(2);
 
-    for (mut cluster, needed_ms) in [(stopped, RESUBSCRIBE_MS), (isolated, CLIENT_FAILOVER_MS)] {
+    for (mut cluster, needed_ms) in [(stopped, RESUBSCRIBE_MS), (isolated, FAILOVER_MS)] {
         cluster.run_for(needed_ms);
         assert!(cluster.nodes[0].vacated.is_empty());
 
@@ -397,7 +397,7 @@ fn voter_is_vacated_once_its_clients_have_had_time_to_move() {
 fn voter_that_a_peer_reaches_keeps_its_clients() {
     let mut cluster = Cluster::new(3);
     cluster.blocked.extend([(1, 2), (2, 1)]);
-    cluster.run_for(2 * CLIENT_FAILOVER_MS);
+    cluster.run_for(2 * FAILOVER_MS);
     assert!(cluster.nodes.iter().all(|it| it.vacated.is_empty()));
 }
 
