@@ -19,6 +19,17 @@ pub fn reregisters_slowly(sdk: &str) -> bool {
     sdk.starts_with("Nacos-Python-Client")
 }
 
+/// Whether the SDK cancels its stream when it shuts down, instead of ending it.
+pub fn resets_stream_on_shutdown(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Python-Client")
+}
+
+/// Whether several tasks of the SDK may reconnect at the same time. It then sends keepalives on a
+/// connection that it is replacing, and may replace the new one too.
+pub fn reconnects_concurrently(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Python-Client")
+}
+
 pub fn is_dubbo_interface(service: &str) -> bool {
     service.starts_with("providers:") || service.starts_with("consumers:")
 }

@@ -4,7 +4,6 @@ pub mod attributes;
 pub mod capacity;
 pub mod change;
 pub mod class;
-pub mod departures;
 pub mod details;
 pub mod entry;
 pub mod function_mode;

@@ -113,6 +113,8 @@ pub struct Counters {
     pub detections: u64,
     /// Connections whose instances were retained because their proxy restarted.
     pub retained_for_proxies: u64,
+    /// Connections that ended without a request since the node was last late.
+    pub lost_through_lateness: u64,
     /// Connections of proxies beyond [`crate::limits::PROXIES_MAX`].
     pub untracked_proxies: u64,
     pub configs: ConfigCounters,

@@ -43,6 +43,7 @@ use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::PendingMetricsQueries;
 use crate::home::config::watch::WatchScans;
 use crate::home::conns::connection::Stage as ConnectionStage;
+use crate::home::conns::departure::{Departure, LossCause, Trigger};
 use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::env::Env;
@@ -61,13 +62,14 @@ use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
-use crate::message::{CoreReply, Message, RetainReason};
+use crate::message::{CoreReply, Ending, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
 use crate::settings::{PlantedBug, Settings};
-use crate::time::Now;
+use crate::time::{Lateness, Now};
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
+use nacre_types::absence::RESUBSCRIBE_MS;
 use std::sync::Arc;
 
 /// The state of the home side of one core. It routes messages, requests and timers to its
@@ -109,6 +111,7 @@ impl HomeState {
             map,
             settings,
             phase: Phase::Starting,
+            lateness: Lateness::default(),
             tables,
             wheel: Wheel::default(),
             queues: CoreQueues::new(core, map, limits).with_reordering_bug(has_reordering_bug),
@@ -158,12 +161,12 @@ impl HomeState {
             Message::Proxied { conn, client } => {
                 self.cx.conns.on_proxied(&mut self.cx.env, conn, client)
             }
-            Message::EndedByClient { conn } => self.cx.conns.detach_from_proxy(conn),
-            Message::Aborted { conn } => {
-                self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
+            Message::Ended { conn, ending } => {
+                self.on_disconnected(conn, Trigger::Transport(ending), turn)
             }
-            Message::StreamEnded { conn } => consumers::record_stream_end(&mut self.cx, conn),
-            Message::Disconnected { conn } => self.on_disconnected(conn, turn),
+            Message::Disconnected { conn } => {
+                self.on_disconnected(conn, Trigger::SocketClosed, turn)
+            }
             Message::Setup { conn, client_ip, setup } => {
                 let result =
                     self.cx.conns.on_setup(&mut self.cx.env, conn, client_ip, &setup, turn);
@@ -179,7 +182,7 @@ impl HomeState {
             Message::PublisherIdentity { conn, user } => {
                 self.cx.conns.set_user_if_absent(conn, user)
             }
-            Message::Activity { conn } => self.record_activity(conn, turn),
+            Message::Activity { conn } => self.record_request(conn, turn),
             Message::SetupNotRequired { conn } => self.cx.conns.allow_without_setup(conn),
             Message::ServerCheck { conn, stream } => {
                 self.cx.conns.on_server_check(&mut self.cx.env, Waiter { conn, stream }, turn);
@@ -423,44 +426,60 @@ impl HomeState {
         self.scans.clear();
     }
 
-    /// Handles a closed transport: withdraws the connection's publications and subscriptions.
-    /// During shutdown the server caused the disconnect, so service lists are left unchanged.
-    pub(crate) fn on_disconnected(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        self.record_exit(conn, None, turn.now);
-        self.cx.conns.on_transport_closed(&mut self.cx.env, conn, turn);
-        self.cx.conns.hold_if_proxied(&mut self.cx.env, conn, turn);
-        self.release_connection(conn, turn);
+    /// Handles a closed transport.
+    fn on_disconnected(&mut self, conn: ConnKey, trigger: Trigger, turn: &mut Turn<'_>) {
+        self.depart(conn, trigger, turn);
         self.cx.conns.remove(conn);
     }
 
     pub(crate) fn close(&mut self, MustClose(conn, reason): MustClose, turn: &mut Turn<'_>) {
-        if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
-            return;
+        if self.depart(conn, Trigger::Shard(reason), turn) {
+            Connections::count_close(&mut self.cx.env, reason);
+            turn.effects.push(Effect::Close { conn, reason });
         }
-        self.record_exit(conn, Some(reason), turn.now);
-        self.release_connection(conn, turn);
-        turn.effects.push(Effect::Close { conn, reason });
+    }
+
+    /// Classifies the end of a connection, and applies that to all that the client had. Returns
+    /// false if the connection has ended before.
+    fn depart(&mut self, conn: ConnKey, trigger: Trigger, turn: &mut Turn<'_>) -> bool {
+        let cx = &self.cx;
+        let departure = cx.conns.classify_departure(&cx.env, conn, trigger, turn.now.tick_ms);
+        let Some(departure) = departure else { return false };
+
+        self.record_departure(conn, departure, turn.now);
+
+        let Context { conns, env, .. } = &mut self.cx;
+        conns.end_lock_session(env, conn, departure.releases_locks(), turn);
+        if matches!(trigger, Trigger::SocketClosed | Trigger::Transport(Ending::Aborted)) {
+            conns.hold_if_proxied(env, conn, departure, turn);
+        }
+
+        self.release_connection(conn, departure, turn);
+        true
     }
 
     /// Notes who a client was, while its connection still has its publications and subscriptions.
-    /// `reason` is set if this node closes the connection.
-    fn record_exit(&mut self, conn: ConnKey, reason: Option<CloseReason>, now: Now) {
-        let now_ms = now.tick_ms;
-        let has_timed_out = reason == Some(CloseReason::Ejected);
-        self.history.record_departure(&self.cx, conn, has_timed_out);
+    fn record_departure(&mut self, conn: ConnKey, departure: Departure, now: Now) {
+        let (cx, subscriptions) = (&self.cx, &self.subscriptions);
+        self.history.record_withdrawal(cx, conn, departure.has_timed_out());
+        self.consumers.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
+        self.drain_waits.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
+        self.record_departed_listeners(conn, departure, now);
 
-        self.consumers.record_disconnect(&self.cx, &self.subscriptions, conn, now_ms);
-        if has_timed_out {
-            self.consumers.record_timeout(&self.cx, conn, now_ms);
+        let absences = self.cx.env.tables.absences();
+        let is_client =
+            self.cx.conns.get(conn).map(|it| it.stage) == Some(ConnectionStage::Registered);
+        if is_client && matches!(departure, Departure::Lost(_)) {
+            absences.expect_resubscriptions_until(now.tick_ms + RESUBSCRIBE_MS);
         }
-
-        let is_unresponsive = has_timed_out || reason == Some(CloseReason::TooSlow);
-        self.drain_waits.record_disconnect(&self.cx, &self.subscriptions, conn, is_unresponsive);
-        self.record_departed_listeners(conn, now);
+        if departure == Departure::Lost(LossCause::Lateness) {
+            absences.record_loss_through_lateness(now.tick_ms);
+            self.cx.env.counters.lost_through_lateness += 1;
+        }
     }
 
     /// Notes the configs of which a client may still use older content.
-    fn record_departed_listeners(&self, conn: ConnKey, now: Now) {
+    fn record_departed_listeners(&self, conn: ConnKey, departure: Departure, now: Now) {
         let Some(connection) = self.cx.conns.get(conn) else { return };
         let tables = &self.cx.env.tables;
 
@@ -470,20 +489,17 @@ impl HomeState {
                     .modify_time(key.name())
                     .is_some_and(|it| it <= connection.connected_ms(now));
             if !has_started_since_change {
-                tables.listener_departures().record(key.name(), now.unix_ms);
+                let until_ms = now.tick_ms + departure.return_ms();
+                tables.absences().expect_listener_until(key.name(), until_ms);
             }
         }
     }
 
-    /// Withdraws the connection's publications and subscriptions; a redirected client's instances
-    /// are retained instead. The connection record remains in state `Closing`.
-    fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
+    /// Withdraws the connection's subscriptions, and withdraws or retains its publications. The
+    /// connection record remains in state `Closing`.
+    fn release_connection(&mut self, conn: ConnKey, departure: Departure, turn: &mut Turn<'_>) {
         self.subscriptions.report_oversized_lists(&self.cx, conn, turn);
-        let Some((resources, is_redirected)) =
-            self.cx.conns.detach_resources(&mut self.cx.env, conn, turn)
-        else {
-            return;
-        };
+        let resources = self.cx.conns.detach_resources(&mut self.cx.env, conn);
         self.subscriptions.unsubscribe_all(&mut self.cx, conn, &self.watchers, turn);
         let Some(resources) = resources else { return };
         self.listeners.subscriptions_mut().unlisten_all(&self.cx, resources.listeners);
@@ -494,7 +510,7 @@ impl HomeState {
             &mut self.cx.env,
             conn,
             resources.published.into_list(),
-            is_redirected.then_some(RetainReason::Disconnected),
+            departure.retains_instances().then_some(RetainReason::Disconnected),
             turn,
         );
         if let Some(fuzzy) = resources.service_fuzzy {
@@ -592,6 +608,10 @@ impl HomeState {
             return;
         }
         let (number, target) = id::parse(request_id);
+        if !matches!(target, AckTarget::Connection) {
+            connection.record_push_ack(turn.now.tick_ms);
+        }
+
         let cx = &mut self.cx;
         let result = match target {
             AckTarget::Connection => {
@@ -613,6 +633,13 @@ impl HomeState {
         };
         self.close_on_error(result, turn);
         self.record_activity(conn, turn);
+    }
+
+    fn record_request(&mut self, conn: ConnKey, turn: &Turn<'_>) {
+        if let Some(connection) = self.cx.conns.get_mut(conn) {
+            connection.record_activity(turn.run_time_ms);
+            connection.record_request(turn.now.tick_ms);
+        }
     }
 
     fn record_activity(&mut self, conn: ConnKey, turn: &Turn<'_>) {

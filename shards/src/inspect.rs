@@ -78,7 +78,7 @@ impl HomeState {
             publishes: links.map_or(0, |links| links.published.len() as u32),
             subscribes: connection.subscriptions.count,
             listens: links.map_or(0, |links| links.listeners.count),
-            idle_ms: run_time_ms.saturating_sub(connection.last_active_ms),
+            idle_ms: run_time_ms.saturating_sub(connection.last_active_ms(run_time_ms)),
             congested: connection.congested,
         }
     }

@@ -16,6 +16,7 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![forbid(unsafe_code)]
 
+pub mod absences;
 pub mod application;
 pub mod auth;
 pub mod budget;

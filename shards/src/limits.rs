@@ -584,10 +584,3 @@ pub const LOCK_CLAIMS_MAX: u32 = 100_000;
 
 /// Maximum number of waiters per lock. Each acquisition scans all of them.
 pub const LOCK_WAITERS_MAX: u32 = 1_024;
-
-/// Length of a process stall after which clients may have failed over: SDK requests time out after
-/// 3 s, and one may have been in flight when the stall began.
-pub const FAILOVER_STALL_MS: u64 = 2_500;
-
-/// How long after a stall of [`FAILOVER_STALL_MS`] a client's disconnect counts as a failover.
-pub const STALL_WINDOW_MS: u64 = 5_000;

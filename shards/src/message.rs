@@ -63,18 +63,12 @@ pub enum Message<'a> {
         conn: ConnKey,
         client: SocketAddr,
     },
-    /// Precedes `Disconnected` if the client ended its stream or TLS session, as no TCP proxy can.
-    EndedByClient {
+    /// Replaces `Disconnected` if the transport knows more about the end of the connection.
+    Ended {
         conn: ConnKey,
+        ending: Ending,
     },
-    /// Precedes `Disconnected` if the client did not close the connection itself.
-    Aborted {
-        conn: ConnKey,
-    },
-    /// The client has ended its stream, as an SDK does that is shut down. A disconnect follows.
-    StreamEnded {
-        conn: ConnKey,
-    },
+    /// The peer has closed the socket without notice.
     Disconnected {
         conn: ConnKey,
     },
@@ -323,6 +317,19 @@ pub struct SubscribeRequest {
     pub is_eager: bool,
 }
 
+/// How a connection has ended. No TCP proxy can cause the first three.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    /// The client has ended its bidirectional stream.
+    StreamEnded,
+    /// The client has cancelled that stream.
+    StreamReset,
+    /// The client has closed its TLS session.
+    TlsClosed,
+    /// The client did not close the connection itself.
+    Aborted,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetainReason {
     /// The client disconnected just after it had registered again, as in a second reconnect.
@@ -331,7 +338,7 @@ pub enum RetainReason {
     SlowRedo,
     /// The client was redirected: its next registration supersedes the publication.
     Redirected,
-    /// The connection of a redirected client has ended: the grace period begins.
+    /// The client was lost through this node or its proxy: the grace period begins.
     Disconnected,
 }
 

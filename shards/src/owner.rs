@@ -594,6 +594,11 @@ impl OwnerState {
         found.is_some_and(|(id, service)| self.retention.is_reconnecting(id, service, matches))
     }
 
+    /// How long instances are retained while a member is unreachable.
+    pub(crate) fn retention_ms(&self) -> u64 {
+        self.env.reachability.conditions.retention_ms
+    }
+
     /// The interval at which polling clients are told to poll.
     pub(crate) fn poll_interval_ms(&self) -> u64 {
         self.env.rules.cache_ms

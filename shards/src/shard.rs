@@ -17,7 +17,7 @@ use crate::home::latency::AckedPush;
 use crate::home::turn::{Phase, Turn};
 use crate::inspect::{UnixTimeConverter, clients, rollout};
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner};
-use crate::limits::{FAILOVER_STALL_MS, PUSHES_PER_TURN_MAX, RETAINED_CAPACITY, STALL_WINDOW_MS};
+use crate::limits::{PUSHES_PER_TURN_MAX, RETAINED_CAPACITY};
 use crate::message::effect::{Effect, Effects};
 use crate::message::inspection::{Inspection, InspectionReply};
 use crate::message::result::CallResult;
@@ -61,8 +61,6 @@ pub struct Shard {
     blocked_at: Option<u64>,
     next_owner_tick_ms: u64,
     stalled_ms: u64,
-    /// Set by a stall long enough for clients to fail over; cleared by [`Shard::with_context`].
-    clients_may_have_left: bool,
     credit: owner::SendCredit,
     owner_effects: Vec<Effect>,
 }
@@ -108,7 +106,6 @@ impl Shard {
             blocked_at: None,
             next_owner_tick_ms: 0,
             stalled_ms: 0,
-            clients_may_have_left: false,
             credit: owner::SendCredit::default(),
             owner_effects: Vec::new(),
         }
@@ -237,7 +234,7 @@ impl Shard {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
             if self.is_in_minority() {
-                self.home.consumers.hold_vanished(now.tick_ms);
+                self.home.consumers.hold_vanished(now.tick_ms + self.owner.retention_ms());
             }
             self.home.consumers.expire(now.tick_ms);
             self.home.drain_waits.expire(now.tick_ms);
@@ -270,7 +267,7 @@ impl Shard {
     pub fn on_lag(&mut self, now: Now, lag: Lag) {
         self.stalled_ms += lag.stall_ms;
         self.owner.on_lag(now, lag);
-        self.clients_may_have_left |= lag.stall_ms >= FAILOVER_STALL_MS;
+        self.home.cx.env.lateness = self.owner.lateness();
     }
 
     /// Whether this node is late, as of the last [`Shard::on_lag`].
@@ -409,10 +406,6 @@ impl Shard {
         action: impl FnOnce(&mut HomeState, &mut OwnerState, &mut Turn<'_>),
     ) {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
-        if self.clients_may_have_left {
-            self.clients_may_have_left = false;
-            self.home.cx.conns.set_stall_window_end(run_time_ms + STALL_WINDOW_MS);
-        }
         let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
         action(&mut self.home, &mut self.owner, &mut turn);
         while let Some(request) = turn.local.pop_front() {

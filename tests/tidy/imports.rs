@@ -24,6 +24,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "problems",
             "proxies",
             "storm",
+            "absences",
             "config",
             "settings",
             "durable",

@@ -8,12 +8,12 @@
 
 pub mod linked;
 
+use crate::absences::Absences;
 use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
 use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
-use crate::config::departures::ListenerDepartures;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{ClusterFunctionModes, FunctionMode};
 use crate::config::interest::ConfigInterests;
@@ -106,9 +106,7 @@ pub struct Tables {
     unsaved_cores: SharedCoreSet,
     interests: Box<ConfigInterests>,
     recent_changes: RecentChanges,
-    listener_departures: ListenerDepartures,
-    /// The Unix time by which the clients that had to leave this node have subscribed again.
-    resubscribed_unix_ms: AtomicU64,
+    absences: Absences,
 }
 
 impl Default for Tables {
@@ -149,8 +147,7 @@ impl Tables {
             unsaved_cores: SharedCoreSet::default(),
             interests: Box::default(),
             recent_changes: RecentChanges::default(),
-            listener_departures: ListenerDepartures::default(),
-            resubscribed_unix_ms: AtomicU64::new(0),
+            absences: Absences::default(),
         }
     }
 
@@ -225,17 +222,8 @@ impl Tables {
         &self.proxies
     }
 
-    pub(crate) fn expect_resubscriptions_until(&self, unix_ms: u64) {
-        self.resubscribed_unix_ms.fetch_max(unix_ms, Ordering::Relaxed);
-    }
-
-    /// Whether clients may be subscribed nowhere, after a redirect or the restart of a proxy.
-    pub fn expects_resubscriptions(&self, unix_ms: u64) -> bool {
-        unix_ms < self.resubscribed_unix_ms.load(Ordering::Relaxed)
-    }
-
-    pub fn listener_departures(&self) -> &ListenerDepartures {
-        &self.listener_departures
+    pub fn absences(&self) -> &Absences {
+        &self.absences
     }
 
     pub fn budget(&self) -> &Arc<Budget> {

@@ -24,13 +24,17 @@ use std::borrow::Cow;
 impl Connections {
     /// Responds to a `ServerCheckRequest`, which needs no setup and does not count as activity.
     pub(crate) fn on_server_check(&mut self, env: &mut Env, waiter: Waiter, turn: &mut Turn<'_>) {
-        let body = match self.get(waiter.conn) {
+        let body = match self.get_mut(waiter.conn) {
             None => return,
             Some(_) if env.phase == Phase::Starting => {
                 env.counters.rejections.starting += 1;
                 starting_error()
             }
-            Some(connection) => response::naming::server_check_response(&connection.id()),
+            Some(connection) => {
+                // Some clients use it as their keepalive.
+                connection.record_request(turn.now.tick_ms);
+                response::naming::server_check_response(&connection.id())
+            }
         };
         self.respond(waiter, body, turn);
     }
@@ -46,6 +50,7 @@ impl Connections {
     ) {
         let Some(connection) = self.require_registered(env, waiter, turn) else { return };
         connection.record_activity(turn.run_time_ms);
+        connection.record_request(turn.now.tick_ms);
         env.counters.rejections.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
             self.on_token_rejected(env, waiter.conn, kind, turn);
@@ -149,6 +154,7 @@ impl HomeState {
             }
         };
         connection.record_activity(turn.run_time_ms);
+        connection.record_request(turn.now.tick_ms);
         let kind = request.kind();
         // Before the log is replayed, a false "no such config" would make clients drop their cache.
         if kind.module() == Module::Config && !self.cx.env.tables.is_ready() {

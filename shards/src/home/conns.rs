@@ -7,6 +7,7 @@
 
 pub mod ability;
 pub mod connection;
+pub(crate) mod departure;
 pub mod liveness;
 mod problems;
 mod proxied;
@@ -39,8 +40,6 @@ pub struct Connections {
     connection_users: ConnectionUsers,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
-    /// Until this time (ms since startup), disconnects are blamed on a stall of this process.
-    stall_window_until_ms: u64,
     /// Closed connections whose instances take several event loop iterations to deregister.
     withdrawals: VecDeque<setup::Withdrawal>,
     proxied: proxied::ProxiedConnections,
@@ -57,7 +56,6 @@ impl Connections {
             profiles: Interner::new(hasher.clone()),
             connection_users: ConnectionUsers::new(hasher),
             reset_cursor: 0,
-            stall_window_until_ms: 0,
             withdrawals: VecDeque::new(),
             proxied: proxied::ProxiedConnections::default(),
         }
@@ -106,10 +104,6 @@ impl Connections {
 
     pub(crate) fn is_checking_revocations(&self) -> bool {
         self.connection_users.is_checking_revocations()
-    }
-
-    pub(crate) fn set_stall_window_end(&mut self, until_ms: u64) {
-        self.stall_window_until_ms = until_ms;
     }
 
     pub(crate) fn rewind_reset_cursor(&mut self) {

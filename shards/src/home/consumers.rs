@@ -6,6 +6,7 @@ use crate::application::{main_service, reported_name};
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::rules::is_ai_registry_name;
 use crate::home::conns::connection::Connection;
+use crate::home::conns::departure::{Departure, LossCause, Symptom};
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
@@ -16,7 +17,6 @@ use crate::limits::{
 };
 use crate::message::inspection::history::ServiceState;
 use ahash::RandomState;
-use nacre_types::absence::SHUTDOWN_MS;
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -31,9 +31,6 @@ const EXAMINED_MAX: u64 = 64;
 
 /// The loss that the exit of a provider has caused is examined within this time.
 const PROVIDER_EXIT_MS: u64 = 5_000;
-
-/// The default retention of an instance while a member is unreachable.
-const RETENTION_MS: u64 = 180_000;
 
 #[derive(Debug)]
 struct Exit {
@@ -97,26 +94,31 @@ impl Consumers {
     }
 
     /// Call this before the subscriptions of a closed connection are removed.
-    pub fn record_disconnect(
+    pub fn record_departure(
         &mut self,
         cx: &Context,
         all: &Subscriptions<Services>,
         conn: ConnKey,
+        departure: Departure,
         now_ms: u64,
     ) {
         let Some(connection) = cx.conns.get(conn) else { return };
-        let has_ended_stream = connection.resources.as_ref().is_some_and(|it| it.has_ended_stream);
-        let has_moved = has_ended_stream && connection.is_being_redirected();
-        if !cx.env.settings.records_history || has_moved {
+        if !cx.env.settings.records_history {
             return;
         }
 
-        if has_ended_stream {
-            self.add_provider_exits(connection, &ExitKind::ProviderStopped, now_ms);
+        match departure {
+            Departure::Lost(LossCause::Moved | LossCause::Lateness) => return,
+            Departure::Left => {
+                self.add_provider_exits(connection, &ExitKind::ProviderStopped, now_ms)
+            }
+            Departure::Crashed(Symptom::Unresponsive) => {
+                self.add_provider_exits(connection, &ExitKind::ProviderTimedOut, now_ms)
+            }
+            Departure::Crashed(_) | Departure::Lost(LossCause::Redirected) => {}
         }
 
-        let is_clean = has_ended_stream || is_shutting_down(connection, now_ms);
-        let mut kind = is_clean.then_some(ExitKind::Left);
+        let mut kind = (departure == Departure::Left).then_some(ExitKind::Left);
         let mut index = connection.subscriptions.first;
         while let Some(subscription) = all.records().get(index) {
             index = subscription.next;
@@ -133,15 +135,6 @@ impl Consumers {
                 ExitKind::Vanished(name_of(cx, connection, &topic.key).into())
             });
             self.add_exit(&topic.key, Exit { at_ms: now_ms, kind: kind.clone() });
-        }
-    }
-
-    /// Call this before a connection that has stopped responding is closed.
-    pub fn record_timeout(&mut self, cx: &Context, conn: ConnKey, now_ms: u64) {
-        if cx.env.settings.records_history
-            && let Some(connection) = cx.conns.get(conn)
-        {
-            self.add_provider_exits(connection, &ExitKind::ProviderTimedOut, now_ms);
         }
     }
 
@@ -166,10 +159,10 @@ impl Consumers {
 
     /// Call this while the node has no quorum. It then retains the instances of its clients, so a
     /// provider that has died with its subscribers is lost only after the quorum has returned.
-    pub fn hold_vanished(&mut self, now_ms: u64) {
+    pub fn hold_vanished(&mut self, until_ms: u64) {
         for exit in self.exits.values_mut().flatten() {
             if matches!(exit.kind, ExitKind::Vanished(_)) {
-                exit.at_ms = now_ms + RETENTION_MS;
+                exit.at_ms = until_ms;
             }
         }
     }
@@ -200,7 +193,7 @@ impl Consumers {
         {
             let Some(connection) = cx.conns.at(subscription.conn) else { continue };
             if !is_provider(connection, subscription, service)
-                && !is_shutting_down(connection, now_ms)
+                && !connection.is_shutting_down(now_ms)
             {
                 state.connected.add(names_max, || name_of(cx, connection, service));
             }
@@ -226,12 +219,6 @@ impl Consumers {
     }
 }
 
-pub(super) fn record_stream_end(cx: &mut Context, conn: ConnKey) {
-    if let Some(connection) = cx.conns.get_mut(conn).filter(|it| it.is_naming) {
-        connection.resources.get_or_insert_default().has_ended_stream = true;
-    }
-}
-
 fn is_provider(
     connection: &Connection,
     subscription: &Subscription<Services>,
@@ -239,13 +226,6 @@ fn is_provider(
 ) -> bool {
     subscription.flags & FORMER_PROVIDER != 0
         || connection.resources.as_ref().is_some_and(|it| it.published.contains(service))
-}
-
-/// Whether the client has recently deregistered its last instance.
-fn is_shutting_down(connection: &Connection, now_ms: u64) -> bool {
-    let Some(resources) = &connection.resources else { return false };
-    let age_ms = resources.deregistered_ms.map(|ms| (now_ms as u32).wrapping_sub(ms.get()));
-    resources.published.is_empty() && age_ms.is_some_and(|ms| u64::from(ms) < SHUTDOWN_MS)
 }
 
 /// The name of a connection's application, as far as the connection alone shows it. It is only
@@ -286,8 +266,8 @@ mod tests {
             consumers.add_exit(&service, Exit { at_ms: 0, kind });
         }
 
-        consumers.hold_vanished(1_000);
-        consumers.expire(RETENTION_MS);
+        consumers.hold_vanished(181_000);
+        consumers.expire(180_000);
         assert_eq!(consumers.exits[&service].len(), 1);
     }
 

@@ -4,6 +4,7 @@
 //! acknowledging, because they may still use the old list.
 
 use crate::home::conns::connection::Connection;
+use crate::home::conns::departure::{Departure, LossCause};
 use crate::home::consumers::application_of;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -12,6 +13,7 @@ use crate::home::push::subscription::Stage;
 use crate::home::push::trace::TraceEvent;
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::inspection::drain::{Acknowledgements, Departed, NAMED_MAX};
+use nacre_types::absence::RECONNECT_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A wait is over when it has not polled for this long. That bounds the number of waits by the
@@ -22,6 +24,10 @@ const IDLE_MS: u64 = 10_000;
 struct Wait {
     polled_ms: u64,
     departed: Departed,
+    /// Those of them that have given up on this node. They may not have received the list, so they
+    /// are awaited like unresponsive ones until they have had time to subscribe again.
+    lost: usize,
+    lost_until_ms: u64,
 }
 
 /// By service and awaited revision.
@@ -56,17 +62,21 @@ impl DrainWaits {
             let wait = self.0.entry(service.clone()).or_default().entry(revision).or_default();
             wait.polled_ms = now_ms;
             result.departed = wait.departed.clone();
+            if now_ms < wait.lost_until_ms {
+                result.departed.unresponsive += wait.lost;
+            }
         }
         result
     }
 
     /// Call this before the subscriptions of a closed connection are removed.
-    pub fn record_disconnect(
+    pub fn record_departure(
         &mut self,
         cx: &Context,
         all: &Subscriptions<Services>,
         conn: ConnKey,
-        is_unresponsive: bool,
+        departure: Departure,
+        now_ms: u64,
     ) {
         if self.0.is_empty() {
             return;
@@ -76,12 +86,18 @@ impl DrainWaits {
         let mut index = connection.subscriptions.first;
         while let Some(subscription) = all.records().get(index) {
             let service = &all.topics()[subscription.topic].key;
-            for (revision, Wait { departed, .. }) in self.0.get_mut(service).into_iter().flatten() {
+            for (revision, wait) in self.0.get_mut(service).into_iter().flatten() {
                 let awaited = AwaitedList::new(cx, all, service, *revision);
-                if !awaited.is_acknowledged(all, index, connection) {
-                    departed.count += 1;
-                    departed.unresponsive += usize::from(is_unresponsive);
-                    add_name(&mut departed.named, cx, connection, service);
+                if awaited.is_acknowledged(all, index, connection) {
+                    continue;
+                }
+
+                wait.departed.count += 1;
+                wait.departed.unresponsive += usize::from(departure.has_timed_out());
+                add_name(&mut wait.departed.named, cx, connection, service);
+                if departure == Departure::Lost(LossCause::Lateness) {
+                    wait.lost += 1;
+                    wait.lost_until_ms = now_ms + RECONNECT_MS;
                 }
             }
             index = subscription.next;

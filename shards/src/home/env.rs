@@ -6,6 +6,7 @@ use crate::home::queues::CoreQueues;
 use crate::home::turn::Phase;
 use crate::key::{CoreMap, Home};
 use crate::settings::Settings;
+use crate::time::Lateness;
 use crate::wheel::Wheel;
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ pub struct Env {
     pub(crate) map: CoreMap,
     pub(crate) settings: Settings,
     pub(crate) phase: Phase,
+    pub(crate) lateness: Lateness,
     /// The replicated state that every core reads and the Raft core writes.
     pub(crate) tables: Arc<Tables>,
     pub(crate) wheel: Wheel,

@@ -5,7 +5,7 @@ use crate::home::conns::connection::Connection;
 use crate::home::context::Context;
 use crate::key::{ConfigKey, ConnKey};
 use crate::limits::{HISTORY_CLIENTS_MAX, HISTORY_LISTENERS_MAX, HISTORY_PENDING_MAX};
-use crate::message::inspection::history::{Audience, CoreChanges, Departure};
+use crate::message::inspection::history::{Audience, CoreChanges, FormerPublisher};
 use crate::naming::history::{hash_host, hash_ip};
 
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub(crate) struct ClientHistory {
     pub notified_ms: u64,
     audiences: Vec<Audience>,
     host_count: usize,
-    departures: Vec<Departure>,
+    departures: Vec<FormerPublisher>,
 }
 
 impl ClientHistory {
@@ -51,14 +51,14 @@ impl ClientHistory {
     }
 
     /// Call this before a connection withdraws instances.
-    pub fn record_departure(&mut self, cx: &Context, conn: ConnKey, has_timed_out: bool) {
+    pub fn record_withdrawal(&mut self, cx: &Context, conn: ConnKey, has_timed_out: bool) {
         if cx.env.settings.records_history
             && self.departures.len() < HISTORY_CLIENTS_MAX
             && (has_timed_out || self.departures.last().is_none_or(|last| last.conn != conn))
             && let Some(connection) = cx.conns.get(conn)
             && connection.resources.as_ref().is_some_and(|it| !it.published.is_empty())
         {
-            self.departures.push(Departure { conn, ip: connection.own_ip(), has_timed_out });
+            self.departures.push(FormerPublisher { conn, ip: connection.own_ip(), has_timed_out });
         }
     }
 

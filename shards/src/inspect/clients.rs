@@ -83,7 +83,7 @@ impl Connections {
             labels: profile.labels.clone(),
             abilities: profile.abilities.clone(),
             created_ms: connection.id_ms,
-            active_ms: clock.to_unix_ms(connection.last_active_ms),
+            active_ms: clock.to_unix_ms(connection.last_active_ms(clock.run_time_ms)),
             congested: connection.congested,
         })
     }
@@ -95,7 +95,8 @@ impl Connections {
     ) -> InspectionReply {
         let lookup = |conn: &ConnKey| {
             let connection = self.get(*conn);
-            let row = |it: &Connection| (it.id(), clock.to_unix_ms(it.last_active_ms));
+            let row =
+                |it: &Connection| (it.id(), clock.to_unix_ms(it.last_active_ms(clock.run_time_ms)));
             connection.map(row).unwrap_or_default()
         };
         InspectionReply::Ids(conns.iter().take(INSPECTION_ROWS_MAX).map(lookup).collect())

@@ -32,7 +32,7 @@ const RETRY_MS: u64 = 1_000;
 const REMOVAL_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Departure {
+enum Vacancy {
     Absent { since_ms: u64 },
     Stopped { due_ms: u64 },
 }
@@ -40,7 +40,7 @@ enum Departure {
 #[derive(Debug, Default)]
 pub struct DrainTracker {
     /// An entry is dropped with its drain, so the limit of overrides bounds this map.
-    departures: BTreeMap<(ServiceKey, Target), Departure>,
+    departures: BTreeMap<(ServiceKey, Target), Vacancy>,
     /// The Unix time of the next deadline in each service that has one.
     deadlines: BTreeMap<ServiceKey, u64>,
     due_ms: u64,
@@ -63,7 +63,7 @@ impl DrainTracker {
             let others = service.publishers.versioned().filter(|(other, ..)| *other != client);
             if !others.flat_map(|(.., it)| it.hosts()).any(|it| it.has_addr(host.ip(), host.port()))
             {
-                let absent = Departure::Absent { since_ms: now_ms };
+                let absent = Vacancy::Absent { since_ms: now_ms };
                 self.departures.entry((service.key.clone(), target)).or_insert(absent);
             }
         });
@@ -72,7 +72,7 @@ impl DrainTracker {
     /// Called before a publication is removed at its client's request.
     pub fn on_deregistering(&mut self, service: &Service, client: ClientKey, now_ms: u64) {
         for_each_drained(service, client, |_, target| {
-            let stopped = Departure::Stopped { due_ms: now_ms + REMOVAL_MS };
+            let stopped = Vacancy::Stopped { due_ms: now_ms + REMOVAL_MS };
             self.departures.insert((service.key.clone(), target), stopped);
         });
     }
@@ -104,7 +104,7 @@ impl DrainTracker {
         for_each_drained(service, client, |_, target| {
             let key = (service.key.clone(), target);
             match self.departures.remove(&key) {
-                Some(Departure::Absent { since_ms }) if connected_ms < since_ms + RECONNECT_MS => {}
+                Some(Vacancy::Absent { since_ms }) if connected_ms < since_ms + RECONNECT_MS => {}
                 Some(_) => self.stop(key),
                 None => {}
             }
@@ -142,7 +142,7 @@ impl DrainTracker {
     }
 
     fn stop(&mut self, key: (ServiceKey, Target)) {
-        self.departures.insert(key, Departure::Stopped { due_ms: 0 });
+        self.departures.insert(key, Vacancy::Stopped { due_ms: 0 });
         self.due_ms = 0;
     }
 
@@ -158,8 +158,7 @@ impl DrainTracker {
                 Some(over?.drain.as_ref()?.revision)
             });
             let is_current = revision == Some(target.revision);
-            if is_current && matches!(*departure, Departure::Stopped { due_ms } if due_ms <= now_ms)
-            {
+            if is_current && matches!(*departure, Vacancy::Stopped { due_ms } if due_ms <= now_ms) {
                 proposals.propose_encoded(DrainCommand::to_end(key, vec![target.clone()]).encode());
             }
             is_current

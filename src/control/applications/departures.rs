@@ -18,12 +18,13 @@ impl NodeQuery for DeparturesQuery {
     type Reply = u64;
 
     async fn run_locally(&self, cx: &Context) -> Result<u64, CallError> {
-        let departures = cx.tables.listener_departures();
-        let now_ms = cx.now().unix_ms;
+        let absences = cx.tables.absences();
+        let now_ms = cx.now().tick_ms;
 
         let mut longest_ms = 0;
         for_each(&self.0, |name| {
-            longest_ms = longest_ms.max(departures.remaining_ms(config_name(name.parts()), now_ms));
+            longest_ms =
+                longest_ms.max(absences.listener_wait_ms(config_name(name.parts()), now_ms));
         })
         .await;
         Ok(longest_ms)

@@ -114,7 +114,7 @@ async fn local_delivery(cx: &Context, query: &DeliveryQuery) -> Result<NodeDeliv
         }
     }
 
-    node.expects_resubscriptions = cx.tables.expects_resubscriptions(cx.now().unix_ms);
+    node.expects_resubscriptions = cx.tables.absences().expects_resubscriptions(cx.now().tick_ms);
 
     let mut pages = cx.core_query.scan(scan::Connections { id: None });
     while query.is_source

@@ -6,7 +6,7 @@ use nacre_shards::config::sharing::record::Kind as Module;
 use nacre_shards::config::sharing::rules::is_ai_registry_name;
 use nacre_shards::key::{ConfigKey, ConfigName, ConnKey, ServiceKey};
 use nacre_shards::message::inspection::history::{
-    Audience, ConfigWrite, Departure, InstanceChange, LevelChange, Origin, Transition,
+    Audience, ConfigWrite, FormerPublisher, InstanceChange, LevelChange, Origin, Transition,
 };
 use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_timeline::record::{
@@ -42,7 +42,7 @@ pub struct Converter {
     timeline: Arc<Timeline>,
     has_database: bool,
     started_ms: u64,
-    departures: AHashMap<ConnKey, (u64, Departure)>,
+    departures: AHashMap<ConnKey, (u64, FormerPublisher)>,
     audiences: AHashMap<ConfigKey, Audiences>,
 }
 

@@ -34,7 +34,7 @@ use nacre_shards::limits::RETAINED_CAPACITY;
 use nacre_shards::message::effect::{CloseReason, Effects};
 use nacre_shards::message::lock::LockCall;
 use nacre_shards::message::waiter::Waiter;
-use nacre_shards::message::{CoreReply, CoreRequest, Message};
+use nacre_shards::message::{CoreReply, CoreRequest, Ending, Message};
 use nacre_shards::shard::{DrainLimits, Shard};
 use nacre_shards::time::Now;
 use nacre_transport::grpc;
@@ -365,8 +365,8 @@ impl CoreState {
         self.track_pending_calls(socket);
         let result = result?;
         self.schedule_deadline(socket);
-        if std::mem::take(&mut self.postponed.stream_ended) {
-            self.on_push_stream_ended(sends, socket);
+        if let Some(ending) = self.postponed.stream_ending.take() {
+            self.on_push_stream_ended(sends, socket, ending);
         }
         match result {
             Ok(progress) => Some(progress),
@@ -415,10 +415,11 @@ impl CoreState {
     }
 
     /// Disconnects a client that ended its push stream. Like Nacos, first ends the server's side.
-    fn on_push_stream_ended(&mut self, sends: &mut SendQueues, socket: Socket) {
+    fn on_push_stream_ended(&mut self, sends: &mut SendQueues, socket: Socket, ending: Ending) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
-        link.closed_by_client |= !link.closing;
-        link.closing = true;
+        if !std::mem::replace(&mut link.closing, true) {
+            link.client_ending = Some(ending);
+        }
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
         secured::send_maybe_encrypted(sends, socket, &mut link.tls, |out| {
             if let Some(stream) = stream {
@@ -557,12 +558,12 @@ impl Handler for CoreState {
         }
         let is_peer_close =
             !link.closing && matches!(reason, CloseCause::PeerClosed | CloseCause::Reset);
-        if link.closed_by_client {
-            self.dispatch(sends, Message::EndedByClient { conn });
-        } else if !is_peer_close {
-            self.dispatch(sends, Message::Aborted { conn });
-        }
-        self.dispatch(sends, Message::Disconnected { conn });
+        let message = match link.client_ending {
+            Some(ending) => Message::Ended { conn, ending },
+            None if is_peer_close => Message::Disconnected { conn },
+            None => Message::Ended { conn, ending: Ending::Aborted },
+        };
+        self.dispatch(sends, message);
         self.authenticator.forget_connection(conn);
     }
 }

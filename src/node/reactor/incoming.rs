@@ -21,8 +21,8 @@ use nacre_proto::request::{Kind, ai_response_type};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::ConnKey;
 use nacre_shards::limits::REJECTION_DELAY_MS;
-use nacre_shards::message::Message;
 use nacre_shards::message::effect::{Effect, Effects};
+use nacre_shards::message::{Ending, Message};
 use nacre_shards::response;
 use nacre_shards::shard::Shard;
 use nacre_shards::time::Now;
@@ -48,8 +48,8 @@ pub struct PendingUnaryCall {
 pub struct PostponedActions {
     /// Responses produced without the shard, each with its stream ID, in sending order.
     pub responses: Vec<(u32, standard::StandardResponse)>,
-    /// Whether the client ended its bidirectional stream, which counts as a disconnect.
-    pub stream_ended: bool,
+    /// How the client has ended its bidirectional stream, which counts as a disconnect.
+    pub stream_ending: Option<Ending>,
     pub dropped: u64,
 }
 
@@ -134,8 +134,7 @@ impl Service for IncomingHandler<'_> {
 
     fn on_half_close(&mut self, stream: u32, method: Method) {
         if method == route::STREAM && NonZeroU32::new(stream) == *self.push_stream {
-            self.dispatch(Message::StreamEnded { conn: self.conn });
-            self.postponed.stream_ended = true;
+            self.postponed.stream_ending = Some(Ending::StreamEnded);
         }
         if method.id >= FIRST_TASK_METHOD {
             return self.task_calls.on_half_close(self.conn, stream);
@@ -147,7 +146,9 @@ impl Service for IncomingHandler<'_> {
 
     fn on_reset(&mut self, stream: u32, method: Method) {
         if method == route::STREAM {
-            self.postponed.stream_ended |= NonZeroU32::new(stream) == *self.push_stream;
+            if NonZeroU32::new(stream) == *self.push_stream {
+                self.postponed.stream_ending.get_or_insert(Ending::StreamReset);
+            }
         } else if method.id >= FIRST_TASK_METHOD {
             self.task_calls.drop_call(self.conn, stream);
         } else {

@@ -3,6 +3,7 @@
 use super::incoming::PendingUnaryCall;
 use nacre_runtime::engine::Socket;
 use nacre_shards::key::{ConnKey, Home};
+use nacre_shards::message::Ending;
 use nacre_transport::grpc;
 use nacre_transport::tls::Session;
 use std::num::NonZeroU32;
@@ -18,8 +19,8 @@ pub struct GrpcConnection {
     pub has_backlog: bool,
     /// True while the connection is being closed; further input is ignored.
     pub closing: bool,
-    /// The client has ended its stream or its TLS session, so it initiated the close.
-    pub closed_by_client: bool,
+    /// Set if the client has initiated the close, by ending its stream or its TLS session.
+    pub client_ending: Option<Ending>,
     /// The port accepts TLS, and no byte has arrived yet to detect the protocol.
     pub is_detecting_tls: bool,
     pub is_handshake_queued: bool,
@@ -40,7 +41,7 @@ impl GrpcConnection {
             congested: false,
             has_backlog: false,
             closing: false,
-            closed_by_client: false,
+            client_ending: None,
             is_detecting_tls: false,
             is_handshake_queued: false,
             deadline_ms: None,

@@ -6,6 +6,7 @@ use super::link::conn_key;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::engine::limits::{ACCEPTS_IN_FLIGHT, RECEIVE_BUFFER_BYTES};
 use nacre_runtime::engine::{ClosePolicy, Handler as _, SendQueues, Socket};
+use nacre_shards::message::Ending;
 use nacre_transport::tls::{HANDSHAKE_BYTE, ReceiveStatus, Session};
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -208,7 +209,7 @@ impl CoreState {
     fn on_close_notify(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.closing, true) {
-            link.closed_by_client = true;
+            link.client_ending = Some(Ending::TlsClosed);
             self.metrics.inc(Counter::ClosedPeer);
             close_socket(sends, socket, &mut link.tls, ClosePolicy::AfterQueued);
         }

@@ -304,6 +304,9 @@ entries! {
     "nacre_database_lost", "Times the external database became unavailable" {
         DatabaseLost [] = database?.counters.connections_lost.get()
     }
+    "nacre_late_disconnects", "Disconnects that were blamed on this node's lateness" {
+        LateDisconnects [] = home.lost_through_lateness
+    }
     "nacre_proxy_clients_retained", "Clients whose instances were retained when a proxy restarted" {
         ProxyClientsRetained [] = home.retained_for_proxies
     }

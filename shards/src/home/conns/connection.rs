@@ -6,7 +6,7 @@ use crate::home::conns::published::PublishedServices;
 use crate::home::conns::start::StartEvidence;
 use crate::home::fuzzy::delivery::ConnWatches;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
-use crate::time::Now;
+use crate::time::{Now, expand_past};
 use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
@@ -44,7 +44,8 @@ pub struct Connection {
     /// The millisecond part of the connection id, unique in the process.
     pub id_ms: u64,
     /// Time of the last activity (`grpc-protocol.md` 8), or the accept time before the setup.
-    pub last_active_ms: u64,
+    /// Wraps around; see [`Connection::last_active_ms`].
+    pub active_ms: u32,
     pub requests_sent: u64,
     /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
@@ -54,6 +55,8 @@ pub struct Connection {
     pub client_ip: Option<Box<str>>,
     /// When the connection was accepted, in milliseconds. Wraps around.
     pub accepted_ms: u32,
+    /// The latest `tick_ms` at which the client had not given up on it. Wraps around.
+    pub in_use_ms: u32,
     /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
     pub expected_by: u32,
     /// The low 32 bits of the request number whose response the server expects.
@@ -92,8 +95,6 @@ pub struct ConnectionResources {
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
     pub start: StartEvidence,
-    /// Whether the client has ended its stream, and so is not about to crash but to close.
-    pub has_ended_stream: bool,
     /// When the client last deregistered an instance, in wrapping milliseconds.
     pub deregistered_ms: Option<NonZeroU32>,
     /// The `Vipserver-Tag` header of the latest config listen request.
@@ -116,6 +117,10 @@ impl Connection {
         self.id_ms.min(now.unix_ms.saturating_sub(age_ms.into()))
     }
 
+    pub fn last_active_ms(&self, run_time_ms: u64) -> u64 {
+        expand_past(self.active_ms, run_time_ms)
+    }
+
     pub fn is_being_redirected(&self) -> bool {
         matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
@@ -124,11 +129,12 @@ impl Connection {
         Self {
             id_ms,
             accepted_ms: now_ms as u32,
-            last_active_ms: now_ms,
+            active_ms: now_ms as u32,
             requests_sent: 0,
             peer_ip: to_ipv6(peer.ip()),
             resources: None,
             client_ip: None,
+            in_use_ms: 0,
             expected_by: 0,
             expected_number: 0,
             congested_since: 0,

@@ -36,9 +36,11 @@ impl Connection {
             (Stage::Closing, _) => return None,
             // No deadline is needed here, because HTTP/2 keep-alive detects dead connections.
             (Stage::WithoutSetup, _) => None,
-            (Stage::Accepted, _) => Some(self.last_active_ms + u64::from(settings.setup_ms)),
+            (Stage::Accepted, _) => {
+                Some(self.last_active_ms(now_ms) + u64::from(settings.setup_ms))
+            }
             (Stage::Registered, ExpectedResponse::Nothing) => {
-                Some(self.last_active_ms + u64::from(settings.idle_ms))
+                Some(self.last_active_ms(now_ms) + u64::from(settings.idle_ms))
             }
             (Stage::Registered, _) => Some(expected_by),
         };
@@ -129,8 +131,10 @@ impl Connections {
         let reason = match (connection.stage, connection.expected) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
             (_, ExpectedResponse::Reset) => env.phase.reset_reason(),
+            // A late node sends another probe instead.
             (_, ExpectedResponse::Detection)
-                if expand_deadline(connection.expected_by, now_ms) <= now_ms =>
+                if expand_deadline(connection.expected_by, now_ms) <= now_ms
+                    && !env.lateness.is_late() =>
             {
                 CloseReason::Ejected
             }

@@ -3,6 +3,7 @@
 
 use crate::home::conns::Connections;
 use crate::home::conns::connection::Stage;
+use crate::home::conns::departure::Departure;
 use crate::home::env::Env;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, ServiceKey};
@@ -51,8 +52,8 @@ impl Connections {
         connection.set_peer(client);
     }
 
-    /// Call it before releasing a connection that its client or this server has ended.
-    pub(crate) fn detach_from_proxy(&mut self, conn: ConnKey) {
+    /// Stops counting a connection that its client or this server has ended.
+    pub(super) fn detach_from_proxy(&mut self, conn: ConnKey) {
         if let Some(proxy) = self.take_counting_proxy(conn) {
             proxy.on_closed();
         }
@@ -64,9 +65,15 @@ impl Connections {
     }
 
     /// Takes over the publications of a connection that its proxy may have closed.
-    pub(crate) fn hold_if_proxied(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
+    pub(crate) fn hold_if_proxied(
+        &mut self,
+        env: &mut Env,
+        conn: ConnKey,
+        departure: Departure,
+        turn: &mut Turn<'_>,
+    ) {
         let Some(proxy) = self.take_counting_proxy(conn) else { return };
-        let will_reconnect = self.is_expected_to_reconnect(env, conn, turn);
+        let will_reconnect = departure.retains_instances();
         let Some(connection) = self.table.get_mut(conn) else { return };
 
         let resources = connection.resources.as_mut().filter(|_| !will_reconnect);
@@ -75,8 +82,7 @@ impl Connections {
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
         if !will_reconnect && proxy.has_restarted_around(lost_ms) {
-            let until_ms = turn.now.unix_ms + RECONNECT_MS;
-            env.tables.expect_resubscriptions_until(until_ms);
+            env.tables.absences().expect_resubscriptions_until(lost_ms + RECONNECT_MS);
         }
         if services.is_empty() {
             return;
@@ -107,7 +113,7 @@ mod tests {
     use super::*;
     use crate::home::fixture::{Fixture, requests, service};
     use crate::message::effect::Effect;
-    use crate::message::{CoreRequest, Message};
+    use crate::message::{CoreRequest, Ending, Message};
     use crate::settings::Settings;
 
     fn providers_behind_a_proxy() -> (Fixture, [ConnKey; 3]) {
@@ -157,8 +163,8 @@ mod tests {
     fn clients_that_shut_down_together_are_removed_immediately() {
         let (mut core, conns) = providers_behind_a_proxy();
         for conn in conns {
-            core.handle(Message::EndedByClient { conn });
-            assert_eq!(retentions(&core.handle(Message::Disconnected { conn })), [None]);
+            let effects = core.handle(Message::Ended { conn, ending: Ending::StreamEnded });
+            assert_eq!(retentions(&effects), [None]);
         }
     }
 }

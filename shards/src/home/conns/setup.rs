@@ -16,7 +16,6 @@ use crate::response;
 use crate::settings::PlantedBug;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::quirks::Quirks;
-use nacre_types::absence::RESUBSCRIBE_MS;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 
@@ -28,7 +27,7 @@ pub(super) struct Withdrawal {
 
 impl Connection {
     pub fn record_activity(&mut self, now_ms: u64) {
-        self.last_active_ms = now_ms;
+        self.active_ms = now_ms as u32;
         if self.expected == ExpectedResponse::Detection {
             self.expected = ExpectedResponse::Nothing;
         }
@@ -78,7 +77,8 @@ impl Connections {
                 }
                 connection.stage = Stage::Registered;
                 self.proxied.on_setup(conn);
-                connection.last_active_ms = turn.run_time_ms;
+                connection.active_ms = turn.run_time_ms as u32;
+                connection.record_request(turn.now.tick_ms);
                 connection.is_naming = profile.module.is_naming();
                 connection.quirks = Quirks::new(&profile.client_version);
                 let is_redundant = client_ip.is_empty()
@@ -152,35 +152,7 @@ impl Connections {
         }
     }
 
-    /// Ends the lock session of a connection that its transport reported closed.
-    pub(crate) fn on_transport_closed(
-        &mut self,
-        env: &mut Env,
-        conn: ConnKey,
-        turn: &mut Turn<'_>,
-    ) {
-        // If this server caused the disconnect, the client keeps its locks to use on another node.
-        let is_undisturbed =
-            env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
-        let release_locks = self.table.get(conn).is_some_and(|connection| {
-            connection.stage == Stage::Registered
-                && !connection.is_being_redirected()
-                && self.profiles.get(connection.profile).module == Module::Lock
-        });
-        self.end_lock_session(env, conn, is_undisturbed && release_locks, turn);
-    }
-
-    /// Records the close reason in metrics and ends the lock session. False if already closed.
-    pub(crate) fn begin_close(
-        &mut self,
-        env: &mut Env,
-        conn: ConnKey,
-        reason: CloseReason,
-        turn: &mut Turn<'_>,
-    ) -> bool {
-        if self.table.get(conn).is_none_or(|connection| connection.stage == Stage::Closing) {
-            return false;
-        }
+    pub(crate) fn count_close(env: &mut Env, reason: CloseReason) {
         let closes = &mut env.counters.closes;
         *match reason {
             CloseReason::Ejected => &mut closes.ejected,
@@ -191,36 +163,15 @@ impl Connections {
             CloseReason::Revoked => &mut closes.revoked,
             CloseReason::Stopping => &mut closes.stopping,
         } += 1;
-        self.end_lock_session(env, conn, false, turn);
-        true
     }
 
-    /// Whether this server has caused the end of the connection, by a redirect or a stall.
-    pub(super) fn is_expected_to_reconnect(
-        &self,
-        env: &Env,
-        conn: ConnKey,
-        turn: &Turn<'_>,
-    ) -> bool {
-        let is_caused_by_stall = turn.run_time_ms < self.stall_window_until_ms;
-        let is_redirected = self.table.get(conn).is_some_and(Connection::is_being_redirected);
-
-        (is_redirected || is_caused_by_stall)
-            && !env.settings.has_bug(PlantedBug::RedirectWithdraws)
-    }
-
-    /// Marks a connection as `Closing`. Returns its resources, and whether it counts as redirected.
+    /// Marks a connection as `Closing`, and returns its resources.
     pub(crate) fn detach_resources(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
-        turn: &Turn<'_>,
-    ) -> Option<(Option<Box<ConnectionResources>>, bool)> {
+    ) -> Option<Box<ConnectionResources>> {
         self.detach_from_proxy(conn);
-        let is_redirected = self.is_expected_to_reconnect(env, conn, turn);
-        if is_redirected {
-            env.tables.expect_resubscriptions_until(turn.now.unix_ms + RESUBSCRIBE_MS);
-        }
 
         let connection = self.table.get_mut(conn)?;
         connection.stage = Stage::Closing;
@@ -232,7 +183,7 @@ impl Connections {
             self.profiles.release_reference(profile);
         }
         self.connection_users.release_user(user);
-        Some((resources, is_redirected))
+        resources
     }
 }
 

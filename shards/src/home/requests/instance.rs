@@ -144,7 +144,7 @@ fn check_network(
 }
 
 fn signal_deregistration(home: &mut HomeState, waiter: Waiter, turn: &Turn<'_>) {
-    home.history.record_departure(&home.cx, waiter.conn, false);
+    home.history.record_withdrawal(&home.cx, waiter.conn, false);
     if home.cx.env.tables.changes().has_rollouts()
         && let Some(connection) = home.cx.conns.get(waiter.conn)
     {

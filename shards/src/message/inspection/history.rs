@@ -30,7 +30,7 @@ pub struct CoreChanges {
     pub has_more_levels: bool,
     pub configs: Vec<ConfigWrite>,
     pub audiences: Vec<Audience>,
-    pub departures: Vec<Departure>,
+    pub departures: Vec<FormerPublisher>,
     /// The changes that were dropped because the core had too many.
     pub dropped: u64,
     /// The changes that were dropped because their instance had too many.
@@ -154,7 +154,7 @@ pub struct Audience {
 
 /// The client of a connection that has withdrawn instances.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Departure {
+pub struct FormerPublisher {
     pub conn: ConnKey,
     pub ip: IpAddr,
     pub has_timed_out: bool,

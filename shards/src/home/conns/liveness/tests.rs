@@ -5,7 +5,7 @@ use crate::limits::{OPTIONAL_REDIRECT_MS, TIMER_EFFECTS_MAX};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
 use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
-use crate::message::{CoreRequest, Message};
+use crate::message::{CoreRequest, Ending, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
 
@@ -115,7 +115,7 @@ fn congested_client_gets_no_pushes_and_is_closed_on_timeout() {
             tag: None,
             request: Ok(None),
         });
-        core.home.cx.conns.get_mut(conn).unwrap().last_active_ms = core.now_ms;
+        core.home.cx.conns.get_mut(conn).unwrap().active_ms = core.now_ms as u32;
     }
     assert_eq!(effects, [Effect::Close { conn, reason: CloseReason::TooSlow }]);
 
@@ -244,7 +244,7 @@ fn only_client_initiated_disconnect_releases_locks() {
     type DisconnectCause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
     let causes: [(DisconnectCause, bool); 5] = [
         (|_, _| Vec::new(), true),
-        (|core, conn| core.handle(Message::Aborted { conn }), false),
+        (|core, conn| core.handle(Message::Ended { conn, ending: Ending::Aborted }), false),
         (|core, _| core.handle(Message::Stopping), false),
         (|core, _| redirect(core, None), false),
         (|core, _| core.advance(60_000), false),

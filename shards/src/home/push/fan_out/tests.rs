@@ -91,7 +91,7 @@ fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
     bench.notify_service_changed(&service(0), 2);
     assert_eq!(pushed_revisions(&bench.drain()), [2]);
     for _ in 0..3 {
-        bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
+        bench.home.cx.conns.get_mut(conn).unwrap().active_ms = bench.now_ms as u32;
         let repeated = bench.advance(6_000 + 2 * 32);
         assert_eq!(pushed_revisions(&repeated), [2]);
     }

@@ -1,0 +1,145 @@
+//! Decides why a client's connection has ended. Nothing else judges a disconnect: instances, locks,
+//! drains, rollouts, outages and restart reports read the [`Departure`].
+//!
+//! An SDK closes a connection in the same way whether it shuts down or gives up on a slow server
+//! (`grpc-protocol.md` 15.7). So a close shows an exit only if the connection was served on time.
+
+use crate::application::{reconnects_concurrently, resets_stream_on_shutdown};
+use crate::home::conns::Connections;
+use crate::home::conns::connection::{Connection, Stage};
+use crate::home::env::Env;
+use crate::home::turn::Phase;
+use crate::key::ConnKey;
+use crate::message::Ending;
+use crate::message::effect::CloseReason;
+use crate::settings::PlantedBug;
+use crate::time::expand_past;
+use nacre_types::absence::{FAILOVER_MS, RECONNECT_MS, REPLACEMENT_MS, SHUTDOWN_MS};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Departure {
+    /// The client has shut down its SDK, or has deregistered its last instance.
+    Left,
+    Crashed(Symptom),
+    /// This node has caused the disconnect, so the client is expected on another connection.
+    Lost(LossCause),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    /// The client's side has closed the connection without notice.
+    Closed,
+    /// The client has stopped responding or reading.
+    Unresponsive,
+    /// The connection has failed, or has broken a rule. The client may still be running.
+    Expelled,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LossCause {
+    /// The client was redirected, and has closed its connection in an orderly way.
+    Moved,
+    /// The client was redirected, or the node is stopping. It may also have crashed meanwhile.
+    Redirected,
+    /// The client has made no request since the node was last late, so it may have given up.
+    Lateness,
+}
+
+/// What has ended a connection.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Trigger {
+    /// The peer has closed the socket, and nothing else is known.
+    SocketClosed,
+    Transport(Ending),
+    Shard(CloseReason),
+}
+
+impl Departure {
+    pub fn retains_instances(self) -> bool {
+        matches!(self, Self::Lost(_))
+    }
+
+    /// A client that may still be running keeps its locks until their leases end.
+    pub fn releases_locks(self) -> bool {
+        matches!(self, Self::Left | Self::Crashed(Symptom::Closed))
+    }
+
+    pub fn has_timed_out(self) -> bool {
+        self == Self::Crashed(Symptom::Unresponsive)
+    }
+
+    /// For how long the same process may be listening nowhere. No close rules that out, because a
+    /// network failure or a new list of servers also makes an SDK reconnect.
+    pub fn return_ms(self) -> u64 {
+        if self == Self::Lost(LossCause::Lateness) { FAILOVER_MS } else { RECONNECT_MS }
+    }
+}
+
+impl Connection {
+    /// An SDK makes no request on a connection on which it has given up.
+    pub(crate) fn record_request(&mut self, tick_ms: u64) {
+        self.in_use_ms = tick_ms as u32;
+    }
+
+    /// The Java SDK sends no keepalives while it receives pushes, so acknowledgements must count.
+    pub(crate) fn record_push_ack(&mut self, tick_ms: u64) {
+        let in_use_ms = self.last_in_use_ms(tick_ms).max(tick_ms.saturating_sub(REPLACEMENT_MS));
+        self.in_use_ms = in_use_ms as u32;
+    }
+
+    fn last_in_use_ms(&self, tick_ms: u64) -> u64 {
+        expand_past(self.in_use_ms, tick_ms)
+    }
+
+    /// Whether the client has recently deregistered its last instance.
+    pub(crate) fn is_shutting_down(&self, tick_ms: u64) -> bool {
+        let Some(resources) = &self.resources else { return false };
+        let age_ms = resources.deregistered_ms.map(|ms| (tick_ms as u32).wrapping_sub(ms.get()));
+        resources.published.is_empty() && age_ms.is_some_and(|ms| u64::from(ms) < SHUTDOWN_MS)
+    }
+}
+
+impl Connections {
+    /// Returns `None` if the connection has departed before.
+    pub(crate) fn classify_departure(
+        &self,
+        env: &Env,
+        conn: ConnKey,
+        trigger: Trigger,
+        tick_ms: u64,
+    ) -> Option<Departure> {
+        let connection = self.get(conn).filter(|it| it.stage != Stage::Closing)?;
+        let sdk = self.try_profile(connection).map_or("", |it| &it.client_version);
+        let is_orderly = match trigger {
+            Trigger::Transport(Ending::StreamEnded) => true,
+            // An HTTP/2 proxy also resets the stream of a client that has crashed.
+            Trigger::Transport(Ending::StreamReset) => resets_stream_on_shutdown(sdk),
+            _ => false,
+        };
+
+        let margin_ms = if reconnects_concurrently(sdk) { RECONNECT_MS } else { 0 };
+        let in_use_ms = connection.last_in_use_ms(tick_ms).saturating_sub(margin_ms);
+        let may_have_given_up = connection.stage == Stage::Registered
+            && env.lateness.was_late_since(in_use_ms)
+            && !matches!(trigger, Trigger::Shard(CloseReason::Revoked));
+        let is_redirected = (connection.is_being_redirected() || env.phase == Phase::Stopping)
+            && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
+
+        Some(match trigger {
+            _ if may_have_given_up => Departure::Lost(LossCause::Lateness),
+            _ if is_redirected && is_orderly => Departure::Lost(LossCause::Moved),
+            _ if is_redirected => Departure::Lost(LossCause::Redirected),
+            Trigger::Shard(CloseReason::Ejected | CloseReason::TooSlow) => {
+                Departure::Crashed(Symptom::Unresponsive)
+            }
+            Trigger::Shard(_) | Trigger::Transport(Ending::Aborted) => {
+                Departure::Crashed(Symptom::Expelled)
+            }
+            _ if is_orderly || connection.is_shutting_down(tick_ms) => Departure::Left,
+            _ => Departure::Crashed(Symptom::Closed),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;
