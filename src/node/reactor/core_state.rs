@@ -25,9 +25,9 @@ use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
 use nacre_proto::request::Kind;
-use nacre_runtime::clock::Clock;
+use nacre_runtime::clock::{Clock, STALL_MS};
 use nacre_runtime::engine::{CloseCause, ClosePolicy, Handler, SendQueues, Socket};
-use nacre_runtime::heap;
+use nacre_runtime::{executor, heap};
 use nacre_shards::auth::Denial;
 use nacre_shards::key::{ConnKey, Core, Home};
 use nacre_shards::limits::RETAINED_CAPACITY;
@@ -36,7 +36,7 @@ use nacre_shards::message::lock::LockCall;
 use nacre_shards::message::waiter::Waiter;
 use nacre_shards::message::{CoreReply, CoreRequest, Ending, Message};
 use nacre_shards::shard::{DrainLimits, Shard};
-use nacre_shards::time::Now;
+use nacre_shards::time::{Lag, Now};
 use nacre_transport::grpc;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -166,6 +166,26 @@ impl CoreState {
             proxy_headers: PendingHeaders::default(),
             last_id_ms: 0,
         }
+    }
+
+    /// Reads the time and measures the lag. Call this at the start of each turn.
+    pub(super) fn read_clock(&mut self) {
+        let tick = self.clock.start_iteration();
+        self.now = tick.now;
+        self.codec.set_now(tick.now.tick_ms);
+        if tick.stall_ms > 0 {
+            self.metrics.inc(Counter::Stalls);
+        }
+
+        // Loading the state is slow, but delays no client.
+        let lag = if self.shard.is_started() {
+            self.lag.measure(tick.now.tick_ms, tick.stall_ms)
+        } else {
+            self.lag.restart(tick.now.tick_ms);
+            Lag::NONE
+        };
+        self.shard.on_lag(tick.now, lag);
+        executor::set_lateness(self.shard.lateness());
     }
 
     /// Starts a phase of the turn, after which [`Handler::is_out_of_time`] returns true.
@@ -558,6 +578,12 @@ impl Handler for CoreState {
         }
         let is_peer_close =
             !link.closing && matches!(reason, CloseCause::PeerClosed | CloseCause::Reset);
+
+        // The process may have stalled since this turn began, and the client may have given up.
+        if self.clock.elapsed_ms() > self.now.tick_ms + STALL_MS {
+            self.read_clock();
+        }
+
         let message = match link.client_ending {
             Some(ending) => Message::Ended { conn, ending },
             None if is_peer_close => Message::Disconnected { conn },

@@ -24,7 +24,6 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use nacre_shards::shard::DrainLimits;
-use nacre_shards::time::Lag;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -138,7 +137,7 @@ impl Reactor {
     }
 
     fn run_iteration(&mut self) -> TurnProgress {
-        self.read_clock();
+        self.core_state.read_clock();
         self.start_if_ready();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
@@ -154,7 +153,7 @@ impl Reactor {
             + self.run_phase(CORE_MESSAGES_PER_TURN_MAX, Self::handle_next_raft_message);
         self.core_state.advance_handshakes(self.engine.sends());
         let calls = self.handle_task_calls();
-        self.record_served_input(progress, messages, calls);
+        self.record_served_input(now_ms, progress, messages, calls);
 
         let is_behind = !progress.has_completed_pass || progress.is_backlogged;
         let all_input_seen = !is_behind
@@ -188,26 +187,13 @@ impl Reactor {
         progress
     }
 
-    fn read_clock(&mut self) {
-        let tick = self.core_state.clock.start_iteration();
-        self.core_state.now = tick.now;
-        self.core_state.codec.set_now(tick.now.tick_ms);
-        if tick.stall_ms > 0 {
-            self.core_state.metrics.inc(Counter::Stalls);
-        }
-
-        // Loading the state is slow, but delays no client.
-        let lag = if self.core_state.shard.is_started() {
-            self.core_state.lag.measure(tick.now.tick_ms, tick.stall_ms)
-        } else {
-            self.core_state.lag.restart(tick.now.tick_ms);
-            Lag::NONE
-        };
-        self.core_state.shard.on_lag(tick.now, lag);
-        executor::set_lateness(self.core_state.shard.lateness());
-    }
-
-    fn record_served_input(&mut self, progress: TurnProgress, messages: usize, calls: usize) {
+    fn record_served_input(
+        &mut self,
+        turn_ms: u64,
+        progress: TurnProgress,
+        messages: usize,
+        calls: usize,
+    ) {
         let raft_messages = self.replica.as_ref().map_or(0, |replica| replica.outbox_len());
         let messages_left = self.port.queue_len() + raft_messages;
         let served = ServedInput {
@@ -216,7 +202,7 @@ impl Reactor {
             messages: QueueProgress { handled: messages, left: messages_left },
             calls: QueueProgress { handled: calls, left: self.core_state.shard_client.queue_len() },
         };
-        self.core_state.lag.record_turn(self.core_state.now.tick_ms, served);
+        self.core_state.lag.record_turn(turn_ms, served);
     }
 
     /// Calls `handle_next` until it returns false, `count_max` is reached, or the time of a phase
