@@ -309,7 +309,11 @@ impl CoreState {
         for delayed in self.delayed.take_due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
         }
-        while let Some(socket) = self.deadlines.take_due(&mut self.conns, self.now.tick_ms) {
+
+        // A late node may not have read what the deadline waits for, or sent what precedes it.
+        while !self.shard.lateness().is_late()
+            && let Some(socket) = self.deadlines.take_due(&mut self.conns, self.now.tick_ms)
+        {
             self.check_deadlines(sends, socket);
         }
         self.run_effects(sends);
@@ -325,7 +329,7 @@ impl CoreState {
         [
             self.shard.next_wake_ms(),
             self.delayed.next_deadline_ms(),
-            self.deadlines.next_deadline_ms(),
+            self.deadlines.next_deadline_ms().filter(|_| !self.shard.lateness().is_late()),
         ]
         .into_iter()
         .flatten()

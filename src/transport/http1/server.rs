@@ -192,11 +192,14 @@ impl Server {
         .detach();
     }
 
-    /// Checks deadlines once a second and never returns; spawn it once per core.
+    /// Checks deadlines once a second and never returns; spawn it once per core. The deadlines
+    /// stand still while the node is late.
     pub async fn enforce_deadlines(&self) {
         loop {
             executor::tick(Duration::from_secs(1)).await;
-            self.table.tick_deadlines();
+            if !executor::lateness().is_late() {
+                self.table.tick_deadlines();
+            }
         }
     }
 

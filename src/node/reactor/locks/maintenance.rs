@@ -3,7 +3,7 @@
 use super::LockService;
 use super::timers::LeaseTimers;
 use crate::telemetry::counter::Counter;
-use nacre_runtime::executor::{now, sleep};
+use nacre_runtime::executor::{lateness, sleep};
 use nacre_shards::durable::locks::Locks;
 use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
 use nacre_shards::durable::locks::claim::{LockKey, LockSession};
@@ -27,6 +27,7 @@ pub(super) struct LockOffer {
 impl LockService {
     /// Resends lock offers and, on the leader, expires leases. Returns once no locks are left.
     pub(super) async fn run_maintenance(self: Rc<Self>) {
+        let now = || Duration::from_millis(lateness().observed_on_time_ms());
         let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
         loop {
             sleep(TICK).await;
