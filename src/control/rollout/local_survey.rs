@@ -10,7 +10,7 @@ use nacre_node::reactor::core_query::MissingCoreError;
 use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_node::rollout_scope::{counted_names, counted_namespaces};
-use nacre_runtime::executor::for_each;
+use nacre_runtime::executor::{for_each, lateness};
 use nacre_shards::config::change::selection::ClientId;
 use nacre_shards::config::change::{Change, ChangeItem, gate};
 use nacre_shards::config::md5::Md5;
@@ -26,6 +26,9 @@ use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
+
+/// Covers the time between two surveys of a rollout, so that the leader misses no lateness.
+const LATENESS_LOOKBACK_MS: u64 = 3_000;
 
 /// The status of each gate, by change ID and stage. Empty unless this node is the leader.
 #[derive(Debug, Default)]
@@ -97,6 +100,9 @@ pub struct LocalSurvey {
     /// The name of a signal's kind, its client and its Unix time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub signals: Vec<(String, ClientRow, u64)>,
+    /// Whether the node's lateness may explain why clients are absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_late: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -145,6 +151,7 @@ pub async fn survey_this_node(
     query: &SurveyQuery,
     is_collector: bool,
 ) -> Result<LocalSurvey, CallError> {
+    let since_ms = cx.now().tick_ms.saturating_sub(LATENESS_LOOKBACK_MS);
     let items = query.items();
     let mut survey = LocalSurvey::default();
     for (index, item) in items.iter().enumerate().filter(|(_, item)| item.is_update()) {
@@ -186,6 +193,9 @@ pub async fn survey_this_node(
         }
     })
     .await;
+
+    survey.is_late =
+        lateness().was_late_since(since_ms) || cx.tables.absences().has_lost_client_after(since_ms);
 
     let statuses = cx.state::<RolloutStatuses>().0.load();
     survey.gate = statuses.get(&(query.id, query.stage)).map(messages::gate_status);

@@ -33,6 +33,11 @@ pub async fn observe(cx: &Context, change: &Change) -> (Observation, Option<Gate
         LocalSurvey::default()
     });
 
+    let late_peers = replies.iter().filter(|(_, node)| node.is_late);
+    let own_name = Some(local_address(cx)).filter(|it| !it.is_empty());
+    survey.late.extend(local.is_late.then(|| own_name.unwrap_or_else(|| "the node".to_owned())));
+    survey.late.extend(late_peers.map(|(address, _)| address.clone()));
+
     // The work grows with the fleet, so it must not run on a core.
     let change = change.clone();
     let tables = cx.tables.clone();

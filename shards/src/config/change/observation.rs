@@ -94,6 +94,8 @@ pub struct Survey {
     pub has_incomplete_lists: bool,
     /// The nodes that did not respond.
     pub unreachable: Vec<String>,
+    /// The nodes that are late, or have just lost clients through their lateness.
+    pub late: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -170,6 +172,7 @@ pub struct Observation {
     pub subjects: Vec<Subject>,
     pub has_incomplete_lists: bool,
     pub unreachable: Vec<String>,
+    late: Vec<String>,
 }
 
 impl Observation {
@@ -178,7 +181,9 @@ impl Observation {
             signals: survey.signals,
             maintenance: survey.maintenance,
             namespace: change.namespace.clone(),
-            has_incomplete_lists: survey.has_incomplete_lists,
+            // A late node lists the instances of clients that have long given up on it.
+            has_incomplete_lists: survey.has_incomplete_lists || !survey.late.is_empty(),
+            late: survey.late,
             unreachable: survey.unreachable,
             ..Self::default()
         };
@@ -413,6 +418,10 @@ impl Observation {
     pub fn missing_data(&self) -> Option<Finding> {
         let lists = || Finding::new(FindingCode::ListsIncomplete, &[]);
         Finding::for_names(FindingCode::NoResponse, &self.unreachable)
+            .or_else(|| {
+                let late = Finding::for_names(FindingCode::NoResponse, &self.late)?;
+                Some(late.with_remark(" in time"))
+            })
             .or_else(|| self.has_incomplete_lists.then(lists))
             .or_else(|| {
                 let name = &self.subjects.iter().find(|it| it.awaits_registration)?.name;
