@@ -129,6 +129,8 @@ pub struct ServiceCounts {
     /// Publications: one per (connection, service).
     pub publications: usize,
     pub instances: usize,
+    /// Those of them that stay listed while their clients are expected to reconnect.
+    pub retained: usize,
     pub persistent: usize,
     /// Linked services in use by clients, and how many of them currently fall back to a source.
     pub linked: usize,

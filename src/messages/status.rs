@@ -59,6 +59,8 @@ pub struct NodeStatus {
     pub persistent: usize,
     /// The instances that send heartbeats.
     pub beating: usize,
+    /// The instances that stay listed until their clients have reconnected.
+    pub retained: usize,
     pub subscriptions: usize,
     pub pollers: usize,
     pub configs: usize,

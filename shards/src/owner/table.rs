@@ -63,6 +63,7 @@ pub struct ServiceTable {
     revisions: revisions::RevisionState,
     publications: usize,
     instances: usize,
+    retained_instances: usize,
     persistent_instances: usize,
     /// The quota usage of each namespace's ephemeral instances on this core.
     ledger: Ledger,
@@ -189,6 +190,7 @@ impl ServiceTable {
             revisions: revisions::RevisionState::default(),
             publications: 0,
             instances: 0,
+            retained_instances: 0,
             persistent_instances: 0,
             ledger: Ledger::new(env.tables.budget().usage().clone()),
             distro: None,
@@ -315,6 +317,7 @@ impl ServiceTable {
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
         let old_footprint = service.publishers.footprint(key);
         self.drains.on_leaving(service, publisher, now.tick_ms);
+        self.retained_instances -= service.publishers.retained_instances(publisher);
         let put = service.publishers.put(publisher, publication, &env.hasher);
         self.ledger.add(quota_account(key), service.publishers.footprint(key) - old_footprint);
         self.drains.on_stored(service, publisher, now.tick_ms);
@@ -328,6 +331,7 @@ impl ServiceTable {
             // Even without replication, store the flags of an instance restored at startup.
             service.publishers.set_version(publisher, version);
         }
+        self.retained_instances += service.publishers.retained_instances(publisher);
         if put != PutOutcome::Unchanged || version != 0 {
             self.unsaved.record_change(key, publisher);
         }
@@ -348,8 +352,7 @@ impl ServiceTable {
             }
             _ => self.changes.record_change(now, id, service),
         }
-        let is_remote = matches!(publisher, ClientKey::Remote { .. });
-        let cause = if is_remote { Cause::Node } else { Cause::Request };
+        let cause = cause_of_put(publisher);
         self.changes.history.record_publication(now, (service, publisher), cause);
         if let Some(earlier) = earlier {
             self.events.record_publication_change(now, (service, publisher), &earlier, cause);
@@ -396,6 +399,7 @@ impl ServiceTable {
             Cause::Request => self.drains.on_deregistering(service, publisher, now.tick_ms),
             _ => self.drains.on_leaving(service, publisher, now.tick_ms),
         }
+        self.retained_instances -= service.publishers.retained_instances(publisher);
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         let footprint = service.publishers.footprint(&service.key);
         self.ledger.add(quota_account(&service.key), footprint - old_footprint);
@@ -462,7 +466,9 @@ impl ServiceTable {
         }
         let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
         let version = flags.to_version(counter);
+        self.retained_instances -= service.publishers.retained_instances(client);
         service.publishers.set_version(client, version);
+        self.retained_instances += service.publishers.retained_instances(client);
         self.unsaved.record_change(&service.key, client);
         if let Some(distro) = &mut self.distro {
             distro.record_change(&service.key, client, before, version);
@@ -488,7 +494,9 @@ impl ServiceTable {
             return;
         };
         service.publishers.change_client_key(client, to);
+        self.retained_instances -= service.publishers.retained_instances(to);
         let before = service.publishers.set_version(to, version);
+        self.retained_instances += service.publishers.retained_instances(to);
         self.unsaved.record_change(&service.key, to);
         self.unsaved.record_change(&service.key, client);
         distro.update_digests(&service.key, client, before, 0);
@@ -667,6 +675,7 @@ impl ServiceTable {
             services: self.services.len(),
             publications: self.publications,
             instances: self.instances,
+            retained: self.retained_instances,
             persistent: self.persistent_instances,
             linked: self.links.len(),
             fallbacks: self.links.fallbacks,
@@ -676,4 +685,8 @@ impl ServiceTable {
             ..ServiceCounts::default()
         }
     }
+}
+
+fn cause_of_put(publisher: ClientKey) -> Cause {
+    if matches!(publisher, ClientKey::Remote { .. }) { Cause::Node } else { Cause::Request }
 }

@@ -133,6 +133,7 @@ pub async fn collect_status(handler: &AdminHandler) -> NodeStatus {
         instances: sum(total_instances),
         persistent: sum(|counts| counts.owner.persistent),
         beating: sum(|counts| counts.owner.heartbeats),
+        retained: sum(|counts| counts.owner.retained),
         subscriptions: sum(|counts| counts.subscriptions),
         pollers: sum(|counts| counts.owner.pollers),
         configs: context.replica.tables.config_count(),

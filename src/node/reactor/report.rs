@@ -97,10 +97,8 @@ impl MetricsReporter {
             let all = core_state.authenticator.identities().load();
             let users = core_state.authenticator.policy().known_passwords.affected_users(&all);
             metrics.set_gauge(Gauge::KnownPasswords, users.len() as u64);
-            metrics.set_gauge(
-                Gauge::ClockBehind,
-                core_state.clock.epoch().behind_ms().div_ceil(1_000),
-            );
+            let behind_seconds = core_state.clock.epoch().behind_ms().div_ceil(1_000);
+            metrics.set_gauge(Gauge::ClockBehind, behind_seconds);
             let (loaded, rejected) =
                 core_state.authenticator.policy().keys.accepted_and_rejected_changes();
             metrics.set_counter(Counter::TokenKeysTaken, loaded);

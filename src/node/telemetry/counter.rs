@@ -477,6 +477,9 @@ entries! {
     "nacre_clock_behind_seconds", "How far the system clock is behind after a recent step back" {
         ClockBehind []
     }
+    "nacre_instances_retained", "Instances that stay listed until their clients have reconnected" {
+        InstancesRetained [] = owner.retained
+    }
     "nacre_late", "1 while the node is too slow to judge its clients and peers" { Late [] }
     "nacre_publishers", "Clients with registered instances" { Publishers [] = owner.publications }
     "nacre_subscribers", "Subscriptions" { Subscribers [] = shard.subscriptions }

@@ -204,8 +204,12 @@ fn clients_line(status: &NodeStatus) -> String {
 }
 
 fn services_line(status: &NodeStatus) -> String {
+    let retained = match status.retained {
+        0 => String::new(),
+        count => format!(", {count} retained"),
+    };
     format!(
-        "{}, {} ({} persistent, {} with heartbeats), {}, {}",
+        "{}, {} ({} persistent, {} with heartbeats{retained}), {}, {}",
         plural(status.services, "service"),
         plural(status.instances, "instance"),
         status.persistent,

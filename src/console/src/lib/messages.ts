@@ -3060,6 +3060,10 @@ export interface NodeStatus {
   pid: number;
   pollers: number;
   pushes_waiting: number;
+  /**
+   * The instances that stay listed until their clients have reconnected.
+   */
+  retained: number;
   services: number;
   state: "starting" | "up" | "stopping" | "not ready";
   /**
