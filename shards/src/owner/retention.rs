@@ -134,6 +134,22 @@ impl Retention {
             && publication.hosts().iter().all(is_published)
     }
 
+    /// Whether a later registration has all addresses of a client. A late node may learn of that
+    /// before it sees the client's old connection close.
+    fn has_successor(&self, service: &Service, client: ClientKey) -> bool {
+        if service.publishers.len() > REPLACEMENT_SCAN_MAX {
+            return false;
+        }
+
+        // Without this order, two nodes could each drop their publication for that of the other.
+        let mut later = service.publishers.versioned().skip_while(|(other, ..)| *other != client);
+        let Some((.., own)) = later.next() else { return false };
+        later.any(|(other, version, publication)| {
+            !self.is_retained(other, version)
+                && own.hosts().iter().all(|host| publishes_address(publication, host))
+        })
+    }
+
     fn is_retained(&self, client: ClientKey, version: u32) -> bool {
         Flags::RETAINED.are_set_in(version) || self.is_from_departed_node(client)
     }
@@ -167,6 +183,10 @@ impl Retention {
         let Some(id) = cx.services.find(key) else { return };
         let Some(service) = cx.services.get(id) else { return };
         let Some((before, _)) = service.publishers.get_with_version(client) else { return };
+        if reason == RetainReason::Disconnected && self.has_successor(service, client) {
+            return supersede(cx, id, client);
+        }
+
         let added =
             if reason == RetainReason::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
         cx.services.set_flags(id, client, Flags::from_version(before) | added);
@@ -293,6 +313,12 @@ impl Retention {
                     let at_ms = since_ms.saturating_add(until_ms).min(now_ms + DISTRO_COMPARE_MS);
                     self.schedule_expiry(at_ms, moving);
                 }
+                ExpiryDecision::Expire
+                    if retained.elapsed_ms < RECONNECT_WAIT_MS_MAX
+                        && is_still_registering(cx, id, client) =>
+                {
+                    self.schedule_expiry(now_ms + DISTRO_COMPARE_MS, moving);
+                }
                 ExpiryDecision::Expire if matches!(client, ClientKey::Remote { .. }) => {
                     cx.remove_publication(id, client, Cause::Node);
                 }
@@ -344,7 +370,7 @@ impl Retention {
         }
 
         let superseded = self.find_retained(service, |host| publishes_address(new, host));
-        superseded.iter().for_each(|client| cx.remove_publication(id, *client, Cause::Node));
+        superseded.iter().for_each(|client| supersede(cx, id, *client));
         !superseded.is_empty()
     }
 
@@ -491,7 +517,7 @@ impl Retention {
             for client in
                 purged.into_iter().filter(|_| !is_sudden || scope != PurgeScope::WithinLossLimit)
             {
-                cx.remove_publication(id, client, Cause::Node);
+                self.purge(cx, id, client, scope);
             }
         }
         let next = (end < cx.services.slot_count()).then_some(end);
@@ -502,6 +528,16 @@ impl Retention {
             }
         }
         Reply::Purged { next, over_limit, kept }
+    }
+
+    fn purge(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey, scope: PurgeScope) {
+        let is_expiry = !matches!(scope, PurgeScope::Moved | PurgeScope::Slots(_));
+        if is_expiry && cx.services.distro().is_some() && is_still_registering(cx, id, client) {
+            let orphan = self.new_orphan_key(cx, id, retention::Cause::Repair);
+            cx.services.rekey_remote(id, client, orphan, Flags::RETAINED.to_version(1));
+        } else {
+            cx.remove_publication(id, client, Cause::Node);
+        }
     }
 
     /// Returns true if an HTTP client of a departed node has timed out. A heartbeat on any other
@@ -519,6 +555,40 @@ impl Retention {
             && env.is_health_check_enabled()
             && Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
     }
+}
+
+/// The address by which a provider is recognized across its connections.
+fn provider_address<'a>(
+    cx: &'a Context<'_>,
+    id: ServiceId,
+    client: ClientKey,
+) -> Option<(&'a str, i32)> {
+    let host = cx.services.get_ref(id)?.publishers.get(client)?.hosts().first()?;
+    (!client.uses_heartbeats()).then(|| (host.ip(), host.port()))
+}
+
+/// Removes a publication whose client has registered it again, and notes that client's progress.
+fn supersede(cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+    if let Some(address) = provider_address(cx, id, client) {
+        let absences = cx.env.tables.absences();
+        absences.record_reregistration(client, cx.now.tick_ms);
+        absences.record_reregistration(address, cx.now.tick_ms);
+    }
+    cx.remove_publication(id, client, Cause::Node);
+}
+
+/// Whether the client of a retained publication has just registered another one again. SDKs do that
+/// one at a time, so a provider of many services may need longer than the retention.
+fn is_still_registering(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
+    let Some(address) = provider_address(cx, id, client) else { return false };
+    let absences = cx.env.tables.absences();
+    let progress_ms =
+        absences.last_reregistration_ms(client).max(absences.last_reregistration_ms(address));
+
+    let pause_ms = cx.env.rules.redirect_grace_ms.min(RECONNECT_MS);
+    let was_delayed = cx.env.lateness.was_late_since(cx.now.tick_ms.saturating_sub(pause_ms));
+    let timeout_ms = if was_delayed { RECONNECT_WAIT_MS_MAX } else { pause_ms };
+    progress_ms > 0 && cx.now.tick_ms < progress_ms + timeout_ms
 }
 
 /// Returns the heartbeat timeout after which an ownerless HTTP client is removed.

@@ -1,3 +1,5 @@
+mod returns;
+
 use super::*;
 use crate::distro::link::SlotRange;
 use crate::distro::retention::{ClusterState, Reach};
