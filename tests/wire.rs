@@ -64,6 +64,7 @@ mod instances_file;
 mod jobs;
 mod large_requests;
 mod large_services;
+mod late_node;
 mod limits;
 mod limits_by_point;
 mod liveness;
