@@ -10,6 +10,7 @@ pub mod function_mode;
 pub mod gray;
 pub mod interest;
 pub mod layout;
+pub mod local;
 pub mod md5;
 pub mod names;
 pub mod recent;

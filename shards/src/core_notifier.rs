@@ -90,12 +90,14 @@ impl CoreNotifier {
         let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
         let recipients = Recipients::new(tables, changes);
 
-        tables.interests().synchronize();
-        self.queue_batch(changes, epoch, |core| recipients.include(tables.interests().of(core)));
+        tables.local().interests().synchronize();
+        self.queue_batch(changes, epoch, |core| {
+            recipients.include(tables.local().interests().of(core))
+        });
 
         // The timeline needs their notes about listeners, even if a notice is still on its way.
         for (_, core) in self.changes.iter().zip(0..).filter(|(queue, _)| !queue.is_empty()) {
-            tables.changed_cores().insert(Core(core));
+            tables.local().changed_cores().insert(Core(core));
         }
     }
 
@@ -257,9 +259,9 @@ mod tests {
         let mut notifier = CoreNotifier::new(4);
         for (core, data_id) in [(1, "a"), (2, "b")] {
             let change = config_change(data_id, true, None);
-            tables.interests().of(Core(core)).add(change.key.name().hash());
+            tables.local().interests().of(Core(core)).add(change.key.name().hash());
         }
-        tables.interests().of(Core(3)).set_watches_names(true);
+        tables.local().interests().of(Core(3)).set_watches_names(true);
 
         let mut notified = |changes: Vec<ConfigChange>| -> Vec<u16> {
             notifier.queue_config_changes(&tables, &changes.into());

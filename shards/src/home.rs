@@ -105,7 +105,7 @@ impl HomeState {
         let limits = settings.queues.unwrap_or(limits);
         let has_reordering_bug = settings.has_bug(PlantedBug::WaitingIsOvertaken);
         let listeners = ConfigListeners::new(hasher.clone(), core, &tables);
-        let window = PushWindow::new(&tables.unconfirmed_lists);
+        let window = PushWindow::new(&tables.local().unconfirmed_lists);
         let env = Env {
             home: Home(core),
             map,
@@ -148,7 +148,7 @@ impl HomeState {
             Message::Started => {
                 if self.cx.env.phase == Phase::Starting {
                     self.cx.env.phase = Phase::Serving;
-                    self.cx.env.tables.storm().on_node_started(turn.now.tick_ms);
+                    self.cx.env.tables.local().storm().on_node_started(turn.now.tick_ms);
                 }
             }
             Message::Stopping => {
@@ -466,7 +466,7 @@ impl HomeState {
         self.drain_waits.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
         self.record_departed_listeners(conn, departure, now);
 
-        let absences = self.cx.env.tables.absences();
+        let absences = self.cx.env.tables.local().absences();
         let is_client =
             self.cx.conns.get(conn).map(|it| it.stage) == Some(ConnectionStage::Registered);
         if is_client && matches!(departure, Departure::Lost(_)) {
@@ -490,7 +490,7 @@ impl HomeState {
                     .is_some_and(|it| it <= connection.connected_ms(now));
             if !has_started_since_change {
                 let until_ms = now.tick_ms + departure.return_ms();
-                tables.absences().expect_listener_until(key.name(), until_ms);
+                tables.local().absences().expect_listener_until(key.name(), until_ms);
             }
         }
     }

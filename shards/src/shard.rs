@@ -220,10 +220,10 @@ impl Shard {
         self.with_context(now, effects, |home, _, turn| home.drain(pushes, turn));
 
         if self.owner.history().has_changes() || self.home.history.has_notes() {
-            self.home.cx.env.tables.changed_cores().insert(self.core);
+            self.home.cx.env.tables.local().changed_cores().insert(self.core);
         }
         if self.owner.has_unsaved_changes() {
-            self.home.cx.env.tables.unsaved_cores().insert(self.core);
+            self.home.cx.env.tables.local().unsaved_cores().insert(self.core);
         }
     }
 
@@ -240,7 +240,7 @@ impl Shard {
             self.home.drain_waits.expire(now.tick_ms);
             self.home.listeners.track_recent_changes(now.tick_ms.saturating_sub(self.stalled_ms));
             if self.home.cx.env.map.raft_core().0 == self.core {
-                self.home.cx.env.tables.recent_changes().trim();
+                self.home.cx.env.tables.local().recent_changes().trim();
             }
             self.home.usage_ledgers().into_iter().for_each(Ledger::flush);
         }
@@ -341,7 +341,7 @@ impl Shard {
     }
 
     pub fn problems(&self) -> &Problems {
-        self.home.cx.env.tables.problems()
+        self.home.cx.env.tables.local().problems()
     }
 
     pub fn is_registered(&self, conn: ConnKey) -> bool {

@@ -391,7 +391,11 @@ impl Api {
         audited: Option<Rc<AuditRequest>>,
     ) -> Reply {
         if route.access.is_some() {
-            self.tables.problems().activity.record(input.source, self.authenticator.now().unix_ms);
+            self.tables
+                .local()
+                .problems()
+                .activity
+                .record(input.source, self.authenticator.now().unix_ms);
         }
         let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,

@@ -150,7 +150,7 @@ impl Dns {
     fn record_rejection(&self, from: IpAddr, kind: Kind, detail: &str) {
         let Some(tables) = &self.problems else { return };
         let report = Report { kind, client: Client::at(from), resource: None, detail };
-        record_rejection(tables.problems(), &self.readiness, report, self.epoch.unix_ms());
+        record_rejection(tables.local().problems(), &self.readiness, report, self.epoch.unix_ms());
     }
 
     fn secure_random(&self) -> u64 {

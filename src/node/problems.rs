@@ -241,7 +241,7 @@ pub struct ProblemMetrics {
 impl ProblemMetrics {
     /// Also starts to log the problems.
     pub fn start(tables: &Arc<Tables>) -> Arc<Self> {
-        tables.problems().set_logger(log);
+        tables.local().problems().set_logger(log);
 
         let counter = |kind: &Kind| {
             let help = "Occurrences of client problems, by kind";
@@ -254,7 +254,7 @@ impl ProblemMetrics {
 impl MetricSource for ProblemMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
         for (counter, kind) in self.counters.iter().zip(Kind::ALL) {
-            counter.raise_to(self.tables.problems().count(*kind));
+            counter.raise_to(self.tables.local().problems().count(*kind));
         }
         self.counters.iter().collect()
     }

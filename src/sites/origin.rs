@@ -215,7 +215,7 @@ impl OriginService {
     /// A value that changes when the namespace's exported configs may have.
     fn config_state(&self, grant: &Grant) -> [u64; 2] {
         let rules_epoch = self.tables.sharing().load().rules.epoch();
-        [self.tables.config_revisions().get(&grant.namespace), rules_epoch]
+        [self.tables.local().config_revisions().get(&grant.namespace), rules_epoch]
     }
 
     async fn list_configs(&self, grant: &Grant) -> RpcResult<ConfigListing> {

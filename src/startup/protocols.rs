@@ -84,7 +84,7 @@ impl FailureObserver for HandshakeProblems {
     fn on_failure(&self, port: &str, peer: IpAddr, reason: &str) {
         let (kind, client) = (Kind::TlsHandshake, Client::at(peer));
         let report = Report { kind, client, resource: None, detail: &format!("{port}: {reason}") };
-        self.tables.problems().record(&report, self.epoch.unix_ms());
+        self.tables.local().problems().record(&report, self.epoch.unix_ms());
     }
 }
 

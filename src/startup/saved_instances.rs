@@ -239,7 +239,8 @@ impl SavedInstances {
     /// snapshot.
     async fn append_changes(&self, capacity: u64) -> io::Result<Option<u64>> {
         let all_cores = (0..self.map.cores).map(Core);
-        let mut cores = all_cores.filter(|it| self.tables.unsaved_cores().remove(*it)).peekable();
+        let mut cores =
+            all_cores.filter(|it| self.tables.local().unsaved_cores().remove(*it)).peekable();
         let mut changes = Items::new();
         let mut written = 0;
         let mut bytes = 0;

@@ -8,7 +8,6 @@
 
 pub mod linked;
 
-use crate::absences::Absences;
 use crate::auth;
 use crate::budget::Budget;
 use crate::config::capacity::Capacities;
@@ -16,20 +15,14 @@ use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
 use crate::config::function_mode::{ClusterFunctionModes, FunctionMode};
-use crate::config::interest::ConfigInterests;
+use crate::config::local::LocalState;
 use crate::config::names::NameIndex;
-use crate::config::recent::RecentChanges;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
-use crate::naming::cores::SharedCoreSet;
-use crate::naming::namespace_revisions::NamespaceRevisions;
 use crate::naming::networks::NetworkRules;
 use crate::naming::shared::ServiceTables;
 use crate::naming::switches;
-use crate::problems::Problems;
-use crate::proxies::Proxies;
 use crate::retention::{Retention, RetentionSetting};
-use crate::storm::StormDetector;
 use arc_swap::{ArcSwap, Guard};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -74,7 +67,7 @@ impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
     }
 }
 
-/// The replicated state that all cores read.
+/// The replicated state that all cores read. [`Tables::local`] leads to what only this node has.
 #[derive(Debug)]
 pub struct Tables {
     slots: Box<[ArcSwap<Slot>]>,
@@ -92,21 +85,9 @@ pub struct Tables {
     switches: switches::SharedSwitches,
     services: ServiceTables,
     sharing: SharingTable,
-    namespace_revisions: Arc<NamespaceRevisions>,
-    config_revisions: Box<NamespaceRevisions>,
     modules: ClusterFunctionModes,
     retention: Retention,
-    problems: Box<Problems>,
-    proxies: Proxies,
-    storm: Box<StormDetector>,
-    /// The bytes that count against the push windows of all cores.
-    pub(crate) unconfirmed_lists: Arc<AtomicUsize>,
-    pub(crate) unconfirmed_configs: Arc<AtomicUsize>,
-    changed_cores: SharedCoreSet,
-    unsaved_cores: SharedCoreSet,
-    interests: Box<ConfigInterests>,
-    recent_changes: RecentChanges,
-    absences: Absences,
+    local: LocalState,
 }
 
 impl Default for Tables {
@@ -134,25 +115,14 @@ impl Tables {
             switches: switches::SharedSwitches::default(),
             services: ServiceTables::default(),
             sharing: SharingTable::default(),
-            namespace_revisions: Arc::default(),
-            config_revisions: Box::default(),
             modules: ClusterFunctionModes::default(),
             retention: Retention::default(),
-            problems: Box::default(),
-            proxies: Proxies::default(),
-            storm: Box::default(),
-            unconfirmed_lists: Arc::default(),
-            unconfirmed_configs: Arc::default(),
-            changed_cores: SharedCoreSet::default(),
-            unsaved_cores: SharedCoreSet::default(),
-            interests: Box::default(),
-            recent_changes: RecentChanges::default(),
-            absences: Absences::default(),
+            local: LocalState::default(),
         }
     }
 
-    pub(crate) fn storm(&self) -> &StormDetector {
-        &self.storm
+    pub fn local(&self) -> &LocalState {
+        &self.local
     }
 
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {
@@ -170,25 +140,6 @@ impl Tables {
         Self { sharing: SharingTable::new(namespaces), ..self }
     }
 
-    /// The cores that have changes for the timeline, so that the idle ones need not be woken. A
-    /// caller that removes a core must take its changes.
-    pub fn changed_cores(&self) -> &SharedCoreSet {
-        &self.changed_cores
-    }
-
-    /// Like [`Self::changed_cores`], for the `instances` file.
-    pub fn unsaved_cores(&self) -> &SharedCoreSet {
-        &self.unsaved_cores
-    }
-
-    pub(crate) fn interests(&self) -> &ConfigInterests {
-        &self.interests
-    }
-
-    pub(crate) fn recent_changes(&self) -> &RecentChanges {
-        &self.recent_changes
-    }
-
     pub fn modules(&self) -> &ClusterFunctionModes {
         &self.modules
     }
@@ -201,29 +152,6 @@ impl Tables {
     /// The memory limit that bounds what is kept for going back: the highest among the members.
     pub fn retention_memory_bytes(&self) -> u64 {
         self.retention.most_generous(RetentionSetting::MemoryBytes, self.budget.limit())
-    }
-
-    /// The recent problems of this node's clients. Unlike the rest, they are not replicated.
-    pub fn problems(&self) -> &Problems {
-        &self.problems
-    }
-
-    /// A revision counter per namespace, which increases when any of its services changes.
-    pub fn namespace_revisions(&self) -> &Arc<NamespaceRevisions> {
-        &self.namespace_revisions
-    }
-
-    /// A revision counter per namespace, which increases after a change of its configs is visible.
-    pub fn config_revisions(&self) -> &NamespaceRevisions {
-        &self.config_revisions
-    }
-
-    pub(crate) fn proxies(&self) -> &Proxies {
-        &self.proxies
-    }
-
-    pub fn absences(&self) -> &Absences {
-        &self.absences
     }
 
     pub fn budget(&self) -> &Arc<Budget> {

@@ -267,7 +267,7 @@ impl ResourceKind for Configs {
         self.private.swap_tables(&cx.tables);
         self.entries.flush_to(&cx.tables);
         for changed in &self.dirty {
-            cx.tables.config_revisions().increment(changed.key.name().namespace);
+            cx.tables.local().config_revisions().increment(changed.key.name().namespace);
         }
         self.changes.swap_tables(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {

@@ -48,7 +48,7 @@ impl ConfigListeners {
             listeners: Subscriptions::new(
                 hasher.clone(),
                 (),
-                PushWindow::new(&tables.unconfirmed_configs),
+                PushWindow::new(&tables.local().unconfirmed_configs),
             ),
             polls: PollTable::new(hasher, core, tables),
             verifier: FreshnessVerifier::default(),

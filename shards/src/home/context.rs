@@ -26,7 +26,7 @@ impl Context {
         now_ms: u64,
     ) {
         if let Some(report) = self.conns.problem(slot, kind, resource) {
-            self.env.tables.problems().record(&report, now_ms);
+            self.env.tables.local().problems().record(&report, now_ms);
         }
     }
 }

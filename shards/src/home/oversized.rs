@@ -49,7 +49,11 @@ impl Context {
         let is_oversized = bytes + ENVELOPE_BYTES > limit;
         if is_oversized && let Some(report) = self.conns.problem(slot, Kind::TooLarge, resource) {
             let detail = &format!("{:.1} MiB > {} MiB", bytes as f64 / 1_048_576.0, limit >> 20);
-            self.env.tables.problems().record(&Report { detail, ..report }, turn.now.unix_ms);
+            self.env
+                .tables
+                .local()
+                .problems()
+                .record(&Report { detail, ..report }, turn.now.unix_ms);
         }
         is_oversized
     }

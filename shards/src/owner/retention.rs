@@ -570,7 +570,7 @@ fn provider_address<'a>(
 /// Removes a publication whose client has registered it again, and notes that client's progress.
 fn supersede(cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
     if let Some(address) = provider_address(cx, id, client) {
-        let absences = cx.env.tables.absences();
+        let absences = cx.env.tables.local().absences();
         absences.record_reregistration(client, cx.now.tick_ms);
         absences.record_reregistration(address, cx.now.tick_ms);
     }
@@ -581,7 +581,7 @@ fn supersede(cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
 /// one at a time, so a provider of many services may need longer than the retention.
 fn is_still_registering(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
     let Some(address) = provider_address(cx, id, client) else { return false };
-    let absences = cx.env.tables.absences();
+    let absences = cx.env.tables.local().absences();
     let progress_ms =
         absences.last_reregistration_ms(client).max(absences.last_reregistration_ms(address));
 

@@ -178,7 +178,7 @@ impl ServiceTable {
                 polled_services: VecDeque::new(),
                 revision: 0,
                 floor: 0,
-                namespaces: Arc::clone(env.tables.namespace_revisions()),
+                namespaces: Arc::clone(env.tables.local().namespace_revisions()),
                 sharing: Arc::default(),
                 exports: exports::ServiceExporter::default(),
                 history: HistoryRecorder::new(env.hasher.clone()),
@@ -204,7 +204,7 @@ impl ServiceTable {
 
     pub fn attach_shared_counters(&mut self, tables: &Tables) {
         self.ledger = Ledger::new(tables.budget().usage().clone());
-        self.changes.namespaces = Arc::clone(tables.namespace_revisions());
+        self.changes.namespaces = Arc::clone(tables.local().namespace_revisions());
     }
 
     pub fn enable_replication(&mut self, env: &OwnerEnv) {

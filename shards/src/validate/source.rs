@@ -23,7 +23,7 @@ pub fn admit(
 
     let resource = Some(for_service(service));
     let report = Report { kind: Kind::RefusedNetwork, client, resource, detail: "" };
-    tables.problems().record(&report, now_ms);
+    tables.local().problems().record(&report, now_ms);
 
     let source = client.address.to_canonical();
     let text = format!(
@@ -45,6 +45,7 @@ pub fn record_local_address(
         let detail = &Address { ip: host.into(), port: port as i32 }.to_string();
         let resource = Some(for_service(service));
         tables
+            .local()
             .problems()
             .record(&Report { kind: Kind::LocalAddress, client, resource, detail }, now_ms);
     }

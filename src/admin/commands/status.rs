@@ -178,7 +178,7 @@ fn state_name(state: health::ReadinessState) -> &'static str {
 
 /// Counts the problems that need no scan.
 fn count_client_problems(handler: &AdminHandler) -> usize {
-    let problems = handler.context.replica.tables.problems();
+    let problems = handler.context.replica.tables.local().problems();
     let now_ms = handler.context.settings.expiries.epoch.unix_ms();
     let kinds = Kind::ALL.iter().filter(|kind| !kind.is_miss());
     kinds.map(|kind| problems.recent(*kind, now_ms).len()).sum()

@@ -26,7 +26,7 @@ pub fn record_denial(
         has_access_key: ACCESS_KEY_NAMES.iter().any(is_sent),
         permission,
     };
-    problems::record_denial(api.tables.problems(), &api.authenticator, &request, denial);
+    problems::record_denial(api.tables.local().problems(), &api.authenticator, &request, denial);
 }
 
 /// Records the denial of a route. People see the errors of the console and the CLI themselves, so
@@ -89,7 +89,7 @@ pub fn record_limit(api: &Api, (peer, head): (IpAddr, &Parts), detail: &str) {
 
 fn record(api: &Api, report: Report<'_>) {
     let now_ms = api.authenticator.now().unix_ms;
-    problems::record_rejection(api.tables.problems(), &api.info.readiness, report, now_ms);
+    problems::record_rejection(api.tables.local().problems(), &api.info.readiness, report, now_ms);
 }
 
 /// SDKs log in with the user agent of their HTTP library.
@@ -113,5 +113,5 @@ pub fn record_login(api: &Api, input: &Input<'_>, user: &str) {
 #[cold]
 pub fn record_miss(api: &Api, input: &Input<'_>, kind: Kind, resource: Resource<'_>) {
     let report = Report { kind, client: input.client(), resource: Some(resource), detail: "" };
-    api.tables.problems().record(&report, api.authenticator.now().unix_ms);
+    api.tables.local().problems().record(&report, api.authenticator.now().unix_ms);
 }

@@ -109,7 +109,7 @@ impl Caller<'_> {
             permission: Some(permission),
         };
         problems::record_denial(
-            self.api.tables.problems(),
+            self.api.tables.local().problems(),
             &self.api.authenticator,
             &request,
             denial,

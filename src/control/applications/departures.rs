@@ -18,7 +18,7 @@ impl NodeQuery for DeparturesQuery {
     type Reply = u64;
 
     async fn run_locally(&self, cx: &Context) -> Result<u64, CallError> {
-        let absences = cx.tables.absences();
+        let absences = cx.tables.local().absences();
         let now_ms = cx.now().tick_ms;
 
         let mut longest_ms = 0;

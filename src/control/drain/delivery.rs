@@ -114,7 +114,8 @@ async fn local_delivery(cx: &Context, query: &DeliveryQuery) -> Result<NodeDeliv
         }
     }
 
-    node.expects_resubscriptions = cx.tables.absences().expects_resubscriptions(cx.now().tick_ms);
+    node.expects_resubscriptions =
+        cx.tables.local().absences().expects_resubscriptions(cx.now().tick_ms);
 
     let mut pages = cx.core_query.scan(scan::Connections { id: None });
     while query.is_source

@@ -111,7 +111,7 @@ struct AddressScan<'a> {
 impl<'a> AddressScan<'a> {
     fn new(cx: &'a Context) -> Self {
         let mut recorded = HashMap::<_, Vec<_>>::new();
-        for problem in cx.tables.problems().recent(Kind::LocalAddress, cx.now().unix_ms) {
+        for problem in cx.tables.local().problems().recent(Kind::LocalAddress, cx.now().unix_ms) {
             if let Some(target) = &problem.target
                 && let Ok(service) = ServiceKey::new(&target.namespace, &target.group, &target.name)
             {

@@ -40,7 +40,7 @@ impl NodeQuery for LoginsQuery {
 
 fn local_logins(cx: &Context) -> Vec<ClientProblem> {
     let now_ms = cx.now().unix_ms;
-    let logins = cx.tables.problems().recent(Kind::NotConnected, now_ms);
+    let logins = cx.tables.local().problems().recent(Kind::NotConnected, now_ms);
     let due = logins.iter().filter(|login| login.first_ms + CONNECT_MS <= now_ms);
     due.map(|login| to_message(login, Vec::new(), false)).collect()
 }
@@ -68,7 +68,7 @@ async fn local_presence(cx: &Context, query: &AddressTimes) -> Result<BTreeSet<I
     }
 
     // Read this last, so that a connection that closes during the scan is not missed.
-    let activity = &cx.tables.problems().activity;
+    let activity = &cx.tables.local().problems().activity;
     for (address, since_ms) in query {
         if since_ms.is_some_and(|since_ms| activity.is_active_since(*address, since_ms)) {
             present.insert(*address);

@@ -112,7 +112,7 @@ async fn node_problems(cx: &Context) -> Result<Vec<ClientProblem>, CallError> {
 
     let now_ms = cx.now().unix_ms;
     for kind in Kind::ALL.iter().filter(|kind| !kind.is_miss()) {
-        for problem in cx.tables.problems().recent(*kind, now_ms) {
+        for problem in cx.tables.local().problems().recent(*kind, now_ms) {
             let target = problem.target.as_ref().filter(|target| target.kind.is_some());
             let matches = target.map(|target| namespaces.matches(&target.namespace));
             rows.push(to_message(&problem, matches.unwrap_or_default(), false));
@@ -146,7 +146,7 @@ async fn cached_scan(
 
     let known: HashSet<_> = previous.iter().map(Finding::identity).collect();
     for finding in scan.findings.iter().filter(|finding| !known.contains(&finding.identity())) {
-        cx.tables.problems().confirm(&finding.problem, scan.now_ms);
+        cx.tables.local().problems().confirm(&finding.problem, scan.now_ms);
     }
     let findings = Arc::new(scan.findings);
     store(findings.clone());
@@ -227,7 +227,7 @@ impl<'a> Scan<'a> {
 
     async fn configs(&mut self) -> Result<(), CallError> {
         let mut suspects = self.listeners_of_missing_configs().await?;
-        for problem in self.cx.tables.problems().recent(Kind::MissingConfig, self.now_ms) {
+        for problem in self.cx.tables.local().problems().recent(Kind::MissingConfig, self.now_ms) {
             let Some(problem) = self.check_namespace(problem, false) else { continue };
             let name = problem.target.as_ref().map(name_of).unwrap_or_default();
             let parts = name.parts();
@@ -318,7 +318,7 @@ impl<'a> Scan<'a> {
         watched.retain(|key| !has_available_source(&rules, &available, key));
 
         let mut reads = BTreeMap::<ServiceKey, Vec<Problem>>::new();
-        for problem in self.cx.tables.problems().recent(Kind::NoProviders, self.now_ms) {
+        for problem in self.cx.tables.local().problems().recent(Kind::NoProviders, self.now_ms) {
             let ResourceName { namespace, group, name } =
                 problem.target.as_ref().map(name_of).unwrap_or_default();
             let key = ServiceKey::new(&namespace, &group, &name).ok();

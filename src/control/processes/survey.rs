@@ -110,7 +110,7 @@ async fn survey_this_node(
     let node = NodeProcesses {
         fleet: Fleet::default(),
         is_truncated,
-        is_reconnecting: cx.tables.absences().expects_resubscriptions(uptime_ms),
+        is_reconnecting: cx.tables.local().absences().expects_resubscriptions(uptime_ms),
         started_ms: (uptime_ms < FAILOVER_MS).then(|| now_ms.saturating_sub(uptime_ms)),
     };
     let build = move || {

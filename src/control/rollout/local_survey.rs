@@ -194,8 +194,8 @@ pub async fn survey_this_node(
     })
     .await;
 
-    survey.is_late =
-        lateness().was_late_since(since_ms) || cx.tables.absences().has_lost_client_after(since_ms);
+    survey.is_late = lateness().was_late_since(since_ms)
+        || cx.tables.local().absences().has_lost_client_after(since_ms);
 
     let statuses = cx.state::<RolloutStatuses>().0.load();
     survey.gate = statuses.get(&(query.id, query.stage)).map(messages::gate_status);

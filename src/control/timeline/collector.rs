@@ -182,7 +182,7 @@ async fn collect_round(collector: &Collector, with_levels: bool) -> Round {
     }
 
     for core in (0..cx.core_query.core_map().cores).rev().map(Core) {
-        let changes = if cx.tables.changed_cores().remove(core) {
+        let changes = if cx.tables.local().changed_cores().remove(core) {
             collect_core(collector, core, with_levels).await
         } else {
             CoreChanges::default()

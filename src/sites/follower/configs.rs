@@ -199,7 +199,7 @@ impl ConfigPlan {
 
     /// Updates the differences, if either side has changed.
     pub fn compare(&mut self, tables: &Tables, namespace: &str, now_ms: u64) {
-        let revision = tables.config_revisions().get(namespace);
+        let revision = tables.local().config_revisions().get(namespace);
         if self.compared.replace(revision) == Some(revision) {
             return;
         }

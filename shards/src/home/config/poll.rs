@@ -101,10 +101,10 @@ impl PollTable {
             configs: Slab::default(),
             by_key: RecordIndex::new(hasher.clone()),
             by_ticket: RecordIndex::new(hasher.clone()),
-            receipts: PollReceipts::new(hasher, tables.recent_changes().cursor()),
+            receipts: PollReceipts::new(hasher, tables.local().recent_changes().cursor()),
             check_queue: VecDeque::new(),
             ledger: Ledger::default(),
-            interest: Arc::clone(tables.interests().of(core)),
+            interest: Arc::clone(tables.local().interests().of(core)),
         }
     }
 

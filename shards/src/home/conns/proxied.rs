@@ -45,7 +45,7 @@ impl Connections {
     /// Replaces the address of a new connection with the one that its proxy has reported.
     pub(crate) fn on_proxied(&mut self, env: &mut Env, conn: ConnKey, client: SocketAddr) {
         let Some(connection) = self.table.get_mut(conn) else { return };
-        match env.tables.proxies().get_or_insert(connection.peer_ip()) {
+        match env.tables.local().proxies().get_or_insert(connection.peer_ip()) {
             Some(proxy) => _ = self.proxied.proxies.insert(conn, proxy),
             None => env.counters.untracked_proxies += 1,
         }
@@ -82,7 +82,7 @@ impl Connections {
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
         if !will_reconnect && proxy.has_restarted_around(lost_ms) {
-            env.tables.absences().expect_resubscriptions_until(lost_ms + RECONNECT_MS);
+            env.tables.local().absences().expect_resubscriptions_until(lost_ms + RECONNECT_MS);
         }
         if services.is_empty() {
             return;

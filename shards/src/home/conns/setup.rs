@@ -91,7 +91,10 @@ impl Connections {
                 }
                 env.counters.modules[module_index(profile.module)] += 1;
                 connection.profile = self.profiles.intern(profile);
-                env.tables.storm().record_setup(turn.now.tick_ms, env.settings.storm_arrivals);
+                env.tables
+                    .local()
+                    .storm()
+                    .record_setup(turn.now.tick_ms, env.settings.storm_arrivals);
             }
         }
         if setup.ability_table.is_some() {

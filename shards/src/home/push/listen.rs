@@ -118,7 +118,7 @@ impl Subscriptions<Configs> {
 
     fn remove_listener(&mut self, env: &Env, index: u32, list: &mut SubscriptionList) {
         if let (_, Some(unused)) = self.remove(index, list) {
-            env.tables.interests().of(env.home.0).remove(unused.name().hash());
+            env.tables.local().interests().of(env.home.0).remove(unused.name().hash());
         }
     }
 

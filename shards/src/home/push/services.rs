@@ -263,7 +263,8 @@ impl Subscriptions<Services> {
         let has_recovered =
             (turn.run_time_ms as u32).wrapping_sub(since_ms) >= STORM_SERVICE_PERIOD_MS;
         let is_storm = || {
-            cx.env.settings.storm_arrivals == 0 || cx.env.tables.storm().is_storm(turn.now.tick_ms)
+            cx.env.settings.storm_arrivals == 0
+                || cx.env.tables.local().storm().is_storm(turn.now.tick_ms)
         };
         if cx.env.settings.push_delay_ms.is_some() || has_recovered || !is_storm() {
             return cx.env.settings.push_delay_ms;

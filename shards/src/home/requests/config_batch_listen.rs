@@ -95,7 +95,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
 #[cold]
 fn forget_miss(home: &HomeState, slot: u32, resource: Resource<'_>) {
     if let Some(report) = home.cx.conns.problem(slot, Kind::MissingConfig, resource) {
-        home.cx.env.tables.problems().forget(&report);
+        home.cx.env.tables.local().problems().forget(&report);
     }
 }
 

@@ -113,7 +113,7 @@ pub(crate) fn on_replaced(
             resource: Some(for_service(service)),
             detail: &format!("{previous}, {next}"),
         };
-        home.cx.env.tables.problems().record(&report, turn.now.unix_ms);
+        home.cx.env.tables.local().problems().record(&report, turn.now.unix_ms);
     }
     home.cx.conns.respond(waiter, register_response(), turn);
 }

@@ -116,7 +116,7 @@ impl NamespaceQuery<'_> {
         let rules = tables.sharing().rules();
         let sources = rules.source_namespaces(Kind::Service, self.namespace);
         let namespaces = sources.into_iter().chain([self.namespace]);
-        let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
+        let changes: u64 = namespaces.map(|it| tables.local().namespace_revisions().get(it)).sum();
         // Removing a linked source lowers `changes`, but the new epoch still raises the revision.
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }

@@ -190,7 +190,12 @@ impl<'a> Request<'a> {
             has_access_key: false,
             permission: Some(permission),
         };
-        record_denial(self.api.tables.problems(), &self.api.authenticator, &request, denial);
+        record_denial(
+            self.api.tables.local().problems(),
+            &self.api.authenticator,
+            &request,
+            denial,
+        );
         denial_to_error(denial)
     }
 
