@@ -34,7 +34,7 @@ pub mod sites;
 pub mod state;
 pub mod stored;
 mod switches;
-#[cfg(test)]
+#[cfg(any(test, feature = "sim"))]
 pub(crate) mod test_disk;
 pub mod version;
 

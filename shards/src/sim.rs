@@ -9,6 +9,7 @@
 //! [`cluster`] simulates several nodes, joined by an unreliable network.
 
 pub mod actions;
+pub mod changes;
 pub mod client;
 pub mod clock;
 pub mod cluster;

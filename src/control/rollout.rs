@@ -1,8 +1,9 @@
 //! Staged rollouts: the leader surveys the clients on all nodes, and proposes the step that the
-//! gate selects. The gate itself is in `nacre_shards`.
+//! [`gate`] selects.
 
 pub mod conditions;
 pub mod controller;
+pub mod gate;
 pub mod local_survey;
 pub mod messages;
 pub mod problems;

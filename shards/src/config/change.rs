@@ -1,24 +1,20 @@
 //! Config changes: drafts of several writes, with their approvals and their rollout.
 //!
-//! [`policy`] decides who must approve, [`plan`] describes the stages, and [`gate`] decides which
-//! clients they select and when a rollout proceeds. `durable::changes` applies the transitions.
+//! [`policy`] decides who must approve, and [`plan`] describes the stages. The gate, in
+//! `nacre_control`, turns an [`observation`] into a [`step`], which `durable::changes` applies.
 
-mod application;
 pub mod check;
-mod choice;
 pub mod condition;
 pub mod evidence;
 pub mod finding;
-pub mod gate;
-mod group;
 pub mod limits;
 pub mod metrics;
 pub mod observation;
 pub mod plan;
 pub mod policy;
 pub mod record;
-mod restarts;
 pub mod selection;
+pub mod step;
 pub mod table;
 
 use crate::codec::fields::{Encodable, encoded, named};

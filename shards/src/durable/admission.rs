@@ -4,7 +4,7 @@ use crate::budget::BudgetRejection;
 use crate::budget::usage::Amount;
 use crate::codec::Reader;
 use crate::config::change::ChangeAction;
-use crate::config::change::gate::Step;
+use crate::config::change::step::Step;
 use crate::config::sharing::record::{self as sharing, Edit, EditRequest};
 use crate::config::sharing::sites::SiteEdit;
 use crate::config::table::Tables;

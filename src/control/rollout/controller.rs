@@ -1,6 +1,7 @@
 //! On the leader, observes each staged rollout and proposes the step that its gate selects.
 
 use super::conditions::ConditionWatch;
+use super::gate::{GateInput, RolloutGate};
 use super::local_survey::RolloutStatuses;
 use super::{problems, survey};
 use crate::context::Context;
@@ -11,8 +12,8 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{run_blocking, sleep};
 use nacre_shards::config::change::evidence::Evidence;
 use nacre_shards::config::change::finding::{Finding, FindingCode};
-use nacre_shards::config::change::gate::{GateInput, RolloutGate, Step};
 use nacre_shards::config::change::limits::closed_bytes_max;
+use nacre_shards::config::change::step::Step;
 use nacre_shards::config::change::table::StoredChange;
 use nacre_shards::config::change::{Actor, Change, ChangeState, Extras, Reason};
 use nacre_shards::durable::answer::CommitError;

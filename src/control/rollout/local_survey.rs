@@ -1,6 +1,6 @@
 //! One node's part of a rollout's survey: its config listeners, and what its clients registered.
 
-use super::messages;
+use super::{gate, messages};
 use crate::context::Context;
 use crate::query::NodeQuery;
 use arc_swap::ArcSwap;
@@ -12,7 +12,7 @@ use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_node::rollout_scope::{counted_names, counted_namespaces};
 use nacre_runtime::executor::{for_each, lateness};
 use nacre_shards::config::change::selection::ClientId;
-use nacre_shards::config::change::{Change, ChangeItem, gate};
+use nacre_shards::config::change::{Change, ChangeItem};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::is_ai_registry_name;

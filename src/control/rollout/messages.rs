@@ -1,8 +1,8 @@
 //! Converts a gate's status and findings to their messages.
 
+use super::gate::GateStatus;
 use nacre_messages::changes as message;
 use nacre_shards::config::change::finding::Finding;
-use nacre_shards::config::change::gate::GateStatus;
 
 pub fn finding(finding: &Finding) -> message::Finding {
     message::Finding {

@@ -287,7 +287,7 @@ impl Observation {
         }
     }
 
-    pub(super) fn is_host_in_maintenance(&self, client: &ClientId) -> bool {
+    pub fn is_host_in_maintenance(&self, client: &ClientId) -> bool {
         self.maintenance.covers_host(&self.namespace, &client.address)
     }
 
@@ -448,7 +448,7 @@ impl Observation {
         all.into_iter().flatten().collect()
     }
 
-    pub(super) fn configs(&self) -> impl Iterator<Item = &Subject> {
+    pub fn configs(&self) -> impl Iterator<Item = &Subject> {
         self.subjects.iter().filter(|subject| subject.is_config())
     }
 }
@@ -478,7 +478,7 @@ impl Subject {
 
     /// The ID of a config in the baselines of release 0.3.0, which also count its listeners that
     /// have instances.
-    pub(super) fn all_listeners_id(&self) -> u64 {
+    pub fn all_listeners_id(&self) -> u64 {
         !self.id
     }
 

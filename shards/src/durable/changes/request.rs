@@ -4,9 +4,9 @@ use crate::codec::fields::{encoded, read_extended, write_extended};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::change::check::CheckReport;
 use crate::config::change::finding::Finding;
-use crate::config::change::gate::Step;
 use crate::config::change::plan::Plan;
 use crate::config::change::policy::Policy;
+use crate::config::change::step::Step;
 use crate::config::change::{Actor, ChangeAction, Digest, Extras};
 
 encoded! {

@@ -1,26 +1,20 @@
-mod checks;
-mod fixture;
-mod fleet;
-mod gate;
 mod namespace_deletion;
-mod outcomes;
 mod reviews;
-mod simulation;
 
 use super::request::ChangeOperation;
 use crate::auth::api_token::{ApiToken, TOKENS_MAX};
 use crate::config::change::ChangeAction::*;
-use crate::config::change::gate::Step;
 use crate::config::change::limits::*;
 use crate::config::change::plan::AddressBaseline;
 use crate::config::change::policy::Policy;
 use crate::config::change::selection::{ALL_CLIENTS, rollout_position};
+use crate::config::change::step::Step;
 use crate::config::change::{Change, ChangeState};
 use crate::durable::command::Command;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::state::ReplicatedState;
 use crate::durable::{Table, api_tokens, kinds};
-use fixture::{Replicas, name, policy, rollout_plan};
+use crate::sim::changes::{Outcome, Replicas, name, policy, rollout_plan};
 use nacre_proto::code::Code;
 
 fn start_rollout(replicas: &mut Replicas, data_id: &str) -> Result<Change, Code> {
@@ -124,7 +118,7 @@ fn rollout_has_lower_priority_than_gray_release_and_blocks_new_policy() {
 #[test]
 fn limits_reject_new_records_and_evict_closed_changes() {
     let mut replicas = Replicas::new(&["other"], policy(1));
-    let fills = |max, add: &mut dyn FnMut(String) -> fixture::Outcome| {
+    let fills = |max, add: &mut dyn FnMut(String) -> Outcome| {
         (0..max).for_each(|number: usize| add(number.to_string()).unwrap());
         assert_eq!(add("more".into()), Err(Code::OverThreshold));
     };

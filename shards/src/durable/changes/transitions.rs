@@ -6,10 +6,10 @@ use super::contents;
 use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
 use super::writes::TransitionCause;
 use crate::config::change::evidence::Evidence;
-use crate::config::change::gate::Step;
 use crate::config::change::limits::{OPEN_MAX, PARTICIPANTS_MAX, POLICIES_MAX, ROLLOUTS_MAX};
 use crate::config::change::plan::Plan;
 use crate::config::change::policy::{ActionError, Policy, Review};
+use crate::config::change::step::Step;
 use crate::config::change::table::StoredChange;
 use crate::config::change::{
     Approval, Change, ChangeAction, ChangeState, Digest, EventKind, ProviderUser, Reason,

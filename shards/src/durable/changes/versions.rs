@@ -3,7 +3,7 @@
 use super::request::{ChangeOperation, ChangeRequest};
 use crate::codec::fields::has_extension;
 use crate::config::change::finding::{Finding, FindingCode};
-use crate::config::change::gate::Step;
+use crate::config::change::step::Step;
 use crate::config::change::{Actor, ChangeAction, Extras, Reason};
 use crate::durable::version;
 

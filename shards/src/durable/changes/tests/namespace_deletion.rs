@@ -1,4 +1,3 @@
-use super::fixture::{Replicas, name, policy};
 use super::start_rollout;
 use crate::config::change::ChangeAction;
 use crate::config::md5::Md5;
@@ -6,6 +5,7 @@ use crate::durable::applies::ApplyLogEntry;
 use crate::durable::batch::BatchBuilder;
 use crate::durable::command::{CapacityDraft, CapacityLimits, Command, Scope};
 use crate::durable::{Table, version};
+use crate::sim::changes::{Replicas, name, policy};
 use nacre_proto::code::Code;
 
 /// The encoding of the first release. Its effect depends on the cluster version.

@@ -1,17 +1,15 @@
 //! Who counts as an approver, rejections, retries and minimum plans.
 
-use super::fixture::{Replicas, policy, rollout_plan};
-use super::fleet::plan;
 use crate::config::change::ChangeAction::*;
-use crate::config::change::gate::Step;
 use crate::config::change::plan::Plan;
 use crate::config::change::policy::Policy;
 use crate::config::change::record::{Baseline, Coverage, Failures, GateRecord};
 use crate::config::change::selection::{Selection, rollout_position};
+use crate::config::change::step::Step;
 use crate::config::change::{Change, ChangeState, Reason};
-use crate::durable::Table;
 use crate::durable::command::Command;
 use crate::durable::identity::change::IdentityChange;
+use crate::sim::changes::{Replicas, assert_matches_fixture, plan, policy, rollout_plan};
 use nacre_proto::code::Code;
 
 const DENIED: Result<(), Code> = Err(Code::AccessDenied);
@@ -184,15 +182,4 @@ fn minimum_plan_applies_to_an_override() {
 
     replicas.apply_action("bo", &change, Approve).unwrap();
     assert_eq!(replicas.apply_action("ann", &change, Publish), Err(Code::AccessDenied));
-}
-
-pub fn assert_matches_fixture(replicas: &Replicas, fixture: &str) {
-    let commands = replicas.commands.iter().map(|it| format!("command {}\n", hex::encode(it)));
-    let records =
-        replicas.records.iter().filter(|it| [Table::Change, Table::Gray].contains(&it.0.0));
-    let records = records.map(|((table, key), value)| {
-        format!("{table:?} {} {}\n", hex::encode(key), hex::encode(value))
-    });
-    let lines: String = commands.chain(records).collect();
-    assert!(lines == fixture, "\n{lines}");
 }

@@ -1,13 +1,14 @@
 //! The decisions of the gate for whole fleets.
 
-use super::fleet::{FOREVER, Fleet, Reaction, plan};
-use crate::config::change::gate::Step;
-use crate::config::change::limits::SELECTED_MAX;
-use crate::config::change::metrics::Reading;
-use crate::config::change::observation::DrainKind;
-use crate::config::change::plan::{AddressBaseline, Plan, ServiceName};
-use crate::config::change::selection::ALL_CLIENTS;
-use crate::config::change::{ChangeAction, ChangeState, Reason};
+use super::fleet::{FOREVER, Fleet, Reaction};
+use nacre_shards::config::change::limits::SELECTED_MAX;
+use nacre_shards::config::change::metrics::Reading;
+use nacre_shards::config::change::observation::DrainKind;
+use nacre_shards::config::change::plan::{AddressBaseline, Plan, ServiceName};
+use nacre_shards::config::change::selection::ALL_CLIENTS;
+use nacre_shards::config::change::step::Step;
+use nacre_shards::config::change::{ChangeAction, ChangeState, Reason};
+use nacre_shards::sim::changes::plan;
 
 const STAGES: [(u32, u32); 3] = [(1, 0), (0, 50), (0, 100)];
 

@@ -1,9 +1,9 @@
 //! The selected applications of a group that are down, and may come back at the same address.
 
 use super::application::{Application, Round};
-use super::limits::REPLACE_SECONDS_MAX;
-use super::observation::SignalKind;
-use super::selection::ClientId;
+use nacre_shards::config::change::limits::REPLACE_SECONDS_MAX;
+use nacre_shards::config::change::observation::SignalKind;
+use nacre_shards::config::change::selection::ClientId;
 use nacre_types::absence::{RECONNECT_GRACE_MS, SHUTDOWN_MS};
 use std::collections::BTreeMap;
 

@@ -3,21 +3,29 @@
 //! A stage passes after an undisturbed bake time, and a change is rolled back when failures
 //! accumulate. Whatever has neither kind of evidence waits. Each service is judged by itself.
 
-use super::application::Round;
-use super::check::RunnerWatch;
-use super::choice;
-use super::evidence::EvidenceCollector;
-use super::finding::{Finding, FindingCode, abbreviate};
-use super::group::Group;
-use super::limits::{SELECTED_MAX, SUBJECTS_MAX};
-use super::metrics::{MetricHistory, MetricResult, Verdict};
-use super::observation::{Observation, Signal};
-use super::plan::{AddressBaseline, StageSize};
-use super::record::{Baseline, Failures, GateRecord};
-use super::selection::Selection;
-use super::{Change, ChangeState, Reason};
-use crate::codec::fields::encoded;
+mod application;
+mod choice;
+mod evidence;
+mod group;
+mod metrics;
+mod restarts;
+mod runner;
+
+use application::Round;
+use evidence::EvidenceCollector;
+use group::Group;
+use metrics::{MetricHistory, Verdict};
+use nacre_shards::config::change::finding::{Finding, FindingCode, abbreviate};
+use nacre_shards::config::change::limits::{SELECTED_MAX, SUBJECTS_MAX};
+use nacre_shards::config::change::metrics::MetricResult;
+use nacre_shards::config::change::observation::{Observation, Signal};
+use nacre_shards::config::change::plan::StageSize;
+use nacre_shards::config::change::record::{Failures, GateRecord};
+use nacre_shards::config::change::selection::Selection;
+use nacre_shards::config::change::step::Step;
+use nacre_shards::config::change::{Change, ChangeState, Reason};
 use nacre_types::absence::RECONNECT_GRACE_MS;
+use runner::RunnerWatch;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A stage that is still disturbed after this many bake times is paused.
@@ -32,27 +40,6 @@ const INTERVAL_MS_MAX: u64 = 3_000;
 /// The shortest time between two steps that only update the baselines.
 const BASELINE_INTERVAL_MS: u64 = 5_000;
 
-encoded! {
-    pub enum Step {
-        /// Proposed only by releases of cluster version 5.
-        StartStage { threshold: u64, baseline: AddressBaseline } = 1,
-        Complete = 2,
-        Pause { reason: Reason } = 3,
-        Resume = 4,
-        RollBack = 5,
-        /// Replaces the selected clients, in the current stage or to start the next one.
-        Select { selection: Selection, baselines: Vec<Baseline>, starts_stage: bool } = 6,
-        RollBackOnCondition = 7,
-    }
-}
-
-impl Step {
-    /// Whether the step starts the next stage, or completes the change.
-    pub fn ends_stage(&self) -> bool {
-        matches!(self, Self::Complete | Self::Select { starts_stage: true, .. })
-    }
-}
-
 /// A step to propose, with its explanation.
 pub type Decision = (Step, Option<Finding>);
 
@@ -60,7 +47,7 @@ pub struct GateInput<'a> {
     pub change: &'a Change,
     pub observed: &'a Observation,
     pub metrics: Option<&'a MetricResult>,
-    /// The ID of this cluster, as in [`super::RolloutProgress::cluster`].
+    /// The ID of this cluster, as in the change's `RolloutProgress::cluster`.
     pub cluster: u64,
     /// From a monotonic clock.
     pub now_ms: u64,
@@ -526,3 +513,6 @@ fn adopt(change: &Change, observed: &Observation) -> Selection {
     }
     Selection { threshold: 0, positions }
 }
+
+#[cfg(test)]
+mod tests;

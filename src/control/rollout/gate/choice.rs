@@ -1,8 +1,8 @@
 //! Chooses the clients of a stage, so that each kind of application is reached early.
 
-use super::limits::SELECTED_MAX;
-use super::observation::Observation;
-use super::selection::{ALL_CLIENTS, Selection};
+use nacre_shards::config::change::limits::SELECTED_MAX;
+use nacre_shards::config::change::observation::Observation;
+use nacre_shards::config::change::selection::{ALL_CLIENTS, Selection};
 use std::collections::BTreeMap;
 
 /// The clients that listen to the same configs and have instances of the same services.

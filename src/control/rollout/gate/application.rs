@@ -1,7 +1,9 @@
 //! Follows one application through a rollout, and tells how each of its outages ends.
 
-use super::observation::{Client, DrainKind, Drains, Observation, Share, SignalKind};
-use super::selection::{ClientId, Selection};
+use nacre_shards::config::change::observation::{
+    Client, DrainKind, Drains, Observation, Share, SignalKind,
+};
+use nacre_shards::config::change::selection::{ClientId, Selection};
 use nacre_types::absence::{POLL_GAP_MS, RECONNECT_MS, SHUTDOWN_MS};
 use std::collections::BTreeSet;
 

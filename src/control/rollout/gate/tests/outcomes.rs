@@ -1,9 +1,10 @@
 //! Counts the wrong outcomes of random rollouts: over fleet size, crash interval, restart style and
 //! deployments. `NACRE_CHANGE_SEEDS` sets the number of seeds.
 
-use super::fleet::{Fleet, Reaction, Style, plan};
-use crate::config::change::ChangeState;
-use crate::sim::random::Random;
+use super::fleet::{Fleet, Reaction, Style};
+use nacre_shards::config::change::ChangeState;
+use nacre_shards::sim::changes::plan;
+use nacre_shards::sim::random::Random;
 use std::collections::BTreeMap;
 
 const PLANS: [&[(u32, u32)]; 3] = [&[(1, 0), (0, 25), (0, 100)], &[(0, 50), (0, 100)], &[(0, 100)]];

@@ -1,15 +1,15 @@
 //! Simulated applications, and a leader that observes them once per second during one rollout.
 
-use super::fixture::{Replicas, client, policy};
-use crate::config::change::gate::{GateInput, RolloutGate};
-use crate::config::change::metrics::{MetricResult, Reading, ServiceReading};
-use crate::config::change::observation::{
+use crate::rollout::gate::{GateInput, RolloutGate};
+use nacre_shards::config::change::metrics::{MetricResult, Reading, ServiceReading};
+use nacre_shards::config::change::observation::{
     DrainKind, Instance, Listeners, Observation, Registrar, Signal, SignalKind, Survey,
 };
-use crate::config::change::plan::{Plan, Stage};
-use crate::config::change::selection::ClientId;
-use crate::config::change::{Change, ChangeAction, ChangeState, Reason};
-use crate::key::{DEFAULT_GROUP, ServiceKey};
+use nacre_shards::config::change::plan::Plan;
+use nacre_shards::config::change::selection::ClientId;
+use nacre_shards::config::change::{Change, ChangeAction, ChangeState, Reason};
+use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
+use nacre_shards::sim::changes::{Replicas, client, policy};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In seconds.
@@ -65,11 +65,6 @@ pub struct App {
 }
 
 /// Builds stages from (clients, percent) pairs.
-pub fn plan(sizes: &[(u32, u32)], bake_seconds: u32) -> Plan {
-    let stages = sizes.iter().map(|it| Stage::new(it.0, it.1, bake_seconds).unwrap());
-    Plan { stages: stages.collect(), ..Plan::default() }
-}
-
 pub struct Fleet {
     pub replicas: Replicas,
     pub apps: Vec<App>,

@@ -1,13 +1,14 @@
 //! Two replicas that apply the same commands. One of them can restart from its records.
 
-use crate::config::change::gate::Step;
 use crate::config::change::plan::{Plan, Stage};
 use crate::config::change::policy::Policy;
 use crate::config::change::selection::ClientId;
+use crate::config::change::step::Step;
 use crate::config::change::{Actor, Change, ChangeAction, Extras};
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
 use crate::config::rules::ConfigSettings;
+use crate::durable::Table;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::BatchBuilder;
 use crate::durable::changes::contents;
@@ -224,4 +225,20 @@ impl Replicas {
 
 pub fn client(address: &str) -> ClientId {
     ClientId { address: address.into(), source: None }
+}
+
+pub fn plan(sizes: &[(u32, u32)], bake_seconds: u32) -> Plan {
+    let stages = sizes.iter().map(|it| Stage::new(it.0, it.1, bake_seconds).unwrap());
+    Plan { stages: stages.collect(), ..Plan::default() }
+}
+
+pub fn assert_matches_fixture(replicas: &Replicas, fixture: &str) {
+    let commands = replicas.commands.iter().map(|it| format!("command {}\n", hex::encode(it)));
+    let records =
+        replicas.records.iter().filter(|it| [Table::Change, Table::Gray].contains(&it.0.0));
+    let records = records.map(|((table, key), value)| {
+        format!("{table:?} {} {}\n", hex::encode(key), hex::encode(value))
+    });
+    let lines: String = commands.chain(records).collect();
+    assert!(lines == fixture, "\n{lines}");
 }

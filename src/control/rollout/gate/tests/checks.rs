@@ -1,19 +1,20 @@
 //! Checks, restarted canaries, and the evidence of a stage.
 
-use super::fixture::Outcome;
-use super::fleet::{FOREVER, Fleet, Reaction, plan};
-use super::reviews::assert_matches_fixture;
-use crate::config::change::check::CheckAction::{self, *};
-use crate::config::change::check::CheckReport;
-use crate::config::change::evidence::Evidence;
-use crate::config::change::gate::Step;
-use crate::config::change::metrics::Reading;
-use crate::config::change::observation::SignalKind;
-use crate::config::change::plan::Plan;
-use crate::config::change::{ChangeAction, ChangeState, Reason};
-use crate::durable::changes::request::{ChangeOperation, ChangeRef};
-use crate::durable::command::Command;
+use super::fleet::{FOREVER, Fleet, Reaction};
 use nacre_proto::code::Code;
+use nacre_shards::config::change::check::CheckAction::{self, *};
+use nacre_shards::config::change::check::CheckReport;
+use nacre_shards::config::change::evidence::Evidence;
+use nacre_shards::config::change::metrics::Reading;
+use nacre_shards::config::change::observation::SignalKind;
+use nacre_shards::config::change::plan::Plan;
+use nacre_shards::config::change::step::Step;
+use nacre_shards::config::change::{ChangeAction, ChangeState, Reason};
+use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRef};
+use nacre_shards::durable::command::Command;
+use nacre_shards::sim::changes::Outcome;
+use nacre_shards::sim::changes::assert_matches_fixture;
+use nacre_shards::sim::changes::plan;
 
 const CONFLICT: Outcome = Err(Code::ResourceConflict);
 const NO_RUNNER: (ChangeState, Reason) = (ChangeState::Paused, Reason::NoCheck);

@@ -1,12 +1,13 @@
 //! Random users, clients and leader changes from a seed, checked against the invariants C1 to C8
 //! of `shards/src/durable/README.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
 
-use super::fixture::{BAKE_SECONDS, Replicas, client, policy, rollout_plan};
-use crate::config::change::gate::{GateInput, RolloutGate, Step};
-use crate::config::change::observation::{Listeners, Observation, Survey};
-use crate::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason};
-use crate::config::md5::Md5;
-use crate::sim::random::Random;
+use crate::rollout::gate::{GateInput, RolloutGate};
+use nacre_shards::config::change::observation::{Listeners, Observation, Survey};
+use nacre_shards::config::change::step::Step;
+use nacre_shards::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason};
+use nacre_shards::config::md5::Md5;
+use nacre_shards::sim::changes::{BAKE_SECONDS, Replicas, client, policy, rollout_plan};
+use nacre_shards::sim::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

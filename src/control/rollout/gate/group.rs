@@ -2,10 +2,10 @@
 //! two rules of the gate: [`Group::undisturbed_ms`] and [`Group::has_too_many_failures`].
 
 use super::application::{Application, Outcome, Round};
-use super::observation::{Drains, Share, Subject};
-use super::record::{Baseline, Failures};
 use super::restarts::Restarts;
-use super::selection::Selection;
+use nacre_shards::config::change::observation::{Drains, Share, Subject};
+use nacre_shards::config::change::record::{Baseline, Failures};
+use nacre_shards::config::change::selection::Selection;
 use nacre_types::absence::{POLL_GAP_MS, RECONNECT_GRACE_MS, RECONNECT_MS, SHUTDOWN_MS};
 use std::collections::{BTreeMap, BTreeSet};
 
