@@ -83,6 +83,18 @@ impl Retention {
         self.resumed.contains_key(&(id, client))
     }
 
+    /// Whether a client may have come from a late node, which has not yet seen it leave.
+    pub(super) fn may_have_given_up(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
+        let is_late = cx.env.lateness.is_late() || cx.env.reachability.conditions.is_late;
+        let service =
+            cx.services.get_ref(id).filter(|it| is_late && it.replicated_entry().is_some());
+        let Some(publishers) = service.map(|it| &it.publishers) else { return false };
+        let Some(own) = publishers.get(client) else { return false };
+
+        let mut others = publishers.versioned().filter(|(other, ..)| *other != client);
+        others.any(|(.., other)| own.hosts().iter().any(|host| publishes_address(other, host)))
+    }
+
     pub(super) fn is_reconnecting(
         &self,
         id: ServiceId,

@@ -293,3 +293,19 @@ fn drain_invariants() {
     }
     assert!(missed_restarts > 0, "no drain needed its deadline");
 }
+
+#[test]
+fn a_second_connection_of_a_stopping_process_ends_no_drain_while_a_member_is_late() {
+    for is_late in [false, true] {
+        let mut world = World::new(0);
+        world.register(0, 0);
+        world.run_hook(0);
+        world.tick();
+
+        world.owner.env.reachability.conditions.is_late = is_late;
+        world.register(0, 0);
+        (0..5).for_each(|_| world.tick());
+
+        assert_eq!(world.is_listed(&world.endpoints[0].clone()), !is_late);
+    }
+}
