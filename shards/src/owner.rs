@@ -318,11 +318,7 @@ impl OwnerState {
                 self.env.set_reachability(now, reachability);
                 Reply::Done
             }
-            Request::Conditions => {
-                let conditions = self.env.reachability.conditions;
-                let is_late = conditions.is_late || self.env.lateness.is_late();
-                Reply::Conditions(ClusterState { is_late, ..conditions })
-            }
+            Request::Conditions => Reply::Conditions(self.conditions()),
             Request::Execute { from, call } => {
                 Reply::Executed { response: self.execute_forwarded(now, from, &call) }
             }
@@ -361,6 +357,12 @@ impl OwnerState {
             }
         };
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
+    }
+
+    /// The state of the cluster, with this node's own lateness as of this turn.
+    fn conditions(&self) -> ClusterState {
+        let conditions = self.env.reachability.conditions;
+        ClusterState { is_late: conditions.is_late || self.env.lateness.is_late(), ..conditions }
     }
 
     /// Handles a request of a link's task. Returns `None` if the reply is deferred.
