@@ -90,6 +90,7 @@ use crate::owner::retention::Retention;
 use crate::owner::subscribers::{Subscriber, WaitingSubscribers};
 use crate::owner::table::ServiceTable;
 use crate::response;
+use crate::settings::{PlantedBug, Settings};
 use crate::time::{Lag, Lateness, Now};
 use crate::wheel::{Timer, Wheel};
 use ahash::RandomState;
@@ -177,6 +178,11 @@ impl OwnerState {
         self.env.members = Some(LiveNodes::default());
         self.services.enable_replication(&self.env);
         self.log.block_cleanup_until_assessed();
+    }
+
+    pub(crate) fn plant_bugs(&mut self, settings: &Settings) {
+        self.heartbeats.hides_repeats = settings.has_bug(PlantedBug::RepeatIsNotReplicated);
+        self.retention.ignores_progress = settings.has_bug(PlantedBug::SlowReturnExpires);
     }
 
     /// Starts reporting instance changes to health checks. Existing instances count as changed.

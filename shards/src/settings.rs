@@ -80,6 +80,14 @@ pub enum PlantedBug {
     ReplacementIsMove,
     /// Injected bug: a new subscriber shares the last build of a list instead of the next one.
     LastBuildIsShared,
+    /// Injected bug: a node does not notice that its input waits, unless it stalls.
+    OwnLagIsIgnored,
+    /// Injected bug: members do not tell each other that they are late.
+    PeerLagIsIgnored,
+    /// Injected bug: a repeated HTTP registration is not replicated after a peer's tombstone.
+    RepeatIsNotReplicated,
+    /// Injected bug: a retention ends although its client is still registering on a late member.
+    SlowReturnExpires,
 }
 
 impl Default for Settings {
@@ -110,7 +118,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 18] = [
         Self::AckDropsDeferredPush,
         Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
@@ -125,6 +133,10 @@ impl PlantedBug {
         Self::BrokenLinkIsIgnored,
         Self::ReplacementIsMove,
         Self::LastBuildIsShared,
+        Self::OwnLagIsIgnored,
+        Self::PeerLagIsIgnored,
+        Self::RepeatIsNotReplicated,
+        Self::SlowReturnExpires,
     ];
 }
 

@@ -88,6 +88,7 @@ impl Shard {
             owner.enable_replication();
         }
         owner.track_check_changes();
+        owner.plant_bugs(&settings);
 
         let hasher = RandomState::with_seeds(seed, 1, 2, 3);
         let usage = tables.budget().usage().clone();

@@ -80,5 +80,5 @@ pub const LATE_HOLD_MS: u64 = 3_000;
 pub const LATE_HANDOVER_MS: u64 = 3_000;
 
 /// After a stall this long, a node discards the changes that it has queued for its peers: its
-/// clients, which wait for 3 s, may have moved. After a shorter one, the repair would only add load.
+/// clients, which wait for 3 s, may have moved. After a shorter one, a repair would only add load.
 pub const STALE_QUEUE_MS: u64 = 2_000;

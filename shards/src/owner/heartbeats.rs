@@ -38,6 +38,8 @@ pub struct Heartbeats {
     next_heartbeats: NextHeartbeats,
     timed_out: u64,
     expired: u64,
+    /// Set only by the simulation: [`crate::settings::PlantedBug::RepeatIsNotReplicated`].
+    pub hides_repeats: bool,
 }
 
 impl Heartbeats {
@@ -48,6 +50,7 @@ impl Heartbeats {
             next_heartbeats: NextHeartbeats::default(),
             timed_out: 0,
             expired: 0,
+            hides_repeats: false,
         }
     }
 

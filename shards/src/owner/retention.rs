@@ -42,6 +42,8 @@ pub struct Retention {
     resumed: HashMap<(ServiceId, ClientKey), u64>,
     /// When the expired entries of `resumed` are next removed.
     resumed_sweep_ms: u64,
+    /// Set only by the simulation: [`crate::settings::PlantedBug::SlowReturnExpires`].
+    pub ignores_progress: bool,
 }
 
 /// A publication whose client is expected on another node.
@@ -327,6 +329,7 @@ impl Retention {
                 }
                 ExpiryDecision::Expire
                     if retained.elapsed_ms < RECONNECT_WAIT_MS_MAX
+                        && !self.ignores_progress
                         && is_still_registering(cx, id, client) =>
                 {
                     self.schedule_expiry(now_ms + DISTRO_COMPARE_MS, moving);

@@ -11,10 +11,12 @@ pub mod events;
 pub mod faults;
 pub mod host;
 pub mod http_clients;
+pub mod lag;
 pub mod links;
 pub mod maintenance;
 pub mod moves;
 pub mod node;
+pub mod overload;
 pub mod phases;
 pub mod rpc;
 pub mod sdk;
@@ -39,6 +41,10 @@ pub struct RunCoverage {
     pub redirects: u64,
     pub partitions: u64,
     pub stalls: u64,
+    pub slowdowns: u64,
+    /// The connections on which clients have given up, and those of them that held a lock.
+    pub abandoned: u64,
+    pub abandoned_locks: u64,
     pub clock_jumps: u64,
     /// Counts of the messages between nodes: in total, lost, and delivered late.
     pub messages: u64,
@@ -65,6 +71,9 @@ impl std::ops::AddAssign for RunCoverage {
         self.redirects += other.redirects;
         self.partitions += other.partitions;
         self.stalls += other.stalls;
+        self.slowdowns += other.slowdowns;
+        self.abandoned += other.abandoned;
+        self.abandoned_locks += other.abandoned_locks;
         self.clock_jumps += other.clock_jumps;
         self.messages += other.messages;
         self.lost += other.lost;

@@ -11,6 +11,8 @@ use crate::sim::client::Op;
 use crate::sim::configs;
 use crate::sim::net::ShardAddr;
 use nacre_proto::link::ConnectionSetupRequest;
+use nacre_proto::lock::{LockInstance, LockOperationRequest};
+use nacre_proto::request::Request;
 use nacre_proto::text::{Flags, Pairs};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -29,6 +31,13 @@ pub enum Input {
         conn: ConnKey,
         abilities: bool,
         client_version: &'static str,
+    },
+    /// The setup of a lock client, and its request for a lock, to which nothing responds.
+    LockSetup {
+        conn: ConnKey,
+    },
+    Acquire {
+        conn: ConnKey,
     },
     Call {
         conn: ConnKey,
@@ -75,6 +84,8 @@ impl Input {
             | Input::ProposalDone { .. } => None,
             Input::Connected { conn, .. }
             | Input::Setup { conn, .. }
+            | Input::LockSetup { conn }
+            | Input::Acquire { conn }
             | Input::Call { conn, .. }
             | Input::Ack { conn, .. }
             | Input::Congested { conn, .. }
@@ -93,27 +104,12 @@ impl Input {
                 let peer = SocketAddr::from(([10, 1, 0, 1], 5_000));
                 Message::Connected { conn: *conn, peer, id_ms: *id_ms }
             }
-            Input::Setup { conn, abilities, client_version } => Message::Setup {
-                conn: *conn,
-                client_ip: "10.1.0.1",
-                setup: ConnectionSetupRequest {
-                    client_version: Some((*client_version).into()),
-                    tenant: None,
-                    labels: Pairs(vec![
-                        ("source".into(), "sdk".into()),
-                        ("module".into(), "naming".into()),
-                    ]),
-                    ability_table: abilities.then(Flags::default),
-                },
-            },
-            Input::Call { conn, stream, op } => Message::Call {
-                conn: *conn,
-                stream: *stream,
-                app: None,
-                author: None,
-                tag: None,
-                request: Ok(Some(op.to_request())),
-            },
+            Input::Setup { conn, abilities, client_version } => {
+                setup_message(*conn, "naming", client_version, *abilities)
+            }
+            Input::LockSetup { conn } => setup_message(*conn, "lock", "Simulated:v1", false),
+            Input::Acquire { conn } => call_message(*conn, u32::MAX, acquire_request()),
+            Input::Call { conn, stream, op } => call_message(*conn, *stream, op.to_request()),
             Input::Ack { conn, request_id, accepted } => {
                 Message::Ack { conn: *conn, request_id: *request_id, accepted: *accepted }
             }
@@ -127,6 +123,35 @@ impl Input {
             other => unreachable!("{other:?} is of the config module"),
         }
     }
+}
+
+fn setup_message(
+    conn: ConnKey,
+    module: &'static str,
+    client_version: &'static str,
+    has_abilities: bool,
+) -> Message<'static> {
+    let setup = ConnectionSetupRequest {
+        client_version: Some(client_version.into()),
+        tenant: None,
+        labels: Pairs(vec![("source".into(), "sdk".into()), ("module".into(), module.into())]),
+        ability_table: has_abilities.then(Flags::default),
+    };
+    Message::Setup { conn, client_ip: "10.1.0.1", setup }
+}
+
+fn call_message(conn: ConnKey, stream: u32, request: Request<'static>) -> Message<'static> {
+    Message::Call { conn, stream, app: None, author: None, tag: None, request: Ok(Some(request)) }
+}
+
+fn acquire_request() -> Request<'static> {
+    let instance = LockInstance {
+        key: Some("lock".into()),
+        lock_type: Some("NACOS_LOCK".into()),
+        ..LockInstance::default()
+    };
+    let operation = Some("ACQUIRE".into());
+    Request::Lock(LockOperationRequest { instance: Some(instance), operation })
 }
 
 pub struct SimulatedCore {

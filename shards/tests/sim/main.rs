@@ -3,6 +3,7 @@
 mod clusters;
 mod moves;
 mod nodes;
+mod overload;
 mod sharing;
 
 use nacre_shards::settings::PlantedBug;

@@ -202,6 +202,7 @@ impl Heartbeats {
             Some(at) if self.table.latest_registration(at) < cutoff => {
                 self.remove_local(cx, id, ip, port);
             }
+            Some(_) if self.hides_repeats => {}
             // Peers do not know of a repeated registration, and would reject the first one forever.
             Some(at) if self.table.replicated_registration(at) < cutoff => {
                 self.rekey_client(cx, id, at);

@@ -3,6 +3,7 @@
 use crate::distro::assessment::{AssessmentInputs, ProbeResponse, Voter};
 use crate::distro::late_members::Pace;
 use crate::limits::UNREACHABLE_RETENTION_MS;
+use crate::settings::PlantedBug;
 use crate::sim::cluster::node::NodePhase;
 use crate::sim::cluster::world::World;
 
@@ -10,14 +11,14 @@ impl World {
     pub(super) fn assess_cluster(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = &self.hosts[host].node else { return };
+        let ignores_peer_lag =
+            matches!(self.bug, Some(PlantedBug::PeerLagIsIgnored | PlantedBug::SlowReturnExpires));
         let voter = |other: usize| {
             let is_cut = self.control_links[host][other].is_cut(now_ms)
                 || self.control_links[other][host].is_cut(now_ms);
             let other_host = &self.hosts[other];
-            let peer = other_host
-                .node
-                .as_ref()
-                .filter(|_| !is_cut && now_ms >= other_host.stalled_until_ms);
+            let peer =
+                other_host.node.as_ref().filter(|_| !is_cut && self.is_probe_on_time(host, other));
             Voter {
                 node: other_host.id,
                 inbound: node.peers.inbound_replication_state(
@@ -29,6 +30,7 @@ impl World {
                     report: Some(&peer.assessment.report),
                 }),
                 pace: match peer {
+                    _ if ignores_peer_lag => Pace::NotLate,
                     Some(peer) if peer.is_late() && peer.is_serving() => Pace::Late,
                     None if other_host.node.is_some() || is_cut => Pace::Unknown,
                     _ => Pace::NotLate,

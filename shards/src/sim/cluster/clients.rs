@@ -3,7 +3,7 @@
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Op, Reaction, ServerMessage, Session};
 use crate::sim::cluster::events::{Event, NodeRun};
-use crate::sim::cluster::sdk::Sdk;
+use crate::sim::cluster::sdk::{REQUEST_TIMEOUT_MS, Sdk};
 use crate::sim::cluster::world::World;
 use crate::sim::reading::List;
 use crate::sim::server::Input;
@@ -16,7 +16,16 @@ const HEALTH_INTERVAL_MS: u64 = 5_000;
 pub struct Client {
     /// Set for a watch-only client: the node that it always connects to.
     pub watched_host: Option<usize>,
+    /// The node to which the client connects next, unless it gives up on that node.
+    pub pinned_host: Option<usize>,
     pub sdk: Sdk,
+    /// Whether the client sends one request at a time, and gives up on a slow node, like an SDK.
+    pub has_timeouts: bool,
+    /// The requests that have timed out since the last response.
+    pub timeouts: u32,
+    /// The client no longer uses its connection, and closes it once it has another one.
+    pub has_given_up: bool,
+    pub holds_lock: bool,
     /// True while the client opens a connection that will replace the current one.
     pub is_switching: bool,
     /// The client does not register again before this time.
@@ -41,6 +50,10 @@ impl Client {
         Self { watched_host: Some(host), subscriptions: services, ..Self::default() }
     }
 
+    pub fn new_lock_holder(host: usize) -> Self {
+        Self { pinned_host: Some(host), has_timeouts: true, holds_lock: true, ..Self::default() }
+    }
+
     /// Subscribes to a service, first using any list that an earlier subscription has cached.
     fn subscribe(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.lists.get(&service));
@@ -61,6 +74,10 @@ impl Client {
     /// The next request that reconciles the node with the client's desired state.
     fn next_op(&self, now_ms: u64) -> Option<Op> {
         let online = self.online.as_ref()?;
+        if self.has_given_up || self.has_timeouts && !online.calls.is_empty() {
+            return None;
+        }
+
         let is_pending = |service: &ServiceKey| {
             online.calls.values().any(|op| match op {
                 Op::Register(key, _) | Op::Deregister(key) => key == service,
@@ -147,17 +164,23 @@ impl World {
         }
     }
 
+    /// The nodes that the client may choose, and that would accept its connection in time.
+    pub(super) fn connectable_hosts(&self, client: usize) -> Vec<usize> {
+        let state = &self.clients[client];
+        let is_connectable = |host: &usize| {
+            state.watched_host.or(state.pinned_host).is_none_or(|chosen| chosen == *host)
+                && !(state.has_timeouts && self.wait_ms(*host) >= REQUEST_TIMEOUT_MS)
+                && self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving())
+        };
+        (0..self.hosts.len()).filter(is_connectable).collect()
+    }
+
     /// Connects a disconnected client to a serving node, or retries later.
     pub(super) fn connect_client(&mut self, client: usize) {
         if self.clients[client].online.is_some() || self.clients[client].is_switching {
             return;
         }
-        let serving = (0..self.hosts.len()).filter(|host| {
-            let is_eligible =
-                self.clients[client].watched_host.is_none_or(|watched| watched == *host);
-            is_eligible && self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving())
-        });
-        let serving: Vec<usize> = serving.collect();
+        let serving = self.connectable_hosts(client);
         let now_ms = self.clock.now_ms;
         if serving.is_empty() {
             return self.clock.push(now_ms + 200, Event::Connect(client));
@@ -173,6 +196,7 @@ impl World {
         let mut online = Session::new(conn, core, now_ms);
         online.set_up = true;
         state.online = Some(online);
+        (state.timeouts, state.has_given_up) = (0, false);
         if !state.confirmed.is_empty() && state.sdk != Sdk::FastReconnect {
             state.redo_ms = state.sdk.reregistration_time_ms(client, now_ms);
             self.clock.push(state.redo_ms, Event::Redo(client));
@@ -181,17 +205,26 @@ impl World {
         let id_ms = EPOCH_MS + self.sessions;
         self.log(|_| format!("client {client} connects to node {host}"));
         self.clock.push(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
-        self.send_input(client, Input::Setup { conn, abilities: false, client_version });
+        if self.clients[client].holds_lock {
+            self.send_input(client, Input::LockSetup { conn });
+            self.send_input(client, Input::Acquire { conn });
+        } else {
+            self.send_input(client, Input::Setup { conn, abilities: false, client_version });
+        }
         self.send_requests(client);
     }
 
-    fn send_call(&mut self, client: usize, op: Op) {
+    pub(super) fn send_call(&mut self, client: usize, op: Op) {
         let state = &mut self.clients[client];
         let Some(online) = &mut state.online else { return };
         state.last_call_ms = self.clock.now_ms;
         online.stream += 1;
         let (conn, stream) = (online.conn, online.stream);
         online.calls.insert(stream, op.clone());
+        if state.has_timeouts {
+            let timeout = Event::Timeout { client, session: state.session, stream };
+            self.clock.push(self.clock.now_ms + REQUEST_TIMEOUT_MS, timeout);
+        }
         self.log(|_| format!("client {client}: {op:?}"));
         self.send_input(client, Input::Call { conn, stream, op });
     }
@@ -270,6 +303,9 @@ impl World {
         }
         if is_reset {
             self.on_redirect(client);
+        } else if self.clients[client].has_timeouts && matches!(wire, ServerMessage::Reply(..)) {
+            self.clients[client].timeouts = 0;
+            self.send_requests(client);
         }
         Ok(())
     }

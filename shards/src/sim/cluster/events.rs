@@ -69,6 +69,12 @@ pub enum Event {
     Start {
         host: usize,
     },
+    /// A host that stutters stops running again.
+    Pause {
+        host: usize,
+    },
+    /// Input that has waited in the queue of a slow host.
+    Queued(Box<Event>),
     Fault,
     ClientStep(usize),
     /// A disconnected client tries to connect to a node.
@@ -77,6 +83,12 @@ pub enum Event {
     Switch(usize),
     /// A client repeats its registrations and subscriptions.
     Redo(usize),
+    /// A client's request times out, unless it has had its response.
+    Timeout {
+        client: usize,
+        session: u64,
+        stream: u32,
+    },
     HttpCall(usize),
     /// A message reaches a client, unless the client has since replaced that connection.
     Deliver {
@@ -130,7 +142,20 @@ impl Event {
             | Event::PeerDisconnected { at, .. }
             | Event::Response { at, .. }
             | Event::CallFailed { at, .. } => Some(*at),
+            Event::Queued(event) => event.target(),
             _ => None,
         }
+    }
+
+    pub fn is_network_input(&self) -> bool {
+        matches!(
+            self,
+            Event::Input { .. }
+                | Event::Call { .. }
+                | Event::MessageArrival { .. }
+                | Event::Packet { .. }
+                | Event::PeerDisconnected { .. }
+                | Event::Response { .. }
+        )
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::distro::item::{Items, RunId};
 use crate::settings::PlantedBug;
+use crate::sim::cluster::lag::HostLoad;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
@@ -18,6 +19,7 @@ pub struct SimMachine {
     /// How far the host's wall clock is ahead of the simulated time.
     pub ahead_ms: u64,
     pub stalled_until_ms: u64,
+    pub load: HostLoad,
 }
 
 impl SimMachine {
@@ -30,6 +32,7 @@ impl SimMachine {
             revision: 0,
             ahead_ms,
             stalled_until_ms: 0,
+            load: HostLoad::default(),
         }
     }
 
@@ -42,6 +45,13 @@ impl SimMachine {
         let run = RunId { node: self.id, incarnation };
         let node = Node::new(run, self.cores, now_ms, self.ahead_ms, self.revision, bug);
         self.node.insert(node)
+    }
+
+    /// Stops the process for `ms`.
+    pub fn pause(&mut self, now_ms: u64, ms: u64) {
+        self.stalled_until_ms = now_ms + ms;
+        let servers = self.node.iter_mut().flat_map(|node| &mut node.servers);
+        servers.for_each(|server| server.gap_ms += ms);
     }
 
     pub fn crash(&mut self, random: &mut Random) -> Option<Node> {

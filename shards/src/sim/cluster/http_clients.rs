@@ -17,6 +17,9 @@ const HEARTBEAT_DELAY_MS_MAX: u64 = 4_000;
 /// How long after being sent a registration that got no response may still be executed.
 const IN_FLIGHT_MS: u64 = 30_000;
 
+/// How long the Java SDK waits for a response. It sends no heartbeat meanwhile.
+const READ_TIMEOUT_MS: u64 = 50_000;
+
 /// The cluster names that a client assigns to its instance in successive updates.
 const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9"];
 
@@ -35,6 +38,9 @@ pub struct HttpClient {
     /// The first host tried for the last call, and how many other hosts were tried after it.
     attempt: (usize, usize),
     has_response: bool,
+    pub waits_for_responses: bool,
+    /// The client sends nothing before this time, unless it gets the response to its last call.
+    silent_until_ms: u64,
     /// The number of times that the client has changed its instance.
     changes: usize,
     /// The client does not change its instance before this time.
@@ -57,6 +63,8 @@ impl HttpClient {
             call: 0,
             attempt: (0, 0),
             has_response: true,
+            waits_for_responses: false,
+            silent_until_ms: 0,
             changes: 0,
             next_change_ms: 0,
             replicated_ms: 0,
@@ -74,6 +82,10 @@ impl HttpClient {
 
     /// The client's next call; `None` if it has nothing to send.
     fn next_call(&self) -> Option<Call> {
+        self.call_for(self.wants_registration, self.is_registered)
+    }
+
+    fn call_for(&self, wants_registration: bool, is_registered: bool) -> Option<Call> {
         let name = RawName {
             namespace: self.service.namespace().to_owned(),
             group: self.service.group().to_owned(),
@@ -84,7 +96,7 @@ impl HttpClient {
             port: i64::from(self.instance.port),
             cluster: self.instance.cluster.to_owned(),
         };
-        match (self.wants_registration, self.is_registered) {
+        match (wants_registration, is_registered) {
             (true, true) => Some(Call::Heartbeat { name, address, instance: None }),
             (true, false) => Some(Call::Register { name, instance: self.instance.to_wire() }),
             (false, true) => Some(Call::Deregister { name, address, ephemeral: true }),
@@ -98,6 +110,10 @@ impl World {
         let now_ms = self.clock.now_ms;
         let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;
         let state = &mut self.http_clients[client];
+        if now_ms < state.silent_until_ms {
+            return self.clock.push(now_ms + RETRY_MS, Event::HttpCall(client));
+        }
+
         let before = state.instance.id();
         if !state.has_response {
             self.oracle.mark_client_lost(&before, now_ms);
@@ -128,6 +144,9 @@ impl World {
         let state = &mut self.http_clients[client];
         state.call += 1;
         state.has_response = false;
+        if state.waits_for_responses {
+            state.silent_until_ms = now_ms + READ_TIMEOUT_MS;
+        }
         let number = state.call;
         // After the faults end, send calls to different nodes. Otherwise a client that happened to
         // use only one node would be treated as pinned to it.
@@ -143,6 +162,30 @@ impl World {
         let Some(node) = &self.hosts[host].node else { return };
         let at = NodeRun { host, incarnation: node.run.incarnation };
         self.clock.push(now_ms + late_ms, Event::Call { at, client, number, call });
+    }
+
+    /// Makes a provider deregister and register the same data again, each at a (host, delay).
+    pub(super) fn restart_http_client(
+        &mut self,
+        client: usize,
+        deregistration: (usize, u64),
+        registration: (usize, u64),
+    ) {
+        let (now_ms, state) = (self.clock.now_ms, &mut self.http_clients[client]);
+        self.oracle.record_withdrawal(&state.instance.id());
+        // Its heartbeats resume when the registration, which may wait for its node, has a response.
+        state.call += 2;
+        state.silent_until_ms = now_ms + READ_TIMEOUT_MS;
+
+        let calls = [
+            (deregistration, state.call - 1, state.call_for(false, true)),
+            (registration, state.call, state.call_for(true, false)),
+        ];
+        for ((host, delay_ms), number, call) in calls {
+            let Some((node, call)) = self.hosts[host].node.as_ref().zip(call) else { continue };
+            let at = NodeRun { host, incarnation: node.run.incarnation };
+            self.clock.push(now_ms + delay_ms, Event::Call { at, client, number, call });
+        }
     }
 
     /// Repeats a failed heartbeat on the next server, as SDKs do.
@@ -169,6 +212,7 @@ impl World {
         if state.call != number {
             return;
         }
+        state.silent_until_ms = 0;
         match result {
             CallResult::Done => state.is_registered = state.wants_registration,
             // All nodes may have dropped the instance.

@@ -84,6 +84,8 @@ pub struct Node {
     pub peers: Peers,
     pub assessment: Assessment,
     pub uses_core_links: bool,
+    /// How long the input of this node currently waits in the queue of its host.
+    pub backlog_ms: u64,
     pub phase: NodePhase,
     /// The expiry state of the instances from the node's last run, while any are still listed.
     pub last_run: Option<PurgeTimer>,
@@ -126,6 +128,7 @@ impl Node {
             peers,
             assessment: Assessment::default(),
             uses_core_links: false,
+            backlog_ms: 0,
             phase: NodePhase::Loading,
             last_run: None,
             serving_since_ms: 0,
@@ -284,7 +287,8 @@ impl Node {
         let (at, now) = (usize::from(core.0), self.now(now_ms));
         let (mut effects, mut external) = (Effects::default(), Vec::new());
         let gap_ms = std::mem::take(&mut self.servers[at].gap_ms);
-        let lag = if gap_ms > 1_000 { Lag::stall(gap_ms) } else { Lag::NONE };
+        let lag =
+            if gap_ms > 1_000 { Lag::stall(gap_ms) } else { Lag::behind(gap_ms + self.backlog_ms) };
         self.servers[at].shard.on_lag(now, lag);
         for _ in 0..TURN_INPUTS {
             let server = &mut self.servers[at];

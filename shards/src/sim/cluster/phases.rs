@@ -124,10 +124,7 @@ impl World {
             Fault::Stall { ms } => {
                 duration_ms = ms;
                 self.summary.stalls += 1;
-                let state = &mut self.hosts[host];
-                state.stalled_until_ms = now_ms + ms;
-                let servers = state.node.iter_mut().flat_map(|node| &mut node.servers);
-                servers.for_each(|server| server.gap_ms += ms);
+                self.hosts[host].pause(now_ms, ms);
             }
             Fault::Partition { sends, receives, ms } => {
                 duration_ms = ms;

@@ -1,7 +1,11 @@
-//! How clients react when they are redirected or lose their connection, as real SDKs do.
+//! How clients react when they are redirected, time out or lose their connection, as real SDKs do.
 
+use crate::sim::client::Op;
 use crate::sim::cluster::events::Event;
 use crate::sim::cluster::world::World;
+
+/// The timeout of every SDK for a request, and for a new connection.
+pub const REQUEST_TIMEOUT_MS: u64 = 3_000;
 
 /// Minimum and maximum time that the Java SDK takes to open a connection.
 const JAVA_CONNECT_MS: (u64, u64) = (20, 600);
@@ -31,6 +35,11 @@ impl Sdk {
         }
     }
 
+    /// The timeouts in a row after which the SDK gives up on a connection.
+    fn tries(self) -> u32 {
+        if self == Self::Java { 4 } else { 1 }
+    }
+
     pub fn reregistration_time_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
             Self::FastReconnect => return now_ms,
@@ -49,6 +58,25 @@ impl World {
             Sdk::Java => self.schedule_connection_switch(client),
             Sdk::Python => {}
         }
+    }
+
+    pub(super) fn on_timeout(&mut self, client: usize, session: u64, stream: u32) {
+        let state = &mut self.clients[client];
+        let is_pending = state.online.as_ref().is_some_and(|it| it.calls.contains_key(&stream));
+        if state.session != session || !is_pending || state.has_given_up {
+            return;
+        }
+
+        state.timeouts += 1;
+        if state.timeouts < state.sdk.tries() {
+            return self.send_call(client, Op::Health);
+        }
+
+        (state.has_given_up, state.pinned_host) = (true, None);
+        self.summary.abandoned += 1;
+        self.summary.abandoned_locks += u64::from(state.holds_lock);
+        self.log(|_| format!("client {client} gives up"));
+        self.schedule_connection_switch(client);
     }
 
     pub(super) fn reregister_instances(&mut self, client: usize) {
@@ -72,6 +100,10 @@ impl World {
     }
 
     pub(super) fn switch_connection(&mut self, client: usize) {
+        if self.clients[client].has_timeouts && self.connectable_hosts(client).is_empty() {
+            return self.schedule_connection_switch(client);
+        }
+
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();
         self.disconnect_client(client);

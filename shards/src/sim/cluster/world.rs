@@ -5,6 +5,7 @@ use crate::distro::{PurgeScope, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::call::Call;
 use crate::message::effect::Effect;
+use crate::message::lock::LockCall;
 use crate::message::result::{CallError, CallResult};
 use crate::settings::PlantedBug;
 use crate::sim::client::ServerMessage;
@@ -130,19 +131,25 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) -> Result<(), String> {
-        let now_ms = self.clock.now_ms;
-        if let Some(at) = event.target() {
-            let host = &self.hosts[at.host];
-            if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
-                self.drop_event_for_dead_node(event);
-                return Ok(());
-            }
-            if now_ms < host.stalled_until_ms {
-                self.clock.push(host.stalled_until_ms, event);
-                return Ok(());
-            }
+        let Some(at) = event.target() else { return self.handle_event(event) };
+        let host = &self.hosts[at.host];
+        if host.node.as_ref().is_none_or(|node| node.run.incarnation != at.incarnation) {
+            self.drop_event_for_dead_node(event);
+            return Ok(());
         }
+        if self.clock.now_ms < host.stalled_until_ms {
+            self.clock.push(host.stalled_until_ms, event);
+            return Ok(());
+        }
+        self.queue_if_backlogged(at, event).map_or(Ok(()), |event| self.handle_event(event))
+    }
+
+    fn handle_event(&mut self, event: Event) -> Result<(), String> {
+        let now_ms = self.clock.now_ms;
         match event {
+            Event::Queued(event) => return self.handle_event(*event),
+            Event::Pause { host } => self.pause_again(host),
+            Event::Timeout { client, session, stream } => self.on_timeout(client, session, stream),
             Event::Turn { at, core } => return self.run_core(at, core),
             Event::Input { at, core, input } => {
                 if let Some(node) = self.node(at.host) {
@@ -202,6 +209,7 @@ impl World {
         match event {
             Event::MessageArrival { call, .. } => self.fail_call(call, self.clock.now_ms + 1),
             Event::Packet { connection, packet, .. } => self.reset_link(connection, &packet),
+            Event::Queued(event) => self.drop_event_for_dead_node(*event),
             _ => {}
         }
     }
@@ -222,7 +230,11 @@ impl World {
 
     fn run_core(&mut self, at: NodeRun, core: Core) -> Result<(), String> {
         let now_ms = self.clock.now_ms;
+        let backlog_ms = self.hosts[at.host].load.backlog_ms(now_ms);
+        let is_measured = self.bug != Some(PlantedBug::OwnLagIsIgnored);
         let Some(node) = &mut self.hosts[at.host].node else { return Ok(()) };
+        node.backlog_ms = if is_measured { backlog_ms } else { 0 };
+
         let server = &mut node.servers[usize::from(core.0)];
         // Skip this event if an earlier wake-up has superseded it.
         if server.next_run_ms.is_none_or(|planned| planned > now_ms) {
@@ -255,6 +267,12 @@ impl World {
                 self.clock.push(self.clock.now_ms + 1, Event::Input { at, core, input });
             }
             Effect::ApiReply { ticket, result } => self.on_call_result(at, ticket, result),
+            // Holders never exit, and the lock service itself is not simulated.
+            Effect::Lock { call, .. } => {
+                if matches!(*call, LockCall::Disconnected { release: true, .. }) {
+                    return Err(format!("node {} frees the lock of a live client", at.host));
+                }
+            }
             other => return Err(format!("node {}: {other:?}, which nobody wants", at.host)),
         }
         Ok(())
