@@ -144,6 +144,29 @@ fn node_restarted_in_a_partition_serves_no_incomplete_list() {
 }
 
 #[test]
+fn slow_node_restarted_in_a_partition_serves_no_incomplete_list() {
+    /// Longer than the handshake of a link, so the other side closes it first.
+    const PAUSE: Duration = Duration::from_millis(3_500);
+
+    let (mut bed, _) = Testbed::start_cluster(&[]);
+    bed[2].kill();
+    let _provider = register_provider(&bed, 0, "orders");
+    bed.network.set_links(&[2], &[0, 1], Link::CUT);
+    bed[2].start();
+
+    let list = || bed[2].endpoint().instance_count("orders");
+    assert_throughout(Duration::from_secs(30), || {
+        assert_throughout(Duration::from_millis(700), || assert_ne!(list(), Ok(0)));
+        bed[2].signal(Signal::STOP);
+        std::thread::sleep(PAUSE);
+        bed[2].signal(Signal::CONT);
+    });
+
+    bed.network.heal();
+    assert_eq!(wait_for("node 2 to serve", list), 1);
+}
+
+#[test]
 fn provider_that_left_a_frozen_node_stays_listed_when_node_resumes() {
     let (bed, [_, frozen, _]) = Testbed::start_cluster(&[LONG_GRACE]);
     let provider = register_provider(&bed, frozen, "orders");

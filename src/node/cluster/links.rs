@@ -257,9 +257,11 @@ async fn run_link(link: Rc<Link>, address: String, channel: PeerChannel, dialer:
         if link.outbox.is_closed() {
             return link.fail_all("the connection was closed because it is unused");
         }
+        let started_at = now();
         let connected = dialer.connect(&address, channel).await;
         let error = connected.as_ref().err();
-        link.last_attempt.set(Some((now(), error.map(io::Error::kind))));
+        let failure = error.map(|error| classify_failure(error.kind(), now() - started_at));
+        link.last_attempt.set(Some((now(), failure)));
         let unresolved = error.filter(|error| error.kind() == io::ErrorKind::NotFound);
         link.resolve_error.replace(unresolved.map(io::Error::to_string));
 
@@ -278,6 +280,17 @@ async fn run_link(link: Rc<Link>, address: String, channel: PeerChannel, dialer:
         link.hello.take();
         link.fail_all(&format!("{address}: {reason}"));
         sleep(RECONNECT_DELAY).await;
+    }
+}
+
+/// A proxy closes a connection immediately if no node is running behind it. A later close is a
+/// timeout of the other side, which a slow node notices before its own.
+fn classify_failure(kind: io::ErrorKind, elapsed: Duration) -> io::ErrorKind {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, TimedOut, UnexpectedEof};
+
+    match kind {
+        BrokenPipe | ConnectionReset | UnexpectedEof if elapsed >= HELLO_TIMEOUT => TimedOut,
+        _ => kind,
     }
 }
 

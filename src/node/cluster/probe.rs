@@ -24,7 +24,8 @@ pub enum PeerProbeOutcome {
     Pending,
     /// The node responded. It may belong to another cluster.
     Responded(Box<Hello>),
-    /// The connection was refused or closed: no node is running there, or a firewall rejects it.
+    /// The connection was refused, or closed immediately: no node is running there, or a firewall
+    /// rejects it.
     Down,
     /// The host name does not resolve, for example because its pod was deleted.
     Unresolved,
