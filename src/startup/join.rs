@@ -170,6 +170,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
         } else {
             group.mark_joined().map_err(|error| StoreError::Rejected(error.to_string()))?;
             if status.is_current {
+                node.distro.expect_quorum();
                 target = Some(cluster.commit_index().min(target.unwrap_or(u64::MAX)));
             }
             not_ready_reason(node, &cluster, target, now() - started_at)

@@ -154,6 +154,7 @@ pub struct Peers {
     first_tick_ms: Option<u64>,
     /// True until this node serves. Meanwhile it accepts publications retained for departed nodes.
     is_starting: bool,
+    expects_quorum: bool,
     is_stopping: bool,
     last_tick_ms: u64,
     actions: VecDeque<PeerAction>,
@@ -184,6 +185,7 @@ impl Peers {
             is_complete: false,
             first_tick_ms: None,
             is_starting: true,
+            expects_quorum: false,
             is_stopping: false,
             last_tick_ms: now_ms,
             actions: VecDeque::new(),

@@ -118,6 +118,11 @@ impl Distro {
         self.run_actions();
     }
 
+    /// See [`Peers::expect_quorum`].
+    pub fn expect_quorum(&self) {
+        self.peers.borrow_mut().expect_quorum();
+    }
+
     /// How complete the initial sync is after `waited`, or `None` if startup must keep waiting.
     pub fn initial_sync_result(&self, waited: Duration) -> Option<SyncStatus> {
         self.peers.borrow().initial_sync_status(waited.as_millis() as u64)

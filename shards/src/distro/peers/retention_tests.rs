@@ -209,6 +209,16 @@ fn startup_without_quorum_is_partial_after_the_sync_timeout() {
 }
 
 #[test]
+fn startup_waits_for_a_slow_quorum_until_the_retention_time() {
+    let mut node = Node::starting(&[]);
+    node.peers.expect_quorum();
+    node.run_for(INITIAL_SYNC_WAIT_MS);
+
+    assert_eq!(node.peers.initial_sync_status(UNREACHABLE_RETENTION_MS - 1), None);
+    assert_eq!(node.peers.initial_sync_status(UNREACHABLE_RETENTION_MS), Some(SyncStatus::Partial));
+}
+
+#[test]
 fn startup_waits_for_relayed_instances_unless_peer_is_an_old_release() {
     let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
     let mut node = Node::starting(&[2]);

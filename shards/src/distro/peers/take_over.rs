@@ -24,6 +24,12 @@ pub struct RetainedTransfer {
 }
 
 impl Peers {
+    /// Records that this starting node has caught up with a leader. A quorum is therefore running,
+    /// and the node waits for its instances even if the handshakes time out.
+    pub fn expect_quorum(&mut self) {
+        self.expects_quorum = true;
+    }
+
     /// Whether a starting node has all instances after `waited_ms`; `None` if it must keep waiting.
     pub fn initial_sync_status(&self, waited_ms: u64) -> Option<SyncStatus> {
         let (mut synced, mut has_all) = (Vec::new(), true);
@@ -35,8 +41,7 @@ impl Peers {
                 && waited_ms < longest_ms + INITIAL_SYNC_WAIT_MS;
             // Wait for a core link that is down or slow, because no other peer relays its slots.
             let uses_links = self.uses_core_links || sender.links_since_ms.is_some();
-            let has_clients = uses_links && feed.serving_run == Some(sender.run);
-            let is_awaited = (sender.lacks_core_links() || has_clients) && waited_ms < longest_ms;
+            let is_awaited = uses_links && waited_ms < longest_ms;
             if !sender.is_synced() && (is_syncing || is_awaited) {
                 return None;
             }
@@ -54,10 +59,12 @@ impl Peers {
         }
         let can_relay = |(sender, feed): &(&Sender, &PeerFeed)| {
             // A stall of this node marks its feeds as down, while the relay continues.
-            let is_reachable = !feed.is_down() || feed.serving_run == Some(sender.run);
+            let is_reachable =
+                !feed.is_down() || feed.serving_run == Some(sender.run) || self.expects_quorum;
             sender.retained_end.is_some() && !has_relayed(sender) && is_reachable
         };
-        let expects_more = synced.iter().any(can_relay)
+        let expects_more = self.expects_quorum && !has_quorum
+            || synced.iter().any(can_relay)
             || self.feeds.values().any(|feed| self.may_be_connecting(feed, waited_ms));
         let timeout_ms = if expects_more { longest_ms } else { INITIAL_SYNC_WAIT_MS };
         (waited_ms >= timeout_ms).then_some(SyncStatus::Partial)

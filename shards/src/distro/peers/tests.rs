@@ -173,6 +173,14 @@ fn starting_node_keeps_waiting_for_instances_after_a_stall() {
 }
 
 #[test]
+fn starting_node_waits_for_a_connected_peer_that_has_not_responded_to_its_hello() {
+    let (mut peers, now_ms) = node_in_initial_transfer(&Control::CoreLinks);
+    peers.feeds.values_mut().for_each(|feed| feed.serving_run = None);
+
+    assert_eq!(peers.initial_sync_status(now_ms), None);
+}
+
+#[test]
 fn starting_node_waits_a_limited_time_for_an_interrupted_transfer() {
     let (mut peers, start_ms) = node_in_initial_transfer(&Control::CoreLinks);
     peers.on_disconnect(PEER_RUN, 1);
