@@ -1,6 +1,7 @@
 //! The event loop of one core: connects the socket engine, the shard and the inter-core channels.
 
 mod audit;
+mod backlog;
 mod compression;
 pub mod core_query;
 pub mod core_state;

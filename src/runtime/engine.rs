@@ -206,6 +206,21 @@ impl Engine {
         self.sends().pacer.rate = rate;
     }
 
+    /// The connections that wait in the listen backlogs. Costs a system call for each port.
+    pub fn waiting_connections(&mut self) -> usize {
+        let listeners = either!(self, engine => &engine.listeners);
+        listeners.iter().map(|listener| listener.waiting_count() as usize).sum()
+    }
+
+    /// Resizes each port's listen backlog. While it is full, the kernel ignores further attempts to
+    /// connect. Call this only after [`Self::open_ports`].
+    pub fn set_listen_backlog(&mut self, connections: u32) {
+        for listener in either!(self, engine => &engine.listeners) {
+            // Cannot fail: the socket is listening already.
+            let _ = listener.set_backlog(connections);
+        }
+    }
+
     /// Sends queued data, fetches events and calls the handler. Never blocks. `now_ms` comes from
     /// any monotonic clock. Stops after the batch that reaches [`limits::EVENTS_PER_TURN_MAX`]
     /// events, or that uses up the handler's time.

@@ -4,7 +4,7 @@
 
 /// A higher lag counts towards lateness. At this lag, a provider of 50 services, which registers
 /// one at a time, already needs a third of the time for which its instances are retained.
-const TOLERATED_LAG_MS: u64 = 250;
+pub const TOLERATED_LAG_MS: u64 = 250;
 
 /// A node is late once its lag has been too high for this much longer than it has been low, and on
 /// time again after the reverse. So it serves all input within a second unless it is late, which is

@@ -1,5 +1,6 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
+use super::backlog::ListenBacklog;
 use super::compression::Compressor;
 use super::datagram::DatagramSocket;
 use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, failed_read_reply};
@@ -93,6 +94,7 @@ pub struct CoreState {
     pub datagrams: Option<DatagramSocket>,
     pub clock: Clock,
     pub(super) lag: LagMeter,
+    pub(super) backlog: ListenBacklog,
     pub moderator: WakeModerator,
     pub now: Now,
     /// The last precise clock reading, taken once per event-loop iteration and after each received
@@ -147,6 +149,7 @@ impl CoreState {
             datagrams: None,
             clock,
             lag: LagMeter::new(home.0, node.progress.clone()),
+            backlog: ListenBacklog::default(),
             moderator: WakeModerator::default(),
             now,
             read_ns: 0,

@@ -1,8 +1,8 @@
 //! Measures the lag of a node: the age of the oldest input that one of its cores has not served.
 //!
 //! Input carries no arrival time. But each source is read in passes, and a completed pass has
-//! served all input that had arrived when it began. Connections that are not yet accepted, or that
-//! wait for a TLS handshake, are not input: they are delayed on purpose.
+//! served all input that had arrived when it began. Connections in the listen backlog are input
+//! too, because their clients cannot register.
 
 use super::limits::LAG_SAMPLE_MS;
 use crossbeam::utils::CachePadded;
@@ -31,6 +31,7 @@ pub(super) struct ServedInput {
     /// From other cores and from the Raft group.
     pub messages: QueueProgress,
     pub calls: QueueProgress,
+    pub backlog: QueueProgress,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,8 +72,8 @@ impl Source {
 pub(super) struct LagMeter {
     core: usize,
     progress: CoreProgress,
-    /// The sockets, the tasks' descriptors, the messages and the calls.
-    sources: [Source; 4],
+    /// The listen backlog, the sockets, the tasks' descriptors, the messages and the calls.
+    sources: [Source; 5],
     /// The lag of the other cores when it was last sampled.
     others_ms: u64,
     next_sample_ms: u64,
@@ -105,11 +106,23 @@ impl LagMeter {
     }
 
     pub fn record_turn(&mut self, turn_ms: u64, served: ServedInput) {
-        let [sockets, tasks, messages, calls] = &mut self.sources;
+        let [backlog, sockets, tasks, messages, calls] = &mut self.sources;
+        backlog.record_queue(turn_ms, served.backlog);
         sockets.record_turn(turn_ms, served.has_passed_sockets);
         tasks.record_turn(turn_ms, served.has_passed_tasks);
         messages.record_queue(turn_ms, served.messages);
         calls.record_queue(turn_ms, served.calls);
+    }
+
+    /// This core's lag without its listen backlog: how long the clients that it has are waiting.
+    pub fn established_lag_ms(&self, now_ms: u64) -> u64 {
+        let [_, established @ ..] = &self.sources;
+        established.iter().map(|it| now_ms.saturating_sub(it.served_ms)).max().unwrap_or(0)
+    }
+
+    pub fn backlog_lag_ms(&self, now_ms: u64) -> u64 {
+        let [backlog, ..] = &self.sources;
+        now_ms.saturating_sub(backlog.served_ms)
     }
 
     /// Tells the other cores that this one need not run before `wake_at_ms`.
@@ -151,6 +164,7 @@ mod tests {
         has_passed_tasks: true,
         messages: EMPTY,
         calls: EMPTY,
+        backlog: EMPTY,
     };
 
     /// Runs a turn every 100 ms for 10 s, and returns the highest lag.
@@ -180,6 +194,16 @@ mod tests {
 
         assert_eq!(highest_lag(|_| ServedInput { calls: queue(1), ..ALL }), 300);
         assert_eq!(highest_lag(|_| ServedInput { messages: queue(90), ..ALL }), 1_900);
+    }
+
+    #[test]
+    fn the_listen_backlog_is_lag_but_not_that_of_established_clients() {
+        let mut meter = LagMeter::new(Core(0), CoreProgress::new(1));
+        let backlog = QueueProgress { handled: 0, left: 10 };
+        meter.record_turn(5_000, ServedInput { backlog, ..ALL });
+
+        assert_eq!(meter.measure(5_010, 0), Lag::behind(5_010));
+        assert_eq!((meter.backlog_lag_ms(5_010), meter.established_lag_ms(5_010)), (5_010, 10));
     }
 
     #[test]

@@ -95,8 +95,17 @@ pub const CORE_MESSAGES_PER_TURN_MAX: usize = 4_096;
 /// The last write of the `instances` file may take this long, even with a shorter drain period.
 pub const STOP_SAVE_MS_MIN: u64 = 10_000;
 
-/// How often a busy core reads the progress of the others, which costs a cache miss for each.
+/// How often a busy core reads the progress of the others, which costs a cache miss for each, and
+/// the length of its listen backlog.
 pub const LAG_SAMPLE_MS: u64 = 50;
+
+/// The listen backlog of a late core holds what the core accepts in this time. It is a third of the
+/// SDKs' timeout, but above the tolerated lag, so a core that turns clients away stays late.
+pub const BACKLOG_WAIT_MS: u64 = 1_000;
+
+/// How often the listen backlog is resized, and its smallest length in connections.
+pub const BACKLOG_RESIZE_MS: u64 = 500;
+pub const LISTEN_BACKLOG_MIN: u32 = 16;
 
 pub const METRICS_INTERVAL_MS: u64 = 100;
 

@@ -24,6 +24,7 @@ use nacre_shards::config::table::Tables;
 use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use nacre_shards::shard::DrainLimits;
+use nacre_types::lag::TOLERATED_LAG_MS;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
@@ -141,6 +142,7 @@ impl Reactor {
         self.start_if_ready();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
+        let lag_ms = self.core_state.lag.established_lag_ms(now_ms);
         self.core_state.codec.http2.set_total_backlog(self.engine.sends().unsent_bytes());
 
         self.core_state.begin_phase(SOCKET_BUDGET_NS);
@@ -159,12 +161,7 @@ impl Reactor {
         let all_input_seen = !is_behind
             && messages + self.port.queue_len() < CORE_MESSAGES_PER_TURN_MAX
             && calls + self.core_state.shard_client.queue_len() < CALLS_PER_TURN_MAX;
-        // Slow down accepts while input or handshakes are backlogged; either keeps the core awake.
-        self.engine.set_accept_rate(match is_behind {
-            _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
-            true => AcceptRate::Paced,
-            false => AcceptRate::Full,
-        });
+        let accept_rate = self.limit_admissions(now_ms, lag_ms, is_behind);
         let sends = self.engine.sends();
         if all_input_seen {
             // Timers run only after all input is handled, so no active client is taken for idle.
@@ -184,7 +181,27 @@ impl Reactor {
         progress.has_more |=
             self.core_state.shard.has_work() || self.core_state.has_overdue_timers();
         progress.has_more |= self.core_state.handshakes.has_pending();
+        // The engine does not wake up for postponed accepts. An idle core's next turn has no lag.
+        progress.has_more |= accept_rate != AcceptRate::Full;
         progress
+    }
+
+    /// Accepts new clients only as fast as the core serves those that it has, which wait `lag_ms`.
+    fn limit_admissions(&mut self, now_ms: u64, lag_ms: u64, is_behind: bool) -> AcceptRate {
+        let is_late = self.core_state.shard.lateness().is_late();
+        let rate = match AcceptRate::for_lag(lag_ms).filter(|_| is_late) {
+            _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
+            Some(rate) => rate,
+            None if is_behind => AcceptRate::BUSY,
+            None => AcceptRate::Full,
+        };
+        self.engine.set_accept_rate(rate);
+
+        let is_overdue = is_late && self.core_state.lag.backlog_lag_ms(now_ms) > TOLERATED_LAG_MS;
+        if let Some(length) = self.core_state.backlog.resize(now_ms, is_overdue) {
+            self.engine.set_listen_backlog(length);
+        }
+        rate
     }
 
     fn record_served_input(
@@ -201,6 +218,7 @@ impl Reactor {
             has_passed_tasks: executor::take_completed_pass(),
             messages: QueueProgress { handled: messages, left: messages_left },
             calls: QueueProgress { handled: calls, left: self.core_state.shard_client.queue_len() },
+            backlog: self.core_state.backlog.sample(turn_ms, &mut self.engine),
         };
         self.core_state.lag.record_turn(turn_ms, served);
     }

@@ -4,9 +4,12 @@
 /// address; 64 of them took 100,000 connections in 3.8 s, as fast as multishot.
 pub const ACCEPTS_IN_FLIGHT: usize = 64;
 
-/// Time between two batches of accepts on an overloaded core. It still accepts 2,500 connections
-/// per second, so a full listen backlog drains within the 3 s that SDKs wait.
+/// Time between two batches of accepts on a core that has input pending, but is on time.
 pub const OVERLOADED_ACCEPT_INTERVAL_MS: u64 = 25;
+
+/// Each further lag of this length halves a late core's batch of accepts. At a lag of one second,
+/// the batch is a single connection.
+pub const LAG_MS_PER_HALVED_BATCH: u64 = 125;
 
 /// Slots per ring reserved for accepting and immediately closing connections when all others are in
 /// use, so that no client hangs in the listen backlog.
@@ -101,7 +104,7 @@ pub const LINGER_MS: u64 = 2_000;
 pub const ACCEPT_RETRY_MS: u64 = 100;
 
 /// The listen backlog, in connections. The kernel caps it at `net.core.somaxconn`.
-pub const LISTEN_BACKLOG: i32 = 4_096;
+pub const LISTEN_BACKLOG: u32 = 4_096;
 
 /// Milliseconds that dropping the engine waits for the kernel to release the I/O buffers. After
 /// that they are leaked, because the kernel may still write to them.

@@ -30,14 +30,30 @@ pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError
 
 impl Listener {
     pub fn start_listening(&self) -> Result<(), EngineError> {
-        // SAFETY: `fd` is an open socket; no pointer is passed.
-        match unsafe { libc::listen(self.fd.as_raw_fd(), LISTEN_BACKLOG) } {
-            0 => Ok(()),
-            _ => {
-                let (address, source) = (self.address, io::Error::last_os_error());
-                Err(EngineError::Listen { address, what: "listen", source })
-            }
-        }
+        let address = self.address;
+        self.set_backlog(LISTEN_BACKLOG).map_err(|source| EngineError::Listen {
+            address,
+            what: "listen",
+            source,
+        })
+    }
+
+    /// Connections that are already waiting stay in the backlog.
+    pub fn set_backlog(&self, connections: u32) -> io::Result<()> {
+        Ok(rustix::net::listen(&self.fd, connections.try_into().unwrap_or(i32::MAX))?)
+    }
+
+    /// The connections that wait to be accepted; 0 if the kernel does not report them.
+    pub fn waiting_count(&self) -> u32 {
+        // For a listener, `tcpi_unacked` is the length of its queue. It is the seventh word of
+        // `struct tcp_info`, and the kernel fills any prefix of that.
+        let mut info = [0_u32; 7];
+        let mut length = size_of_val(&info) as libc::socklen_t;
+        let (fd, buffer) = (self.fd.as_raw_fd(), info.as_mut_ptr().cast());
+
+        // SAFETY: `info` has room for `length` bytes, and both live through the call.
+        unsafe { libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, buffer, &raw mut length) };
+        info[6]
     }
 }
 

@@ -135,9 +135,9 @@ impl SendQueues {
         &self.counters
     }
 
-    /// Whether a batch of accepts may start. `source` is the index of a listener, or 0 if the batch
-    /// covers all listeners.
-    pub(super) fn admit_accepts(&mut self, source: usize) -> bool {
+    /// The size of the batch of accepts that may start, if any. `source` is the index of a
+    /// listener, or 0 if the batch covers all listeners.
+    pub(super) fn admit_accepts(&mut self, source: usize) -> Option<usize> {
         self.pacer.admit_batch(source, self.now_ms, &mut self.counters)
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Engine, SOCKET_EVENTS, source};
 use crate::engine::Handler;
-use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
+use crate::engine::limits::ACCEPT_RETRY_MS;
 use crate::process::open_files;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::io::Errno;
@@ -19,10 +19,8 @@ pub(super) fn open_reserve_fd() -> Option<OwnedFd> {
 impl Engine {
     /// Accepts a bounded number of connections. If more are pending, epoll fires again.
     pub(super) fn accept(&mut self, listener: usize, handler: &mut impl Handler) {
-        if !self.sends.admit_accepts(listener) {
-            return;
-        }
-        for _ in 0..ACCEPTS_IN_FLIGHT {
+        let Some(batch) = self.sends.admit_accepts(listener) else { return };
+        for _ in 0..batch {
             let Some(listener) = self.listeners.get(listener) else { return };
             let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
             let accepted = acceptfrom_with(&listener.fd, flags);

@@ -7,6 +7,8 @@ use crate::engine::limits::{
 
 on_both_engines!(
     overloaded_core_accepts_in_paced_batches_and_serves_its_clients,
+    late_core_accepts_fewer_connections_the_higher_its_lag,
+    short_backlog_turns_new_connections_away,
     mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close,
 );
 
@@ -23,7 +25,7 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: IoApi) 
     const BATCH: u64 = ACCEPTS_IN_FLIGHT as u64;
     let mut harness = Harness::echo_server(kind);
     let mut clients: Vec<_> = (0..3 * BATCH).map(|_| harness.connect()).collect();
-    harness.engine.set_accept_rate(AcceptRate::Paced);
+    harness.engine.set_accept_rate(AcceptRate::BUSY);
     run_at(&mut harness, 0, |counters| counters.accepts_postponed >= 10);
     clients[0].write_all(b"ping").unwrap();
     run_at(&mut harness, OVERLOADED_ACCEPT_INTERVAL_MS - 1, |counters| counters.sent_bytes == 4);
@@ -37,6 +39,37 @@ fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: IoApi) 
     assert_eq!(harness.engine.connection_count(), 2 * BATCH);
     harness.engine.set_accept_rate(AcceptRate::Full);
     run_at(&mut harness, 1_000, |counters| counters.accepted == 3 * BATCH);
+}
+
+fn late_core_accepts_fewer_connections_the_higher_its_lag(kind: IoApi) {
+    let mut harness = Harness::echo_server(kind);
+    let _clients: Vec<_> = (0..100).map(|_| harness.connect()).collect();
+    assert_eq!(AcceptRate::for_lag(250), None);
+
+    let mut now_ms = 0;
+    for (lag_ms, accepted) in [(9_000, 1), (600, 17), (300, 81)] {
+        harness.engine.set_accept_rate(AcceptRate::for_lag(lag_ms).unwrap());
+        now_ms += lag_ms;
+        run_at(&mut harness, now_ms, |counters| counters.accepted >= accepted);
+
+        let postponed = harness.engine.sends().counters().accepts_postponed;
+        run_at(&mut harness, now_ms + lag_ms - 1, |it| it.accepts_postponed >= postponed + 10);
+        assert_eq!(harness.engine.connection_count(), accepted);
+        assert_eq!(harness.engine.waiting_connections() as u64, 100 - accepted);
+    }
+}
+
+fn short_backlog_turns_new_connections_away(kind: IoApi) {
+    let mut harness = Harness::echo_server(kind);
+    let clients: Vec<_> = (0..10).map(|_| harness.connect()).collect();
+    let address = clients[0].peer_addr().unwrap();
+
+    harness.engine.set_listen_backlog(4);
+    let attempt = TcpStream::connect_timeout(&address, Duration::from_millis(200));
+    assert_eq!(attempt.unwrap_err().kind(), std::io::ErrorKind::TimedOut);
+
+    run_at(&mut harness, 0, |counters| counters.accepted == 10);
+    harness.connect_pair();
 }
 
 fn mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close(kind: IoApi) {

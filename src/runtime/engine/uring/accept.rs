@@ -5,7 +5,7 @@
 
 use super::Engine;
 use super::op::{Op, Tag};
-use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT, REJECT_SLOTS};
+use crate::engine::limits::{ACCEPT_RETRY_MS, REJECT_SLOTS};
 use crate::engine::table::State;
 use crate::engine::{Handler, listen};
 use io_uring::opcode::Accept;
@@ -23,12 +23,10 @@ impl Engine {
     }
 
     pub(super) fn arm_accepts(&mut self) {
-        if self.listeners.is_empty()
-            || self.sends.now_ms < self.accept_retry_ms
-            || !self.sends.admit_accepts(0)
-        {
+        if self.listeners.is_empty() || self.sends.now_ms < self.accept_retry_ms {
             return;
         }
+        let Some(batch) = self.sends.admit_accepts(0) else { return };
         self.accepts_due = false;
         for ring in &mut self.rings {
             ring.keep_slots_dense(self.ring_slots);
@@ -39,7 +37,7 @@ impl Engine {
                 self.cancel_accepts(ring);
             }
         }
-        let target = ACCEPTS_IN_FLIGHT.min(free_slots as usize);
+        let target = batch.min(free_slots as usize);
         if target == 0 {
             return;
         }
