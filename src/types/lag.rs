@@ -103,6 +103,11 @@ impl Lateness {
     pub fn was_late_since(&self, tick_ms: u64) -> bool {
         self.last_late_ms.is_some_and(|late_ms| late_ms >= tick_ms)
     }
+
+    /// Whether the node has been late in the `period_ms` before the latest measurement.
+    pub fn was_late_within(&self, period_ms: u64) -> bool {
+        self.was_late_since(self.observed_ms.saturating_sub(period_ms))
+    }
 }
 
 #[cfg(test)]

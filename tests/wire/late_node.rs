@@ -1,8 +1,10 @@
 //! A node that is too slow for its clients is late, but never wrong.
 
 use nacre_client::http2::frame::kind;
+use nacre_client::messages::GrpcStream;
 use nacre_client::raw::RawPeer;
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_proto::typed::naming;
 use nacre_testkit::grpc::{call_json, client, connect_as};
 use nacre_testkit::http::send;
 use nacre_testkit::lag::Slowdown;
@@ -126,6 +128,27 @@ fn a_provider_that_dies_on_a_slow_node_is_removed_after_the_recovery() {
     node.recover();
     until("the removal", || node.listed("orders") == 0);
     node.wait_metric("nacre_instances_retained", 0.0);
+}
+
+#[test]
+fn an_instance_whose_stream_ends_on_a_slow_node_stays_for_its_lease() {
+    let node = Node::start(&[]);
+    let path = "/nacre.naming.v1.NamingService/HoldInstance";
+    let mut stream = GrpcStream::<()>::open(node.server.grpc_address(), path, &[], WAIT).unwrap();
+    let request = naming::RegisterInstanceRequest {
+        service: Some(naming::Service { name: "orders".into(), ..Default::default() }),
+        instance: Some(naming::Instance { ip: "127.0.0.7".into(), port: 1, ..Default::default() }),
+        lease_ms: 9_000,
+    };
+    stream.send(&request).and_then(|()| stream.half_close()).unwrap();
+    stream.next(WAIT).unwrap();
+
+    node.slow_down();
+    drop(stream);
+    assert_throughout(Duration::from_secs(4), || assert_eq!(node.listed("orders"), 1));
+
+    node.recover();
+    until("the end of the lease", || node.listed("orders") == 0);
 }
 
 #[test]

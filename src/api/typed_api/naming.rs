@@ -19,7 +19,7 @@ use nacre_proto::typed::naming::{
     Instance, ListServicesRequest, ListServicesResponse, QueryInstancesRequest,
     RegisterInstanceRequest, RegisterInstanceResponse, Service, SubscribeRequest,
 };
-use nacre_runtime::executor::sleep;
+use nacre_runtime::executor::{lateness, sleep};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::config::change::observation::SignalKind;
@@ -31,6 +31,7 @@ use nacre_shards::naming::view::{Filter, View};
 use nacre_shards::problems::Client;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::grpc::Status;
+use nacre_types::absence::RECONNECT_MS;
 use std::ops::RangeInclusive;
 use std::pin::pin;
 use std::rc::Rc;
@@ -264,8 +265,9 @@ struct DeregisterGuard<'a> {
 impl Drop for DeregisterGuard<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
-        // Do not deregister on shutdown: the client is alive and will register on another node.
-        if !api.is_stopping() {
+        // The client may be alive, and hold the instance on another node. If not, its lease ends.
+        let is_lost = api.is_stopping() || lateness().was_late_within(RECONNECT_MS);
+        if !is_lost {
             let (name, address) = (self.request.name.clone(), self.request.address());
             drop(api.shard_client.call(Call::Deregister { name, address, ephemeral: true }));
         }
