@@ -217,6 +217,8 @@ pub struct Reachability {
     pub peers_may_differ: bool,
     /// This node is not part of a quorum, while other nodes may be.
     pub is_in_minority: bool,
+    /// Another member is late.
+    pub has_late_peer: bool,
 }
 
 impl Reachability {

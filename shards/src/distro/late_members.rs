@@ -61,6 +61,10 @@ impl LateMembers {
         self.0.contains_key(&node)
     }
 
+    pub fn contains_other_than(&self, node: u64) -> bool {
+        self.0.keys().any(|other| *other != node)
+    }
+
     /// The members that have been late for long enough to hand over their health checks.
     pub(super) fn lasting(&self) -> impl Iterator<Item = u64> {
         let lasting = self.0.iter().filter(|(_, it)| it.last_ms >= it.first_ms + LATE_HANDOVER_MS);

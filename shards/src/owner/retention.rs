@@ -150,16 +150,21 @@ impl Retention {
 
     /// Whether a later registration has all addresses of a client. A late node may learn of that
     /// before it sees the client's old connection close.
-    fn has_successor(&self, service: &Service, client: ClientKey) -> bool {
+    fn has_successor(&self, env: &OwnerEnv, service: &Service, client: ClientKey) -> bool {
         if service.publishers.len() > REPLACEMENT_SCAN_MAX {
             return false;
         }
 
-        // Without this order, two nodes could each drop their publication for that of the other.
+        // Two nodes must not each drop their publication for that of the other. So only a later
+        // arrival counts, and none from a peer whose changes may arrive after their successors.
+        let is_in_order = |other: ClientKey| {
+            !env.reachability.has_late_peer || !matches!(other, ClientKey::Remote { .. })
+        };
         let mut later = service.publishers.versioned().skip_while(|(other, ..)| *other != client);
         let Some((.., own)) = later.next() else { return false };
         later.any(|(other, version, publication)| {
-            !self.is_retained(other, version)
+            is_in_order(other)
+                && !self.is_retained(other, version)
                 && own.hosts().iter().all(|host| publishes_address(publication, host))
         })
     }
@@ -197,7 +202,7 @@ impl Retention {
         let Some(id) = cx.services.find(key) else { return };
         let Some(service) = cx.services.get(id) else { return };
         let Some((before, _)) = service.publishers.get_with_version(client) else { return };
-        if reason == RetainReason::Disconnected && self.has_successor(service, client) {
+        if reason == RetainReason::Disconnected && self.has_successor(cx.env, service, client) {
             return supersede(cx, id, client);
         }
 

@@ -75,6 +75,7 @@ impl Peers {
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
             peers_may_differ: assessment.peer_lists_may_differ(),
             is_in_minority: assessment.is_in_minority,
+            has_late_peer: assessment.late.contains_other_than(self.local_node),
         };
         self.late.clone_from(&assessment.late);
         self.excluded.clone_from(&assessment.excluded);

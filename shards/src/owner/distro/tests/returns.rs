@@ -85,3 +85,19 @@ fn an_old_connection_that_closes_after_the_new_registration_retains_nothing() {
     });
     assert_eq!(retained, [0, 1]);
 }
+
+#[test]
+fn two_late_nodes_do_not_each_defer_to_the_other() {
+    let mut owners = [new_cluster_node(), new_cluster_node()];
+    owners.iter_mut().for_each(|owner| publish(owner, 1, 1, 80));
+    let [first, second] = owners.each_mut().map(take_changes);
+
+    for (mut owner, changes) in owners.into_iter().zip([second, first]) {
+        let reachability = Reachability { has_late_peer: true, ..Reachability::default() };
+        execute(&mut owner, Request::Reachability(reachability));
+        apply(&mut owner, changes);
+
+        disconnect(&mut owner, 1, 1);
+        assert_eq!(owner.service_counts().retained, 1);
+    }
+}
