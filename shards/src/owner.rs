@@ -569,6 +569,10 @@ impl OwnerState {
         self.env.lateness
     }
 
+    pub fn has_late_peer(&self) -> bool {
+        self.env.reachability.has_late_peer
+    }
+
     /// Records a process stall of `gap_ms`, during which the node counts as isolated.
     pub fn on_process_stall(&mut self, now: Now, gap_ms: u64) {
         self.env.stalled_ms += gap_ms;

@@ -276,6 +276,11 @@ impl Shard {
         self.owner.lateness()
     }
 
+    /// Whether another member of the cluster is late, or has just been.
+    pub fn has_late_peer(&self) -> bool {
+        self.owner.has_late_peer()
+    }
+
     /// The next monotonic time at which [`Shard::tick`] or [`Shard::drain`] has work.
     pub fn next_wake_ms(&self) -> Option<u64> {
         let home =

@@ -1,7 +1,8 @@
 //! One member is slow or paused. The others keep serving, and no live instance is lost.
 
-use nacre_client::{Client, ServiceName, instance};
+use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::agent::send_signal;
+use nacre_testkit::grpc::{call_json, connect_as};
 use nacre_testkit::http::{get_json, metric, send, send_ok};
 use nacre_testkit::lag::Slowdown;
 use nacre_testkit::nodes::Nodes;
@@ -9,6 +10,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::testbed::assert_throughout;
 use nacre_testkit::wait::{WAIT, until};
 use rustix::process::Signal;
+use serde_json::json;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -156,4 +158,27 @@ fn provider_that_is_redirected_while_a_member_is_late_keeps_its_instances() {
     slowdown.end();
     wait_listed(&nodes.nodes, "dies", 0);
     wait_listed(&nodes.nodes, "returns", 1);
+}
+
+#[test]
+fn lease_does_not_end_while_its_holders_node_is_late() {
+    let (nodes, slowdown) = start_with_slowdown(&[]);
+    let acquire = |node: usize, lease_ms: u32| {
+        let client = connect_as(nodes.nodes[node].grpc_address(), Profile::for_module("lock"));
+        let lock = json!({ "key": "nightly", "expiredTime": lease_ms, "lockType": "NACOS_LOCK" });
+        let request = json!({ "lockOperationEnum": "ACQUIRE", "lockInstance": lock });
+        let response = call_json(&client, "LockOperationRequest", &request, &[]);
+        (response["result"] == true).then_some(client)
+    };
+    let mut holder = None;
+    until("the lock", || {
+        holder = acquire(SLOW, 8_000);
+        holder.is_some()
+    });
+
+    slowdown.start(350);
+    assert_throughout(Duration::from_secs(12), || assert!(acquire(0, 8_000).is_none()));
+
+    slowdown.end();
+    until("the end of the lease", || acquire(0, 8_000).is_some());
 }

@@ -53,6 +53,7 @@ pub struct LockService {
     /// Pending notifications to this node's clients that a lock is reserved for them.
     offers: RefCell<Vec<LockOffer>>,
     has_maintenance_task: Cell<bool>,
+    has_late_peer: Cell<bool>,
 }
 
 impl LockService {
@@ -70,6 +71,7 @@ impl LockService {
             sessions,
             offers,
             has_maintenance_task: is_maintained,
+            has_late_peer: Cell::new(false),
         });
         let weak = Rc::downgrade(&service);
         service.replica.watch_locks(move |locks, events| {
@@ -78,6 +80,11 @@ impl LockService {
             }
         });
         service
+    }
+
+    /// While another member is late, renewals may be waiting there, so leases stand still.
+    pub fn set_has_late_peer(&self, has_late_peer: bool) {
+        self.has_late_peer.set(has_late_peer);
     }
 
     /// Handles a lock call and sends exactly one reply to `waiter`.

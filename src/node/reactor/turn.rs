@@ -171,6 +171,9 @@ impl Reactor {
         self.send_shard_output(all_input_seen, progress);
         self.stop_if_requested();
         self.flush_outgoing();
+        if let Some(locks) = &self.locks {
+            locks.set_has_late_peer(self.core_state.shard.has_late_peer());
+        }
         self.reporter.is_stale |= messages > 0;
         if self.reporter.is_due(now_ms) {
             let replica = self.replica.as_deref();

@@ -46,7 +46,8 @@ impl LockService {
                     offer.age += 1;
                     !offer.age.is_power_of_two() || self.push_offer(offer, locks)
                 });
-                term.map(|_| timers.advance(last_tick - previous, locks.table()))
+                let elapsed = timers.exclude_pause(last_tick - previous, self.has_late_peer.get());
+                term.map(|_| timers.advance(elapsed, locks.table()))
             });
             for version in expired.ok().flatten().unwrap_or_default() {
                 let metrics = self.metrics.clone();

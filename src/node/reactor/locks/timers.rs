@@ -4,6 +4,7 @@
 //! request was sent. So the leader never considers a lease over before the client does.
 
 use nacre_shards::durable::locks::table::LockTable;
+use nacre_types::absence::REPLACEMENT_MS;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
@@ -14,11 +15,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum expiries proposed per tick, so that they do not fill the write queue.
 const EXPIRIES_PER_TICK_MAX: usize = 512;
 
+/// Leases stand still for at most this long while another member is late, so that a member that
+/// stays late does not block the locks of dead holders.
+const PAUSE_MAX: Duration = Duration::from_millis(REPLACEMENT_MS);
+
 /// The timers of one leader term. A new leader starts with none, which restarts every timeout.
 #[derive(Debug, Default)]
 pub struct LeaseTimers {
-    /// The elapsed time, without that in which this node was late and clients could not renew.
+    /// The elapsed time, without that in which a node was late and clients could not renew.
     now: Duration,
+    /// For how long another member has been late.
+    paused: Duration,
     /// Lease timers have been started for all lock claims with a version below this one.
     next_version: u64,
     /// A min-heap of (deadline, claim version). Entries of ended claims are removed lazily.
@@ -26,6 +33,12 @@ pub struct LeaseTimers {
 }
 
 impl LeaseTimers {
+    /// Returns how much of `elapsed` counts against the leases.
+    pub fn exclude_pause(&mut self, elapsed: Duration, has_late_peer: bool) -> Duration {
+        self.paused = if has_late_peer { self.paused + elapsed } else { Duration::ZERO };
+        if has_late_peer && self.paused <= PAUSE_MAX { Duration::ZERO } else { elapsed }
+    }
+
     /// Advances the time, and returns the versions of the lock claims that have expired.
     pub fn advance(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
         self.now += elapsed;
@@ -99,6 +112,17 @@ mod tests {
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(9), "the expiry is retried");
         acquire_lease(&mut state);
         assert_eq!(ticks_until_expiry(&mut timers, &state, 100), Some(20));
+    }
+
+    #[test]
+    fn a_late_peer_pauses_leases_for_a_limited_time() {
+        let (mut timers, second) = (LeaseTimers::default(), Duration::from_secs(1));
+
+        assert_eq!(timers.exclude_pause(PAUSE_MAX, true), Duration::ZERO);
+        assert_eq!(timers.exclude_pause(second, true), second);
+
+        assert_eq!(timers.exclude_pause(second, false), second);
+        assert_eq!(timers.exclude_pause(second, true), Duration::ZERO);
     }
 
     #[test]
