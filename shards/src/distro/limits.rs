@@ -72,8 +72,8 @@ pub const LINK_CALL_BATCH_MAX: usize = 256;
 pub const LINK_CALL_TIMEOUT_MS: u64 = 500;
 
 /// How long a member still counts as late after it has caught up. Its links reopen meanwhile, and
-/// the heartbeats that have waited for it arrive.
-pub const LATE_HOLD_MS: u64 = 3_000;
+/// each of its HTTP clients sends another heartbeat.
+pub const LATE_HOLD_MS: u64 = 5_000;
 
 /// How long a member must be late before the others take over its heartbeats and health checks. A
 /// burst must not move them, because each move is replicated.
