@@ -607,11 +607,9 @@ impl HomeState {
         if connection.stage != ConnectionStage::Registered {
             return;
         }
-        let (number, target) = id::parse(request_id);
-        if !matches!(target, AckTarget::Connection) {
-            connection.record_push_ack(turn.now.tick_ms);
-        }
+        connection.record_push_ack(turn.now.tick_ms);
 
+        let (number, target) = id::parse(request_id);
         let cx = &mut self.cx;
         let result = match target {
             AckTarget::Connection => {

@@ -62,7 +62,6 @@ fn a_connection_may_be_abandoned_until_it_makes_a_request_on_time() {
     core.register(conn, &service(0), "registerInstance");
 
     run(&mut core, 600_000, 0);
-    core.ack(conn, id::for_connection_push(1), true);
     assert_eq!(classify(&core, conn, Trigger::SocketClosed), LATE);
 
     core.register(conn, &service(0), "registerInstance");
@@ -92,6 +91,18 @@ fn acknowledged_pushes_count_once_an_abandoned_connection_would_have_been_replac
         core.notify_service_changed(&service(0), revision);
         let push = pushes(&core.drain())[0].0;
         core.ack(conn, push, true);
+        assert_eq!(classify(&core, conn, Trigger::SocketClosed), expected);
+    }
+}
+
+#[test]
+fn responses_to_liveness_checks_count_like_acknowledged_pushes() {
+    let (mut core, conn) = connect(JAVA, "naming");
+    run(&mut core, 10_000, 4_000);
+
+    for expected in [LATE, CRASHED] {
+        run(&mut core, REPLACEMENT_MS, 0);
+        core.ack(conn, id::for_connection_push(1), true);
         assert_eq!(classify(&core, conn, Trigger::SocketClosed), expected);
     }
 }
