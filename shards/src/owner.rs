@@ -689,6 +689,7 @@ impl OwnerState {
             subscribers_delayed: self.subscribers.delayed,
             subscriber_overflows: self.subscribers.overflows,
             pollers_dropped: self.pollers.dropped,
+            retained: self.services.retained.total(self.retention.departed_peers()),
             ..self.services.counts()
         }
     }

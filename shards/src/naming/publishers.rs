@@ -78,15 +78,6 @@ impl Publishers {
         self.retained_count as usize
     }
 
-    /// The number of a client's instances if they are retained, otherwise 0.
-    pub fn retained_instances(&self, client: ClientKey) -> usize {
-        if self.retained_count == 0 {
-            return 0;
-        }
-        let retained = self.get_with_version(client).filter(|it| Flags::RETAINED.are_set_in(it.0));
-        retained.map_or(0, |(_, publication)| publication.hosts().len())
-    }
-
     pub fn versioned(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
         let entries = self.entries.iter();
         entries

@@ -71,6 +71,11 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
+    /// The peers whose publications are all retained.
+    pub(super) fn departed_peers(&self) -> impl Iterator<Item = PeerId> {
+        self.departed.iter().copied().chain([PeerId::MOVING])
+    }
+
     /// Whether a client that has disconnected had just re-registered, and so may be reconnecting.
     pub(super) fn take_reregistered_flag(
         &mut self,

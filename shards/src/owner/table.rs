@@ -9,6 +9,7 @@ mod links;
 mod maintenance;
 mod mirrors;
 pub(super) mod queries;
+mod retained;
 mod revisions;
 
 use crate::auth::private::may_be_private;
@@ -63,7 +64,7 @@ pub struct ServiceTable {
     revisions: revisions::RevisionState,
     publications: usize,
     instances: usize,
-    retained_instances: usize,
+    pub retained: retained::RetainedCounts,
     persistent_instances: usize,
     /// The quota usage of each namespace's ephemeral instances on this core.
     ledger: Ledger,
@@ -190,7 +191,7 @@ impl ServiceTable {
             revisions: revisions::RevisionState::default(),
             publications: 0,
             instances: 0,
-            retained_instances: 0,
+            retained: retained::RetainedCounts::default(),
             persistent_instances: 0,
             ledger: Ledger::new(env.tables.budget().usage().clone()),
             distro: None,
@@ -317,7 +318,7 @@ impl ServiceTable {
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
         let old_footprint = service.publishers.footprint(key);
         self.drains.on_leaving(service, publisher, now.tick_ms);
-        self.retained_instances -= service.publishers.retained_instances(publisher);
+        self.retained.subtract(&service.publishers, publisher);
         let put = service.publishers.put(publisher, publication, &env.hasher);
         self.ledger.add(quota_account(key), service.publishers.footprint(key) - old_footprint);
         self.drains.on_stored(service, publisher, now.tick_ms);
@@ -331,7 +332,7 @@ impl ServiceTable {
             // Even without replication, store the flags of an instance restored at startup.
             service.publishers.set_version(publisher, version);
         }
-        self.retained_instances += service.publishers.retained_instances(publisher);
+        self.retained.add(&service.publishers, publisher);
         if put != PutOutcome::Unchanged || version != 0 {
             self.unsaved.record_change(key, publisher);
         }
@@ -399,7 +400,7 @@ impl ServiceTable {
             Cause::Request => self.drains.on_deregistering(service, publisher, now.tick_ms),
             _ => self.drains.on_leaving(service, publisher, now.tick_ms),
         }
-        self.retained_instances -= service.publishers.retained_instances(publisher);
+        self.retained.subtract(&service.publishers, publisher);
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         let footprint = service.publishers.footprint(&service.key);
         self.ledger.add(quota_account(&service.key), footprint - old_footprint);
@@ -466,9 +467,9 @@ impl ServiceTable {
         }
         let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
         let version = flags.to_version(counter);
-        self.retained_instances -= service.publishers.retained_instances(client);
+        self.retained.subtract(&service.publishers, client);
         service.publishers.set_version(client, version);
-        self.retained_instances += service.publishers.retained_instances(client);
+        self.retained.add(&service.publishers, client);
         self.unsaved.record_change(&service.key, client);
         if let Some(distro) = &mut self.distro {
             distro.record_change(&service.key, client, before, version);
@@ -493,10 +494,10 @@ impl ServiceTable {
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get_mut(id)) else {
             return;
         };
+        self.retained.subtract(&service.publishers, client);
         service.publishers.change_client_key(client, to);
-        self.retained_instances -= service.publishers.retained_instances(to);
         let before = service.publishers.set_version(to, version);
-        self.retained_instances += service.publishers.retained_instances(to);
+        self.retained.add(&service.publishers, to);
         self.unsaved.record_change(&service.key, to);
         self.unsaved.record_change(&service.key, client);
         distro.update_digests(&service.key, client, before, 0);
@@ -675,7 +676,6 @@ impl ServiceTable {
             services: self.services.len(),
             publications: self.publications,
             instances: self.instances,
-            retained: self.retained_instances,
             persistent: self.persistent_instances,
             linked: self.links.len(),
             fallbacks: self.links.fallbacks,

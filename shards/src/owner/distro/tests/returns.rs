@@ -60,7 +60,10 @@ fn a_provider_that_is_still_registering_keeps_the_rest() {
 fn a_provider_of_a_departed_node_that_is_still_registering_keeps_the_rest() {
     let mut owner = new_cluster_node();
     apply(&mut owner, take_changes(&mut node_with_providers()));
+    assert_eq!(owner.service_counts().retained, 0);
+
     owner.retention.set_departed(PEER, true);
+    assert_eq!(owner.service_counts().retained, SERVICES as usize + 1);
 
     expect_slow_return(&mut owner, |owner, second| {
         if second == 30 {
