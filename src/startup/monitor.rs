@@ -171,12 +171,16 @@ impl ClusterMonitor {
     }
 
     /// Transfers leadership if another voter is better connected, because followers that cannot
-    /// reach the leader cannot write, even if they form a quorum.
+    /// reach the leader cannot write, even if they form a quorum. A late leader delays all writes.
     fn update_leadership(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let better = assessment.better_leader.and_then(|node| cluster.address(node));
         let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
         self.transfer_at = now() + TRANSFER_INTERVAL;
         let (group, to) = (self.group.clone(), to.to_owned());
+        let advantage = match assessment.late.contains(cluster.status.node) {
+            true => "that is on time",
+            false => "with more working links",
+        };
         spawn(async move {
             // The transfer may succeed despite an error, because the reply can be lost.
             let error = group.transfer_leadership(&to).await.err().map(tracing::field::display);
@@ -184,7 +188,7 @@ impl ClusterMonitor {
                 target: "nacre::boot::keeper",
                 to,
                 error,
-                "requested a leadership transfer to a member with more working links"
+                "requested a leadership transfer to a member {advantage}"
             );
         });
     }

@@ -7,7 +7,7 @@ use nacre_testkit::http::{get_json, metric, send, send_ok};
 use nacre_testkit::lag::Slowdown;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
-use nacre_testkit::testbed::assert_throughout;
+use nacre_testkit::testbed::{assert_throughout, wait_for};
 use nacre_testkit::wait::{WAIT, until};
 use rustix::process::Signal;
 use serde_json::json;
@@ -181,4 +181,22 @@ fn lease_does_not_end_while_its_holders_node_is_late() {
 
     slowdown.end();
     until("the end of the lease", || acquire(0, 8_000).is_some());
+}
+
+#[test]
+fn late_leader_hands_over_to_a_member_that_is_on_time() {
+    // With this timeout, no follower starts an election instead.
+    let mut nodes = Nodes::start_with(3, &["nacre.raft.election-timeout-ms=4000"]);
+    let slowdowns = [(); 3].map(|()| Slowdown::new());
+    for (node, slowdown) in nodes.nodes.iter_mut().zip(&slowdowns) {
+        let (name, value) = slowdown.environment();
+        node.add_env_var(name, value);
+        node.kill_and_restart();
+    }
+    let leader = || nodes.nodes.iter().position(|it| metric(it, "nacre_raft_leader") == Some(1.0));
+    let slow = wait_for("a leader", || leader().ok_or("none"));
+
+    slowdowns[slow].stutter(900, 100);
+    until("the handover", || nodes.nodes[slow].log().contains("to a member that is on time"));
+    until("another leader", || leader().is_some_and(|node| node != slow));
 }

@@ -7,8 +7,8 @@
 
 use super::late_members::{LateMembers, Pace};
 use super::limits::{
-    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LEADER_TRANSFER_MS,
-    RECONNECT_GRACE_FACTOR, REPLACEMENT_STABLE_MS,
+    INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LATE_LEADER_MS,
+    LEADER_TRANSFER_MS, RECONNECT_GRACE_FACTOR, REPLACEMENT_STABLE_MS,
 };
 use super::retention::Reach;
 use nacre_types::absence::{FAILOVER_MS, RECONNECT_GRACE_MS, RESUBSCRIBE_MS};
@@ -41,6 +41,12 @@ pub enum ListState {
     /// The node is behind or has diverged, so its persistent instances may be wrong, and it cannot
     /// record the results of their health checks.
     Stale,
+}
+
+impl ListState {
+    fn is_usable(self) -> bool {
+        matches!(self, Self::Complete | Self::Unknown)
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -122,7 +128,8 @@ pub struct Assessment {
     pub late: LateMembers,
     /// The nodes that must not own health checks: they are starting, late, or lack instances.
     pub excluded: Vec<u64>,
-    /// Set on the leader: a voter that is connected to more members and should take over.
+    /// Set on the leader: a voter that should take over, because it is connected to more members,
+    /// or is on time while the leader is late.
     pub better_leader: Option<u64>,
     /// This node is the leader, and every voter is serving and synced. Only then does the absence
     /// of an instance justify deleting replicated state.
@@ -322,6 +329,13 @@ impl AssessmentInputs<'_> {
         (most > links).then_some(node)
     }
 
+    /// The voters that are on time, and have reported no fault of their own.
+    fn punctual_voters(&self) -> impl Iterator<Item = (u64, &AssessmentReport)> {
+        let voters = self.voters.iter().filter(|voter| !voter.is_late() && !voter.is_starting());
+        let reports = voters.filter_map(|voter| Some((voter.node, voter.report()?)));
+        reports.filter(|(_, report)| report.lists.is_usable())
+    }
+
     /// Classifies this node's instance lists. `is_incomplete` means a member was missing too long.
     fn list_state(&self, is_incomplete: bool) -> ListState {
         let is_active = self.is_serving && self.is_running && self.has_quorum();
@@ -348,13 +362,8 @@ impl AssessmentInputs<'_> {
 
     /// Whether some node could take over health checks. It needs no leader, which may be late.
     fn has_punctual_member(&self, lists: ListState) -> bool {
-        let is_usable = |lists| matches!(lists, ListState::Complete | ListState::Unknown);
-        let is_punctual = |voter: &Voter<'_>| {
-            !voter.is_late()
-                && !voter.is_starting()
-                && voter.report().is_some_and(|report| is_usable(report.lists))
-        };
-        self.is_serving && !self.is_late && is_usable(lists) || self.voters.iter().any(is_punctual)
+        self.is_serving && !self.is_late && lists.is_usable()
+            || self.punctual_voters().next().is_some()
     }
 
     fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Reach {
@@ -430,6 +439,13 @@ impl Assessment {
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
 
         let timers = self.timers.updated(now_ms, inputs, better_leader.is_some());
+        let better_leader = match is_leader && late.has_lasted(inputs.node, LATE_LEADER_MS) {
+            true => inputs.punctual_voters().max_by_key(|(_, it)| it.links).map(|(node, _)| node),
+            false => better_leader.filter(|_| {
+                timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
+            }),
+        };
+
         // A node that never had complete instance lists has no clients to lose, so skip the delay.
         let has_held = |streak: Option<ConditionStreak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
@@ -470,9 +486,7 @@ impl Assessment {
                 false => Vec::new(),
             },
             excluded,
-            better_leader: better_leader.filter(|_| {
-                timers.better_leader_since_ms.is_some_and(|at| now_ms >= at + LEADER_TRANSFER_MS)
-            }),
+            better_leader,
             may_clean_up: is_leader && lists == ListState::Complete && is_synced && late.is_empty(),
             report: AssessmentReport {
                 lists,

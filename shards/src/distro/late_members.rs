@@ -65,10 +65,13 @@ impl LateMembers {
         self.0.keys().any(|other| *other != node)
     }
 
+    pub(super) fn has_lasted(&self, node: u64, duration_ms: u64) -> bool {
+        self.0.get(&node).is_some_and(|it| it.last_ms >= it.first_ms + duration_ms)
+    }
+
     /// The members that have been late for long enough to hand over their health checks.
     pub(super) fn lasting(&self) -> impl Iterator<Item = u64> {
-        let lasting = self.0.iter().filter(|(_, it)| it.last_ms >= it.first_ms + LATE_HANDOVER_MS);
-        lasting.map(|(node, _)| *node)
+        self.0.keys().copied().filter(|node| self.has_lasted(*node, LATE_HANDOVER_MS))
     }
 }
 

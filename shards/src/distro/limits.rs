@@ -79,6 +79,9 @@ pub const LATE_HOLD_MS: u64 = 5_000;
 /// burst must not move them, because each move is replicated.
 pub const LATE_HANDOVER_MS: u64 = 3_000;
 
+/// How long a leader must be late before it hands over to a member that is on time.
+pub const LATE_LEADER_MS: u64 = 6_000;
+
 /// After a stall this long, a node discards the changes that it has queued for its peers: its
 /// clients, which wait for 3 s, may have moved. After a shorter one, a repair would only add load.
 pub const STALE_QUEUE_MS: u64 = 2_000;

@@ -459,3 +459,18 @@ fn late_member_that_stops_responding_stays_late_for_the_retention_time() {
     cluster.run_for(LATE_HOLD_MS);
     assert!(cluster.nodes[1].late.is_empty());
 }
+
+#[test]
+fn late_leader_hands_over_only_after_a_burst_and_to_a_member_that_is_on_time() {
+    let mut cluster = Cluster::new(3);
+    cluster.late = vec![0, 2];
+    cluster.run_for(LATE_LEADER_MS);
+    assert_eq!(cluster.nodes[0].better_leader, None);
+
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.map_nodes(|node| node.better_leader), [Some(1), None, None]);
+
+    cluster.late.push(1);
+    cluster.run_for(STEP_MS);
+    assert_eq!(cluster.nodes[0].better_leader, None);
+}
