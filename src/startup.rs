@@ -29,6 +29,7 @@ pub mod kubernetes;
 pub mod late_dns;
 pub mod listen;
 mod monitor;
+mod overload;
 pub mod passwords;
 pub mod ports;
 pub mod prepare;

@@ -11,5 +11,6 @@ pub mod memory_limit;
 pub mod names;
 pub mod open_files;
 pub mod peer;
+pub mod scheduling;
 pub mod signals;
 pub mod stop;

@@ -11,7 +11,7 @@ use crate::startup::kubernetes::Kubernetes;
 use crate::startup::retention;
 use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
-use crate::startup::{ai, first_admin, listen, passwords, rescue, shortages};
+use crate::startup::{ai, first_admin, listen, overload, passwords, rescue, shortages};
 use futures_lite::future;
 use nacre_admin::commands::handler::{self, AdminHandler};
 use nacre_admin::commands::{remote, socket};
@@ -319,6 +319,7 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(budget::monitor_budget(budget, shared.node.clone(), members)).detach();
     let members = shared.info.members.clone();
     executor::spawn(shortages::monitor_shortages(shared.metrics.handle(0), members)).detach();
+    executor::spawn(overload::monitor_overload(shared.info.members.clone())).detach();
     executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
         .detach();
     hooks::watch_rate_limit_rules(

@@ -6,7 +6,7 @@ use nacre_client::raw::RawPeer;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_proto::typed::naming;
 use nacre_testkit::grpc::{call_json, client, connect_as};
-use nacre_testkit::http::send;
+use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::lag::Slowdown;
 use nacre_testkit::rollout::{Application, Rollout, plan, publish_old_content};
 use nacre_testkit::server::{Directory, Server, setting_args};
@@ -149,6 +149,20 @@ fn an_instance_whose_stream_ends_on_a_slow_node_stays_for_its_lease() {
 
     node.recover();
     until("the end of the lease", || node.listed("orders") == 0);
+}
+
+#[test]
+fn a_node_that_stays_late_reports_it_and_stays_ready() {
+    let node = Node::start(&[]);
+    let status = || node.server.run_command(&["status"]);
+
+    node.slow_down();
+    until("the warning", || node.server.log().contains("overloaded"));
+    status().assert_exit(1, "ALERT overloaded");
+    send_ok(&node.server, "GET", "/nacos/v1/console/health/readiness");
+
+    node.recover();
+    until("the end of the alert", || !status().text.contains("overloaded"));
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! The limits of this process's cgroup, in either version of cgroups.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+const MOUNT: &str = "/sys/fs/cgroup";
 
 /// The controller of a limit, with its files in cgroups v2 and v1.
 struct Controller {
@@ -19,6 +21,9 @@ const MEMORY: Controller = Controller {
 const CPU: Controller =
     Controller { name: "cpu", v2_files: &["cpu.max"], v1_files: &["cpu.cfs_quota_us"] };
 
+const CPU_STATISTICS: Controller =
+    Controller { name: "cpu", v2_files: &["cpu.stat"], v1_files: &["cpu.stat"] };
+
 pub(super) fn memory_limit() -> Option<u64> {
     own_limit(&MEMORY)
 }
@@ -27,15 +32,33 @@ pub(super) fn has_cpu_quota() -> bool {
     own_limit(&CPU).is_some()
 }
 
-fn own_limit(controller: &Controller) -> Option<u64> {
-    let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    lowest_limit(Path::new("/sys/fs/cgroup"), &membership, controller)
+/// The number of periods in which a CPU limit has throttled this process.
+pub(super) fn throttled_periods() -> u64 {
+    let read_count = |path: PathBuf| -> Option<u64> {
+        let text = fs::read_to_string(path).ok()?;
+        text.lines().find_map(|line| line.strip_prefix("nr_throttled "))?.parse().ok()
+    };
+
+    let files = control_files(Path::new(MOUNT), &own_membership(), &CPU_STATISTICS);
+    files.into_iter().filter_map(read_count).sum()
 }
 
-/// The lowest limit of a cgroup and its ancestors. In a container, only an ancestor of the listed
-/// path may exist.
+fn own_membership() -> String {
+    fs::read_to_string("/proc/self/cgroup").unwrap_or_default()
+}
+
+fn own_limit(controller: &Controller) -> Option<u64> {
+    lowest_limit(Path::new(MOUNT), &own_membership(), controller)
+}
+
 fn lowest_limit(mount: &Path, membership: &str, controller: &Controller) -> Option<u64> {
-    let limits = membership.lines().filter_map(|line| {
+    control_files(mount, membership, controller).iter().filter_map(|file| read_limit(file)).min()
+}
+
+/// A controller's files in a cgroup and its ancestors. In a container, only an ancestor of the
+/// listed path may exist.
+fn control_files(mount: &Path, membership: &str, controller: &Controller) -> Vec<PathBuf> {
+    let files_of_line = |line: &str| -> Option<Vec<PathBuf>> {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (mount, files) = match controllers {
             "" => (mount.to_owned(), controller.v2_files),
@@ -46,9 +69,9 @@ fn lowest_limit(mount: &Path, membership: &str, controller: &Controller) -> Opti
         };
         let groups = Path::new(path.trim_start_matches('/')).ancestors();
         let files = groups.flat_map(|group| files.iter().map(move |file| group.join(file)));
-        files.filter_map(|file| read_limit(&mount.join(file))).min()
-    });
-    limits.min()
+        Some(files.map(|file| mount.join(file)).collect())
+    };
+    membership.lines().filter_map(files_of_line).flatten().collect()
 }
 
 /// The first field of a file. `None` for `max` and `-1`, which mean that there is no limit.

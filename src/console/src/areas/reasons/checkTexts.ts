@@ -40,6 +40,7 @@ export const CHECKS = defineTexts<Record<string, string>>(
     "nacos-conflicts": "沿用自 Nacos 的部分设置存在冲突。",
     node: "节点未就绪，或其存储、数据库异常。",
     "open-files": "打开的文件数已达上限，新连接会被关闭。请调高该上限。",
+    overloaded: "节点过载，响应滞后，并推迟接入新客户端和摘除实例。请为节点增加 CPU。",
     quorum: "集群失去多数派，写入会被拒绝。",
     readiness: "节点未就绪，可能正在启动或停止。",
     "reload-cluster-secret": reloadFailed("集群密钥"),
