@@ -96,7 +96,9 @@ groups:
           summary: "{{ $labels.job }} rejects locks for another {{ $value }} s."
           runbook: docs/monitoring.md#nacrelocksblocked
       - alert: NacreReplicationLinkFailing
-        expr: sum by (job, instance) (increase(nacre_distro_link_failures_total[3m])) > 0
+        expr: >-
+          sum by (job, instance) (increase(nacre_distro_link_failures_total[3m])) > 0
+          unless on (job) avg_over_time(nacre_late[2m]) > 0.5
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -135,6 +137,7 @@ groups:
       - alert: NacreDiskSlow
         expr: >-
           rate(nacre_store_fsync_seconds_total[5m]) / rate(nacre_store_fsyncs_total[5m]) > 0.1
+          unless on (job, instance) avg_over_time(nacre_late[2m]) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -182,6 +185,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the limit {{ $labels.limit }}."
           runbook: docs/monitoring.md#nacrelimitnearlyreached
+      - alert: NacreOverloaded
+        expr: avg_over_time(nacre_late[2m]) > 0.5
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and responds late."
+          runbook: docs/monitoring.md#nacreoverloaded
       - alert: NacreLongTurns
         expr: max without (core) (nacre_core_longest_turn_seconds) > 0.05
         for: 10m

@@ -383,6 +383,28 @@ tests:
             exp_annotations:
               summary: "a uses 90% of the limit connections."
               runbook: docs/monitoring.md#nacrelimitnearlyreached
+  - name: "NacreOverloaded: a burst does not fire, and an overload is not blamed on links or disks"
+    interval: 1m
+    input_series:
+      - series: 'nacre_late{job="nacre",instance="a"}'
+        values: 0 0 1 0x3 1x20
+      - series: 'nacre_distro_link_failures_total{job="nacre",instance="b"}'
+        values: 0x6 1+1x20
+      - series: 'nacre_store_fsync_seconds_total{job="nacre",instance="a"}'
+        values: 0x6 1+1x20
+      - series: 'nacre_store_fsyncs_total{job="nacre",instance="a"}'
+        values: 0x6 1+1x20
+    alert_rule_test:
+      - {alertname: NacreOverloaded, eval_time: 4m, exp_alerts: []}
+      - alertname: NacreOverloaded
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations:
+              summary: "a is overloaded, and responds late."
+              runbook: docs/monitoring.md#nacreoverloaded
+      - {alertname: NacreReplicationLinkFailing, eval_time: 25m, exp_alerts: []}
+      - {alertname: NacreDiskSlow, eval_time: 25m, exp_alerts: []}
   - name: "NacreLongTurns: one long turn does not fire"
     interval: 1m
     input_series:
