@@ -157,6 +157,8 @@ spec:
           livenessProbe:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: HTTP}
             periodSeconds: 10
+            # An overloaded node responds late, and a restart would add to the load.
+            timeoutSeconds: 10
             failureThreshold: 6
           resources:
             requests:

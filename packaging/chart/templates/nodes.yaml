@@ -90,6 +90,8 @@ spec:
           livenessProbe:
             httpGet: {path: /v3/console/health/liveness, port: http, scheme: {{ .Values.probeScheme }}}
             periodSeconds: 10
+            # An overloaded node responds late, and a restart would add to the load.
+            timeoutSeconds: 10
             failureThreshold: 6
           {{- include "nacre.container" . | nindent 10 }}
       volumes:
