@@ -607,9 +607,9 @@ impl HomeState {
         if connection.stage != ConnectionStage::Registered {
             return;
         }
-        connection.record_push_ack(turn.now.tick_ms);
-
         let (number, target) = id::parse(request_id);
+        connection.record_ack(turn.now.tick_ms, !matches!(target, AckTarget::Connection));
+
         let cx = &mut self.cx;
         let result = match target {
             AckTarget::Connection => {
@@ -636,7 +636,7 @@ impl HomeState {
     fn record_request(&mut self, conn: ConnKey, turn: &Turn<'_>) {
         if let Some(connection) = self.cx.conns.get_mut(conn) {
             connection.record_activity(turn.run_time_ms);
-            connection.record_request(turn.now.tick_ms);
+            connection.record_request(turn.now.tick_ms, &self.cx.env.lateness);
         }
     }
 

@@ -32,7 +32,7 @@ impl Connections {
             }
             Some(connection) => {
                 // Some clients use it as their keepalive.
-                connection.record_request(turn.now.tick_ms);
+                connection.record_request(turn.now.tick_ms, &env.lateness);
                 response::naming::server_check_response(&connection.id())
             }
         };
@@ -50,7 +50,7 @@ impl Connections {
     ) {
         let Some(connection) = self.require_registered(env, waiter, turn) else { return };
         connection.record_activity(turn.run_time_ms);
-        connection.record_request(turn.now.tick_ms);
+        connection.record_request(turn.now.tick_ms, &env.lateness);
         env.counters.rejections.denied += 1;
         if matches!(denial, Denial::Revoked | Denial::Expired) {
             self.on_token_rejected(env, waiter.conn, kind, turn);
@@ -154,7 +154,7 @@ impl HomeState {
             }
         };
         connection.record_activity(turn.run_time_ms);
-        connection.record_request(turn.now.tick_ms);
+        connection.record_request(turn.now.tick_ms, &self.cx.env.lateness);
         let kind = request.kind();
         // Before the log is replayed, a false "no such config" would make clients drop their cache.
         if kind.module() == Module::Config && !self.cx.env.tables.is_ready() {

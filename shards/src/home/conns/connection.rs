@@ -2,6 +2,7 @@
 
 use crate::config::change::selection::ClientId;
 use crate::containers::slab::END;
+use crate::home::conns::departure::LastUse;
 use crate::home::conns::published::PublishedServices;
 use crate::home::conns::start::StartEvidence;
 use crate::home::fuzzy::delivery::ConnWatches;
@@ -55,8 +56,7 @@ pub struct Connection {
     pub client_ip: Option<Box<str>>,
     /// When the connection was accepted, in milliseconds. Wraps around.
     pub accepted_ms: u32,
-    /// The latest `tick_ms` at which the client had not given up on it. Wraps around.
-    pub in_use_ms: u32,
+    pub(super) last_use: LastUse,
     /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
     pub expected_by: u32,
     /// The low 32 bits of the request number whose response the server expects.
@@ -134,7 +134,7 @@ impl Connection {
             peer_ip: to_ipv6(peer.ip()),
             resources: None,
             client_ip: None,
-            in_use_ms: 0,
+            last_use: LastUse::default(),
             expected_by: 0,
             expected_number: 0,
             congested_since: 0,

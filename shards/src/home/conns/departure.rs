@@ -13,7 +13,7 @@ use crate::key::ConnKey;
 use crate::message::Ending;
 use crate::message::effect::CloseReason;
 use crate::settings::PlantedBug;
-use crate::time::expand_past;
+use crate::time::{Lateness, expand_past};
 use nacre_types::absence::{FAILOVER_MS, RECONNECT_MS, REPLACEMENT_MS, SHUTDOWN_MS};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,20 +75,41 @@ impl Departure {
     }
 }
 
+/// The latest `tick_ms` at which a client had not given up on its connection. It wraps around. The
+/// lowest bit is set instead if the node was late when it read the client's latest request.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct LastUse(u32);
+
+impl LastUse {
+    fn new(tick_ms: u64, was_served_late: bool) -> Self {
+        Self(tick_ms as u32 & !1 | u32::from(was_served_late))
+    }
+
+    fn time_ms(self, tick_ms: u64) -> u64 {
+        expand_past(self.0 & !1, tick_ms)
+    }
+
+    fn was_served_late(self) -> bool {
+        self.0 & 1 == 1
+    }
+}
+
 impl Connection {
     /// An SDK makes no request on a connection on which it has given up.
-    pub(crate) fn record_request(&mut self, tick_ms: u64) {
-        self.in_use_ms = tick_ms as u32;
+    pub(crate) fn record_request(&mut self, tick_ms: u64, lateness: &Lateness) {
+        self.last_use = LastUse::new(tick_ms, lateness.is_late());
     }
 
-    /// The Java SDK sends no keepalives while it receives pushes, so acknowledgements must count.
-    pub(crate) fn record_push_ack(&mut self, tick_ms: u64) {
-        let in_use_ms = self.last_in_use_ms(tick_ms).max(tick_ms.saturating_sub(REPLACEMENT_MS));
-        self.in_use_ms = in_use_ms as u32;
-    }
+    /// An SDK also acknowledges on a connection on which it has given up, until it has a new one.
+    ///
+    /// But Java sends no keepalives while it receives pushes, so these must count soon. It gives up
+    /// only after a request has timed out.
+    pub(crate) fn record_ack(&mut self, tick_ms: u64, is_push: bool) {
+        let was_served_late = self.last_use.was_served_late();
+        let doubt_ms = if is_push && !was_served_late { RECONNECT_MS } else { REPLACEMENT_MS };
 
-    fn last_in_use_ms(&self, tick_ms: u64) -> u64 {
-        expand_past(self.in_use_ms, tick_ms)
+        let in_use_ms = self.last_use.time_ms(tick_ms).max(tick_ms.saturating_sub(doubt_ms));
+        self.last_use = LastUse::new(in_use_ms, was_served_late);
     }
 
     /// Whether the client has recently deregistered its last instance.
@@ -118,7 +139,7 @@ impl Connections {
         };
 
         let margin_ms = if reconnects_concurrently(sdk) { RECONNECT_MS } else { 0 };
-        let in_use_ms = connection.last_in_use_ms(tick_ms).saturating_sub(margin_ms);
+        let in_use_ms = connection.last_use.time_ms(tick_ms).saturating_sub(margin_ms);
         let may_have_given_up = connection.stage == Stage::Registered
             && env.lateness.was_late_since(in_use_ms)
             && !matches!(trigger, Trigger::Shard(CloseReason::Revoked));

@@ -78,7 +78,7 @@ impl Connections {
                 connection.stage = Stage::Registered;
                 self.proxied.on_setup(conn);
                 connection.active_ms = turn.run_time_ms as u32;
-                connection.record_request(turn.now.tick_ms);
+                connection.record_request(turn.now.tick_ms, &env.lateness);
                 connection.is_naming = profile.module.is_naming();
                 connection.quirks = Quirks::new(&profile.client_version);
                 let is_redundant = client_ip.is_empty()

@@ -82,21 +82,26 @@ fn a_keepalive_of_the_python_sdk_counts_only_after_it_has_had_time_to_reconnect(
 
 #[test]
 fn acknowledged_pushes_count_once_an_abandoned_connection_would_have_been_replaced() {
-    let mut core = Fixture::new(Settings::default());
-    let conn = core.connect_subscriber(1, &service(0));
-    run(&mut core, 10_000, 4_000);
+    for (has_waited, doubt_ms) in [(true, REPLACEMENT_MS), (false, RECONNECT_MS)] {
+        let mut core = Fixture::new(Settings::default());
+        let conn = core.connect_subscriber(1, &service(0));
+        run(&mut core, 10_000, 4_000);
+        if has_waited {
+            core.handle(Message::Activity { conn });
+        }
 
-    for (revision, expected) in [(2, LATE), (3, CRASHED)] {
-        run(&mut core, REPLACEMENT_MS, 0);
-        core.notify_service_changed(&service(0), revision);
-        let push = pushes(&core.drain())[0].0;
-        core.ack(conn, push, true);
-        assert_eq!(classify(&core, conn, Trigger::SocketClosed), expected);
+        for (revision, expected) in [(2, LATE), (3, CRASHED)] {
+            run(&mut core, doubt_ms, 0);
+            core.notify_service_changed(&service(0), revision);
+            let push = pushes(&core.drain())[0].0;
+            core.ack(conn, push, true);
+            assert_eq!(classify(&core, conn, Trigger::SocketClosed), expected, "{has_waited}");
+        }
     }
 }
 
 #[test]
-fn responses_to_liveness_checks_count_like_acknowledged_pushes() {
+fn responses_to_liveness_checks_count_only_after_the_longer_time() {
     let (mut core, conn) = connect(JAVA, "naming");
     run(&mut core, 10_000, 4_000);
 
