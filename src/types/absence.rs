@@ -18,6 +18,10 @@ pub const RECONNECT_GRACE_MS: u64 = 15_000;
 /// SDKs have noticed that their node does not respond, and are back, after this.
 pub const FAILOVER_MS: u64 = 30_000;
 
+/// An HTTP client whose heartbeat waits on a node that hangs has sent the next one after this. The
+/// Java SDK waits 50 s for a response.
+pub const BLOCKED_HEARTBEAT_MS: u64 = 60_000;
+
 /// The Python SDK has registered again after this. It notices a closed connection within 5 s and
 /// retries registrations every 30 s, so this covers three attempts.
 pub const SLOW_REDO_MS: u64 = 120_000;

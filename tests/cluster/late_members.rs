@@ -89,6 +89,22 @@ fn http_providers_that_restart_during_a_pause_are_listed_on_all_nodes() {
     });
 }
 
+#[test]
+fn http_providers_that_wait_for_a_paused_member_stay_healthy() {
+    let Nodes { nodes, .. } = &Nodes::start(3);
+    until("the registrations", || call_for_all(&nodes[0], "POST", ""));
+    wait_listed(nodes, "orders", PROVIDERS);
+    for node in nodes {
+        until("the heartbeats", || call_for_all(node, "PUT", "/beat"));
+    }
+
+    // Each provider's next heartbeat waits on the paused node, for longer than its removal time.
+    send_signal(nodes[SLOW].pid(), Signal::STOP);
+    assert_throughout(Duration::from_secs(35), || {
+        assert!(nodes[..SLOW].iter().all(|node| healthy_count(node, "orders") == PROVIDERS));
+    });
+}
+
 fn provide_and_subscribe(nodes: &Nodes, node: usize) -> Client {
     let (client, orders) = (nodes.client(node), ServiceName::public("orders"));
     client.register(&orders, &instance("127.100.1.1", 80 + node as u16, &[])).expect("register");

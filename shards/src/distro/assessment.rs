@@ -126,6 +126,9 @@ pub struct Assessment {
     /// The voters with complete instance lists that can take this node's clients if it redirects.
     pub replacements: Vec<u64>,
     pub late: LateMembers,
+    /// The probes of an `unreachable` voter time out. Unlike one that refuses connections, it may
+    /// be hanging, and hold the requests of clients.
+    pub has_silent_member: bool,
     /// The nodes that must not own health checks: they are starting, late, or lack instances.
     pub excluded: Vec<u64>,
     /// Set on the leader: a voter that should take over, because it is connected to more members,
@@ -425,7 +428,12 @@ impl Assessment {
         let judged = |voter: &Voter<'a>| Voter { pace: pace(late.contains(voter.node)), ..*voter };
         let voters: Vec<_> = inputs.voters.iter().map(judged).collect();
         let is_late = late.contains(inputs.node);
-        self.assess(now_ms, &AssessmentInputs { voters: &voters, is_late, ..*inputs }, late)
+        let assessment =
+            self.assess(now_ms, &AssessmentInputs { voters: &voters, is_late, ..*inputs }, late);
+
+        let mut silent = inputs.voters.iter().filter(|voter| voter.pace == Pace::Unknown);
+        let has_silent_member = silent.any(|voter| assessment.unreachable.contains(&voter.node));
+        Self { has_silent_member, ..assessment }
     }
 
     /// In `inputs`, exactly the members of `late` are late.
@@ -495,6 +503,7 @@ impl Assessment {
                 sources,
             },
             late,
+            has_silent_member: false,
             timers,
         }
     }

@@ -9,7 +9,7 @@ use super::returns::ReconnectProgress;
 use crate::key::ClientKey;
 use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS};
 use crate::naming::version::Flags;
-use nacre_types::absence::SLOW_REDO_MS;
+use nacre_types::absence::{BLOCKED_HEARTBEAT_MS, SLOW_REDO_MS};
 
 /// How much of the cluster this node can reach. A missing client may be on an unreachable node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -64,6 +64,8 @@ pub struct ClusterState {
     pub is_synced: bool,
     /// This node or another member is late, so a missing client may be waiting for it.
     pub is_late: bool,
+    /// A member may be hanging, so HTTP clients may be waiting for it.
+    pub has_silent_member: bool,
     /// How long to keep unreachable nodes' instances (`nacre.naming.unreachable-retention-ms`).
     pub retention_ms: u64,
 }
@@ -105,7 +107,12 @@ pub fn decide(retained: Retained, conditions: ClusterState) -> ExpiryDecision {
         Cause::HeartbeatTimeout { .. } => conditions.retention_ms,
         _ => u64::MAX,
     };
-    match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms).max(for_lateness_ms) {
+    let uses_heartbeats = matches!(cause, Cause::HeartbeatTimeout { .. } | Cause::Handover { .. });
+    let for_silence_ms =
+        if uses_heartbeats && conditions.has_silent_member { BLOCKED_HEARTBEAT_MS } else { 0 };
+
+    let for_cluster_ms = for_visibility_ms.max(for_lateness_ms).max(for_silence_ms);
+    match for_cause_ms.max(for_sdk_ms).max(for_cluster_ms) {
         until_ms if elapsed_ms < until_ms => ExpiryDecision::Keep { until_ms },
         _ => ExpiryDecision::Expire,
     }

@@ -67,6 +67,7 @@ impl Peers {
                 visibility,
                 is_synced: assessment.is_synced,
                 is_late: !assessment.late.is_empty(),
+                has_silent_member: assessment.has_silent_member,
                 retention_ms: self.retention_ms,
             },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),

@@ -11,7 +11,7 @@ const VISIBILITIES: [Reach; 5] = [
 ];
 
 fn conditions(visibility: Reach) -> ClusterState {
-    ClusterState { visibility, is_synced: false, is_late: false, retention_ms: 180_000 }
+    ClusterState { visibility, retention_ms: 180_000, ..ClusterState::default() }
 }
 
 /// The expected values are those of the table in `shards/src/distro/README.md`, in seconds.
@@ -150,4 +150,15 @@ fn late_time_does_not_count_towards_the_retention_of_a_departed_node() {
             == Some(PurgeScope::WithinLossLimit)
     });
     assert_eq!(expired, Some(315));
+}
+
+#[test]
+fn http_clients_get_time_to_give_up_on_a_silent_member() {
+    let silent = ClusterState { has_silent_member: true, ..conditions(Reach::MemberUnreachable) };
+
+    let timeout_ms = 15_000;
+    for cause in [Cause::HeartbeatTimeout { timeout_ms }, Cause::Handover { timeout_ms }] {
+        let decision = decide(Retained::new(cause, 20_000), silent);
+        assert_eq!(decision, ExpiryDecision::Keep { until_ms: 60_000 });
+    }
 }

@@ -330,7 +330,7 @@ fn isolated_node_lists_idle_http_client_without_replicating_it() {
     {
         let (mut local, mut quorum) = (new_cluster_node(), new_cluster_node());
         let conditions =
-            ClusterState { visibility, is_synced: false, is_late: false, retention_ms: 180_000 };
+            ClusterState { visibility, retention_ms: 180_000, ..ClusterState::default() };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
         register_over_http(&mut local, 80, Route::MULTIPLE_NODES);
@@ -390,7 +390,7 @@ fn client_handover_waits_for_heartbeat_timeout_while_a_member_is_unreachable() {
         let mut owner = node_after_handover(1, timeout_ms);
         let visibility = Reach::MemberUnreachable;
         let conditions =
-            ClusterState { visibility, is_synced: false, is_late: false, retention_ms: 180_000 };
+            ClusterState { visibility, retention_ms: 180_000, ..ClusterState::default() };
         let reachability = Reachability { conditions, ..Reachability::default() };
         execute(&mut owner, Request::Reachability(reachability));
         let removed_ms = (0..60_000).step_by(500).find(|ms| {
