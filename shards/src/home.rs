@@ -112,6 +112,7 @@ impl HomeState {
             settings,
             phase: Phase::Starting,
             lateness: Lateness::default(),
+            has_late_peer: false,
             tables,
             wheel: Wheel::default(),
             queues: CoreQueues::new(core, map, limits).with_reordering_bug(has_reordering_bug),

@@ -568,7 +568,8 @@ pub const SENDERS_RETAINED_MAX: usize = 192;
 pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 
 /// Milliseconds after a redirect that the client may ignore, during which a disconnect counts as a
-/// move to another node. The Java SDK tries each of its servers for 3 s.
+/// move to another node. The Java SDK tries each of its servers for 3 s. It is renewed while a
+/// member is late.
 pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 
 /// Milliseconds until a client is forced to reconnect after its token was rejected on a register or

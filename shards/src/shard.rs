@@ -269,6 +269,7 @@ impl Shard {
         self.stalled_ms += lag.stall_ms;
         self.owner.on_lag(now, lag);
         self.home.cx.env.lateness = self.owner.lateness();
+        self.home.cx.env.has_late_peer = self.owner.has_late_peer();
     }
 
     /// Whether this node is late, as of the last [`Shard::on_lag`].

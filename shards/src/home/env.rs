@@ -16,6 +16,7 @@ pub struct Env {
     pub(crate) settings: Settings,
     pub(crate) phase: Phase,
     pub(crate) lateness: Lateness,
+    pub(crate) has_late_peer: bool,
     /// The replicated state that every core reads and the Raft core writes.
     pub(crate) tables: Arc<Tables>,
     pub(crate) wheel: Wheel,

@@ -144,7 +144,12 @@ impl Connections {
                 CloseReason::TooSlow
             }
             (_, ExpectedResponse::OptionalReset) => {
-                connection.expected = ExpectedResponse::Nothing;
+                // An SDK keeps using this connection until a node has accepted its new one.
+                if env.has_late_peer || env.lateness.was_late_within(OPTIONAL_REDIRECT_MS.into()) {
+                    connection.expected_by = (now_ms as u32).wrapping_add(OPTIONAL_REDIRECT_MS);
+                } else {
+                    connection.expected = ExpectedResponse::Nothing;
+                }
                 self.arm_connection_timer(env, conn.slot, now_ms);
                 return Ok(());
             }

@@ -225,6 +225,22 @@ fn client_that_ignores_an_optional_redirect_stays_connected() {
 }
 
 #[test]
+fn optional_redirect_stays_pending_while_a_member_is_late() {
+    let mut core = Fixture::new(Settings { has_peers: true, ..Settings::default() });
+    let conn = core.connect_client(1);
+    let reset = Redirect { clients: RedirectScope::Optional, to: None };
+    core.turn(|home, turn| home.cx.conns.redirect(&mut home.cx.env, &reset, turn));
+
+    for (has_late_peer, periods) in [(true, 5), (false, 1)] {
+        core.home.cx.env.has_late_peer = has_late_peer;
+        core.advance(u64::from(OPTIONAL_REDIRECT_MS) * periods + 1_000);
+
+        let connection = core.home.cx.conns.get(conn).unwrap();
+        assert_eq!(connection.is_being_redirected(), has_late_peer);
+    }
+}
+
+#[test]
 fn fuzzy_watchers_are_redirected_with_the_subscribers() {
     let mut core = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = core.connect_client(1);
