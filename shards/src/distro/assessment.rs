@@ -287,11 +287,15 @@ impl AssessmentInputs<'_> {
         !voter.reports(ListState::Complete) || sources.any(|it| !report.sources.contains(&it))
     }
 
-    /// Whether another voter may have a quorum, and so may serve this node's clients better.
+    /// Whether another voter may have a quorum, and so may serve this node's clients better. A
+    /// quorum that needs a late member does not.
     fn may_have_quorum_elsewhere(&self) -> bool {
+        let punctual = self.voter_ids(|voter| !voter.is_late()).len();
+        let may_be_punctual = punctual == self.voters.len() || punctual * 2 > self.voters.len() + 1;
+
         self.voters.iter().any(|voter| match voter.response {
             Some(_) => voter.reports(ListState::Complete),
-            None => !voter.is_late() && voter.presence(self.voters) != VoterPresence::Idle,
+            None => may_be_punctual && voter.presence(self.voters) != VoterPresence::Idle,
         })
     }
 

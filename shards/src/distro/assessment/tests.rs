@@ -474,3 +474,15 @@ fn late_leader_hands_over_only_after_a_burst_and_to_a_member_that_is_on_time() {
     cluster.run_for(STEP_MS);
     assert_eq!(cluster.nodes[0].better_leader, None);
 }
+
+#[test]
+fn late_survivors_do_not_send_their_clients_to_each_other() {
+    let mut cluster = Cluster::new(3);
+    cluster.isolate(0);
+    cluster.run_for(4 * STEP_MS);
+    assert!(cluster.nodes[1].is_in_minority);
+
+    cluster.late = vec![1, 2];
+    cluster.run_for(STEP_MS);
+    assert!(!cluster.nodes[1].is_in_minority && !cluster.nodes[2].is_in_minority);
+}
