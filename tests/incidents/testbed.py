@@ -1,13 +1,19 @@
-"""Hosts on a private bridge, with nodes and applications. Files go to the working directory."""
+"""Hosts on a private bridge, with nodes and applications. Files go to the working directory.
+
+tests/overload uses this module too.
+"""
 
 import json
 import os
 import queue
+import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -47,6 +53,27 @@ def kill(*processes: subprocess.Popen[str]) -> None:
         process.kill()
     for process in processes:
         process.wait()
+
+
+@contextmanager
+def working_directory(suite: str, path: str | None) -> Iterator[None]:
+    """Creates `path` or a temporary directory. Ends all processes, and keeps a failure's logs."""
+    with tempfile.TemporaryDirectory() as temporary:
+        home = Path(path or f"{temporary}/home").resolve()
+        home.mkdir()
+        os.chdir(home)
+        try:
+            yield
+        except BaseException:
+            kept = ROOT / "target/failures" / suite
+            kept.mkdir(parents=True, exist_ok=True)
+            for log in home.glob("*.log"):
+                shutil.copy(log, kept)
+            raise
+        finally:
+            kill(*PROCESSES)
+            for node in NODES:
+                node.kill()
 
 
 def ip(*commands: str, prefix: tuple[str, ...] = ()) -> None:
@@ -111,6 +138,16 @@ def log_in(node: Node, user: str) -> str:
     return json.loads(response)["accessToken"]
 
 
+def add_user(node: Node, admin_token: str, user: str, action: str) -> None:
+    post = {
+        "user": {"username": user, "password": password_of(user)},
+        "role": {"username": user, "role": user},
+        "permission": {"role": user, "resource": "public:*:*", "action": action},
+    }
+    for path, values in post.items():
+        request(node, "POST", f"v3/auth/{path}", admin_token, **values)
+
+
 class Cluster:
     def __init__(self) -> None:
         ip(
@@ -148,6 +185,11 @@ class Application:
         self.name = name
         self.port = port
         self.address = f"{host.ip}:{port}"
+        self.servers = ",".join(MEMBERS)
+        self.environment = {
+            "PATH": os.environ["PATH"],
+            "JAVA_TOOL_OPTIONS": f"-Dproject.name={name}",
+        }
 
     def start(self) -> "Application":
         self.responses: queue.Queue[dict[str, Any]] = queue.Queue()
@@ -156,13 +198,9 @@ class Application:
         home = Path(f"{self.name}-{self.host.ip}")
         home.mkdir(exist_ok=True)
         command = [*self.host.enter, str(SDKS / self.sdk / "run")]
-        environment = {
-            "PATH": os.environ["PATH"],
-            "JAVA_TOOL_OPTIONS": f"-Dproject.name={self.name}",
-        }
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         with open(f"{home}.log", "a") as log:
-            self.process = spawn(command, cwd=home, env=environment, stderr=log, **pipes)
+            self.process = spawn(command, cwd=home, env=self.environment, stderr=log, **pipes)
         threading.Thread(target=self.read, daemon=True).start()
 
         self.connect("connect")
@@ -172,8 +210,12 @@ class Application:
         for message in map(json.loads, self.process.stdout):
             if "id" in message:
                 self.responses.put(message)
-            elif message["event"] == "config":
-                self.configs[message["data_id"]] = message["content"]
+            else:
+                self.handle(message)
+
+    def handle(self, event: dict[str, Any]) -> None:
+        if event["event"] == "config":
+            self.configs[event["data_id"]] = event["content"]
 
     def call(self, operation: str, **fields: object) -> Any:
         request = {"id": 1, "op": operation, "group": GROUP, **fields}
@@ -183,9 +225,7 @@ class Application:
         return response.get("result")
 
     def connect(self, operation: str) -> None:
-        self.call(
-            operation, server=",".join(MEMBERS), username="apps", password=password_of("apps")
-        )
+        self.call(operation, server=self.servers, username="apps", password=password_of("apps"))
 
     def register(self) -> "Application":
         self.call("register", service=self.name, ip=self.host.ip, port=self.port)
