@@ -35,8 +35,8 @@ PROCESSES: list[subprocess.Popen[str]] = []
 NODES: list[Node] = []
 
 
-def until(what: str, condition: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + WAIT_SECONDS
+def until(what: str, condition: Callable[[], Any], seconds: float = WAIT_SECONDS) -> Any:
+    deadline = time.monotonic() + seconds
     while not (value := condition()):
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.5)
