@@ -1,5 +1,5 @@
-//! Decides why a client's connection has ended. Nothing else judges a disconnect: instances, locks,
-//! drains, rollouts, outages and restart reports read the [`Departure`].
+//! Decides why an SDK's connection has ended. Instances, locks, drains, rollouts, outages and
+//! restart reports read the [`Departure`]. Streams of the typed API do not pass through here.
 //!
 //! An SDK closes a connection in the same way whether it shuts down or gives up on a slow server
 //! (`grpc-protocol.md` 15.7). So a close shows an exit only if the connection was served on time.
