@@ -143,19 +143,11 @@ pub fn rejection_kind(code: i32) -> Option<Kind> {
 /// Outages have the same status as limits in Nacos' protocols, so only the text tells them apart.
 fn is_outage(text: &str) -> bool {
     use CommitError::{
-        ClusterVersion, Database, DatabaseReadOnly, FilesLost, Latched, NoLeader, ReadOnly, Unknown,
+        Database, DatabaseReadOnly, FilesLost, Latched, NoLeader, ReadOnly, Unknown,
     };
-    let errors = [
-        ClusterVersion,
-        Database,
-        DatabaseReadOnly,
-        FilesLost,
-        Latched,
-        NoLeader,
-        ReadOnly,
-        Unknown,
-    ];
+    let errors = [Database, DatabaseReadOnly, FilesLost, Latched, NoLeader, ReadOnly, Unknown];
     let mut parts = errors.map(CommitError::message).into_iter().chain([
+        "cluster version",
         "quorum",
         "another node",
         "another server",

@@ -14,6 +14,8 @@ use nacre_messages::drains::{
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
+use nacre_shards::durable::answer::UPGRADE_REMEDY;
+use nacre_shards::durable::version::DRAIN_KINDS;
 use nacre_transport::outbound::authority;
 use std::time::Duration;
 
@@ -106,14 +108,16 @@ fn send(
     Ok(report)
 }
 
-fn describe_restriction(report: &DrainReport) -> Option<&'static str> {
+fn describe_restriction(report: &DrainReport) -> Option<String> {
     use MaintenanceRestriction::{ClusterVersion, Limit, Permission};
     match report.restriction {
-        Some(Permission) => Some("you may not write all services of their namespaces"),
-        Some(Limit) => Some("too many hosts are in maintenance"),
+        Some(Permission) => Some("you may not write all services of their namespaces".to_owned()),
+        Some(Limit) => Some("too many hosts are in maintenance".to_owned()),
         None if !report.hosts.is_empty() => None,
         // An earlier release reports neither hosts nor a restriction.
-        Some(ClusterVersion) | None => Some("upgrade all nodes, and then repeat this command"),
+        Some(ClusterVersion) | None => {
+            Some(format!("repeat this command in cluster version {DRAIN_KINDS}: {UPGRADE_REMEDY}"))
+        }
     }
 }
 

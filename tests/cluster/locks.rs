@@ -238,7 +238,7 @@ pub fn assert_rejected_by_cluster_version(node: &TypedClient) {
     assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");
     let response = NacosClient::connect(node, "a").call("ACQUIRE", "k", &json!({}));
     assert_eq!(response["errorCode"], 503, "{response}");
-    assert!(response["message"].to_string().contains("upgrade all members"), "{response}");
+    assert!(response["message"].to_string().contains("upgrade all nodes"), "{response}");
 }
 
 #[test]

@@ -49,7 +49,9 @@ pub enum CommitError {
     SplitCluster,
     Database,
     DatabaseReadOnly,
-    ClusterVersion,
+    ClusterVersion {
+        required: u16,
+    },
     Stopping,
     /// The command was accepted, but the store stopped before the result was known.
     Unknown,
@@ -76,11 +78,32 @@ impl CommitError {
             }
             CommitError::Database => "The database is unavailable, nothing can be written.",
             CommitError::DatabaseReadOnly => "The database is read-only, nothing can be written.",
-            CommitError::ClusterVersion => {
-                "This operation needs a higher cluster version: upgrade all members, and check \
-                 nacre.cluster.max-version."
-            }
+            CommitError::ClusterVersion { required } => too_low_message(required),
             CommitError::Unknown => "The write was interrupted, its outcome is unknown.",
         }
     }
+}
+
+macro_rules! remedy {
+    () => {
+        "upgrade all nodes, and remove nacre.cluster.max-version; nacre status says what holds \
+         the version"
+    };
+}
+
+/// What to do when a feature needs a higher cluster version. Every such message ends with it.
+pub const UPGRADE_REMEDY: &str = remedy!();
+
+const fn too_low_message(required: u16) -> &'static str {
+    macro_rules! for_versions {
+        ($($version:literal)*) => {
+            match required {
+                $($version => {
+                    concat!("This operation needs cluster version ", $version, ": ", remedy!(), ".")
+                })*
+                _ => concat!("This operation needs a higher cluster version: ", remedy!(), "."),
+            }
+        };
+    }
+    for_versions!(2 3 4 5 6 7 8 9 10 11)
 }

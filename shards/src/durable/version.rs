@@ -196,6 +196,7 @@ fn decode_version_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
 mod tests {
     use super::*;
     use crate::durable::Record;
+    use crate::durable::answer::{CommitError, UPGRADE_REMEDY};
     use crate::durable::state::ReplicatedState;
     use std::sync::Arc;
 
@@ -203,6 +204,16 @@ mod tests {
         let mut records = Vec::new();
         state.apply(1, &Command::RaiseVersion { version }.encode(), &mut records);
         records
+    }
+
+    #[test]
+    fn rejection_names_the_required_version_and_the_remedy() {
+        for required in INITIAL + 1..=SUPPORTED {
+            assert_eq!(
+                CommitError::ClusterVersion { required }.message(),
+                format!("This operation needs cluster version {required}: {UPGRADE_REMEDY}.")
+            );
+        }
     }
 
     #[test]

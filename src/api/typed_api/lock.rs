@@ -148,7 +148,9 @@ impl From<LockError> for RpcError {
             LockError::TooManyClaims
             | LockError::TooManyWaiters
             | LockError::Uncommitted(CommitError::Rejected(_)) => Status::ResourceExhausted,
-            LockError::Uncommitted(CommitError::ClusterVersion) => Status::FailedPrecondition,
+            LockError::Uncommitted(CommitError::ClusterVersion { .. }) => {
+                Status::FailedPrecondition
+            }
             LockError::Dequeued | LockError::Restored { .. } | LockError::Uncommitted(_) => {
                 Status::Unavailable
             }

@@ -31,7 +31,7 @@ pub async fn propose(
 
 /// Whether a command was not proposed, because the cluster is not fully upgraded.
 pub fn needs_upgrade(error: &CallError) -> bool {
-    matches!(error.cause, Some(UnavailableCause::Write(CommitError::ClusterVersion)))
+    matches!(error.cause, Some(UnavailableCause::Write(CommitError::ClusterVersion { .. })))
 }
 
 /// Proposes a request. During an upgrade, it uses the previous format if that can express it.

@@ -454,7 +454,8 @@ impl ReplicaHandle {
             return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
         if !can_raise_version_alone(&group, version) {
-            return respond(Err(SubmitError::Uncommitted(CommitError::ClusterVersion)));
+            let error = CommitError::ClusterVersion { required: version };
+            return respond(Err(SubmitError::Uncommitted(error)));
         }
         // In a single-node cluster, raise the cluster version when a command first needs it.
         group.clone().propose(

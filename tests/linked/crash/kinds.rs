@@ -129,10 +129,11 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     node.group.set_max_supported_version(oldest);
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
-        let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
+        let required = Command::decode(&command).unwrap().required_version();
+        let is_newer = required > oldest;
         let error =
             node.replica.execute(command.clone()).await.err().map(|error| error.to_string());
-        let expected = is_newer.then(|| CommitError::ClusterVersion.message());
+        let expected = is_newer.then(|| CommitError::ClusterVersion { required }.message());
         assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
         rejected.extend(is_newer.then_some(command));
     }

@@ -5,15 +5,15 @@ use super::{
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, encoding, response};
+use nacre_node::reactor::proposal::needs_upgrade;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
-use nacre_shards::durable::answer::CommitError;
+use nacre_shards::durable::answer::UPGRADE_REMEDY;
 use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::ErrorKind;
-use nacre_shards::message::result::UnavailableCause;
 use nacre_transport::http1::reply;
 
 /// Publishes the config; as a gray variant if the `betaIps` header or `tag` parameter is set.
@@ -49,13 +49,11 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Replaces the 503 with a 400 if the cluster version is too old for publish comments, because a
 /// retry cannot succeed.
 pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
-    let is_too_old = rejection.cause == Some(UnavailableCause::Write(CommitError::ClusterVersion));
-    if input.get("comment").is_none() || !is_too_old {
+    if input.get("comment").is_none() || !needs_upgrade(&rejection) {
         return rejection;
     }
     CallError::invalid(format!(
-        "A comment needs cluster version {COMMENTS}: publish without one, or upgrade all \
-         members and check nacre.cluster.max-version."
+        "A comment needs cluster version {COMMENTS}: publish without one, or {UPGRADE_REMEDY}."
     ))
 }
 

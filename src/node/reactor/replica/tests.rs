@@ -20,7 +20,8 @@ fn single_member_raises_the_cluster_version_on_demand() {
         let gated = Command::CheckState.encode();
         group.set_max_supported_version(1);
         let rejected = replica.execute(gated.clone()).await;
-        assert!(matches!(rejected, Err(SubmitError::Uncommitted(CommitError::ClusterVersion))));
+        let expected = CommitError::ClusterVersion { required: 2 };
+        assert!(matches!(rejected, Err(SubmitError::Uncommitted(error)) if error == expected));
         group.set_max_supported_version(2);
         replica.execute(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
         assert_eq!(replica.cluster_version(), 1);
