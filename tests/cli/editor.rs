@@ -89,6 +89,22 @@ fn the_printed_command_publishes_a_kept_text_with_the_same_options() {
 }
 
 #[test]
+fn the_printed_command_keeps_an_option_with_the_value_edit() {
+    let (_server, cli) = start();
+    cli.ok("namespace create edit");
+    cli.put_config("edit -n edit", "first\n");
+
+    let failing = with_editor(&cli, "echo second > $1; exit 1");
+    for (typed, printed) in [
+        ("-n edit config edit edit", "-n edit config put edit"),
+        ("config --namespace edit edit edit", "config --namespace edit put edit"),
+        ("config -nedit --json edit edit", "config -nedit --json put edit"),
+    ] {
+        assert_contains(&failing.exits(2, typed).stderr, &format!("\n  nacre {printed} /"));
+    }
+}
+
+#[test]
 fn the_recovery_file_of_a_killed_editor_is_kept() {
     let (_server, cli) = start();
     cli.put_config("a.yaml", "size: 1\n");

@@ -5,12 +5,13 @@ use super::content::{ContentValidator, FormatCheck};
 use super::editor::{Editor, PrivateFile};
 use super::single::SingleWrite;
 use super::{not_found_error, reject_client_encrypted};
-use crate::args::EditorArgs;
+use crate::args::{CommonArgs, EditorArgs};
 use crate::client::Session;
 use crate::error::Error;
 use crate::key_text::{self, Review};
 use crate::output::{note, note_lines};
 use crate::risk;
+use clap::{Args, Command};
 use nacre_messages::changes::{ItemContents, ItemVersion};
 use nacre_runtime::escape;
 use nacre_terminal::colour::mark_diff;
@@ -160,13 +161,27 @@ fn describe_recovery(
 fn put_command(words: impl Iterator<Item = OsString>) -> String {
     let mut words = Vec::from_iter(words.skip(1).map(|word| word.to_string_lossy().into_owned()));
     words.retain(|word| !["--dry-run", "--show-secrets"].contains(&word.as_str()));
-    if let Some(verb) = words.iter_mut().find(|word| *word == "edit") {
-        *verb = "put".to_owned();
+
+    // An option before the command can have the value `edit`.
+    let is_verb = |at: &usize| words[*at] == "edit" && !expects_value(&words[at - 1]);
+    if let Some(verb) = (1..words.len()).find(is_verb) {
+        words[verb] = "put".to_owned();
     }
 
     // This fails only for a null character, which no argument contains.
     let arguments = shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default();
     format!("nacre {arguments}")
+}
+
+/// Whether `word` is a common option whose value is the next word.
+fn expects_value(word: &str) -> bool {
+    let common = CommonArgs::augment_args(Command::new("common"));
+    let mut options = common.get_arguments().filter(|option| option.get_action().takes_values());
+
+    options.any(|option| {
+        option.get_long().is_some_and(|long| word == format!("--{long}"))
+            || option.get_short().is_some_and(|short| word == format!("-{short}"))
+    })
 }
 
 /// Many editors add a final line break when they save. It would change a value such as `true`.
