@@ -15,6 +15,7 @@ use nacre_messages::lists::{Gaps, ListEnd, ListedClient, ListedConfig, ListedSer
 use nacre_messages::status::NodeStatus;
 use nacre_messages::traces::TraceOrigin;
 use nacre_remote::client::Client;
+use nacre_remote::release::Feature;
 use nacre_remote::{EXIT_DENIED, Error};
 use nacre_types::ResourceName;
 use serde_json::{Value, json};
@@ -97,7 +98,6 @@ impl Cluster<'_> {
 
         let response =
             self.0.call(|http| http.post_stream(PATH, &[("node", node)], &body, timeout));
-        let too_old = "the server is an earlier release; run the command on its host, with --data";
         match response.map_err(command_error)? {
             Some(mut response) => {
                 let done = read_response(&mut response, sink)?;
@@ -105,7 +105,10 @@ impl Cluster<'_> {
                 let _ = response.read(&mut [0]);
                 Ok(done)
             }
-            None => Err(CommandError::cannot_run(too_old)),
+            None => Err(CommandError::cannot_run(format!(
+                "{}, or run the command on its host, with --data",
+                Feature::ADMINISTRATION.missing()
+            ))),
         }
     }
 

@@ -1,9 +1,11 @@
 //! `nacre webhook`.
 
+use crate::cli::cluster::command_error;
 use crate::cli::command::WebhookAction;
 use nacre_admin::commands::webhooks::format_text;
 use nacre_admin::commands::wire::{CommandError, CommandResult, Request, decode};
 use nacre_messages::webhooks::WebhookTests;
+use nacre_remote::release::Feature;
 
 /// Returns the output and the exit code. `send` passes a request to the selected node.
 pub fn run(
@@ -22,7 +24,7 @@ pub fn run(
 /// Releases up to 0.4.0 respond with the error of their JSON parser.
 fn explain_unknown_request(error: CommandError) -> CommandError {
     match error.text.contains("unknown variant") {
-        true => CommandError::cannot_run("the node runs an earlier release; upgrade it"),
+        true => command_error(Feature::WEBHOOK_TEST.missing()),
         false => error,
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::args::app::AppCommand;
 use crate::client::Session;
-use crate::diagnosis::{fetch, format_problem};
+use crate::diagnosis::format_problem;
 use crate::error::Error;
 use crate::listing::{Listing, Part};
 use crate::output::{format_time, mark_shortage, mark_status, note, pluralize, table, time_cell};
+use crate::release::Feature;
 use crate::restarts::describe_status;
 use crate::{namespace, timeline};
 use nacre_messages::applications::{
@@ -38,7 +39,8 @@ pub fn run(session: &mut Session, command: &AppCommand) -> Result<(), Error> {
 }
 
 pub fn fetch_applications(session: &Session) -> Result<ApplicationList, Error> {
-    fetch(&session.client, "applications", &[("namespaceId", &session.namespace)])
+    let pairs = [("namespaceId", &*session.namespace)];
+    session.client.get_feature(Feature::APPLICATIONS, "/v3/console/nacre/applications", &pairs)
 }
 
 fn list(session: &Session) -> Result<Part, Error> {

@@ -5,6 +5,7 @@ use crate::error::{Error, format_list};
 use crate::explain::DenialReason;
 use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
+use crate::release::{self, Feature};
 use crate::variable::{self, Environment};
 use nacre_messages::expiry::{self, Expiry};
 use nacre_proto::list;
@@ -217,10 +218,9 @@ impl Client {
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
             _ if error.is_not_found() && error.code != 0 => Error::NotFound(text),
-            404 if error.text.starts_with("unknown path: HTTP API") => Error::Request(format!(
-                "{}: the server lacks this command (HTTP 404); it may run an earlier release",
-                http.base_url()
-            )),
+            404 if error.text.starts_with("unknown path: HTTP API") => {
+                release::unknown_route(http.base_url())
+            }
             _ => Error::Request(text),
         }
     }
@@ -251,6 +251,16 @@ impl Client {
             result => result.map(Some),
         })?;
         value.map(|value| parse_response(path, value)).transpose()
+    }
+
+    /// Like [`Client::get`], for a route that came with `feature`.
+    pub(crate) fn get_feature<T: DeserializeOwned>(
+        &self,
+        feature: Feature,
+        path: &str,
+        pairs: &[Pair<'_>],
+    ) -> Result<T, Error> {
+        self.get_if_supported(path, pairs)?.ok_or_else(|| feature.missing())
     }
 
     /// Fetches the first `limit` items of a paged list.

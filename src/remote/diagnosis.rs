@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::http::Pair;
 use crate::links::describe_source;
 use crate::output::{Output, format_time, pluralize, table};
+use crate::release::Feature;
 use crate::restarts;
 use crate::service::service_query_params;
 use crate::{namespace, outage};
@@ -28,13 +29,8 @@ pub fn problem_filter<'a>(namespace: Option<&'a str>, client: Option<&'a str>) -
     [("namespaceId", namespace.unwrap_or_default()), ("client", client.unwrap_or_default())]
 }
 
-pub(crate) fn fetch<T: DeserializeOwned>(
-    client: &Client,
-    path: &str,
-    pairs: &[Pair<'_>],
-) -> Result<T, Error> {
-    let found = client.get_if_supported(&format!("/v3/console/nacre/{path}"), pairs)?;
-    found.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
+fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
+    client.get_feature(Feature::DIAGNOSIS, &format!("/v3/console/nacre/{path}"), pairs)
 }
 
 pub fn fetch_problems(client: &Client, filter: &[Pair<'_>]) -> Result<ClientProblems, Error> {

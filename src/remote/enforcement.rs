@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::http::Method;
 use crate::output::{Output, note, pluralize, table, time_cell};
+use crate::release::Feature;
 use nacre_messages::enforcement::{DeniedAccess, EnforcementCheck, NamespaceEnforcement};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
@@ -23,9 +24,7 @@ pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8,
     let namespace = namespace.as_deref().unwrap_or(ALL_NAMESPACES);
 
     let pairs = [("namespaceId", namespace), ("windowSeconds", &*window_s.to_string())];
-    let check: EnforcementCheck = client
-        .get_if_supported(PATH, &pairs)?
-        .ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))?;
+    let check: EnforcementCheck = client.get_feature(Feature::ENFORCEMENT, PATH, &pairs)?;
     let report = || {
         let printed = output.print(&to_json(&check), || format_check(namespace, &check));
         printed.map(|()| check.verdict.exit_code())

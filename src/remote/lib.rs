@@ -29,6 +29,7 @@ mod namespace;
 mod outage;
 pub mod output;
 pub mod parallel;
+pub mod release;
 pub mod resolver;
 mod restarts;
 pub mod risk;

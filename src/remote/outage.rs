@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::http::Method;
 use crate::namespace;
 use crate::output::{Output, format_time, note, pluralize, table, time_cell};
+use crate::release::Feature;
 use crate::service::service_query_params;
 use nacre_messages::timeline::{
     OpenOutage, OpenOutages, OutageUncertainty, ServiceOutage, TimelineName,
@@ -52,9 +53,7 @@ pub fn fetch(client: &Client, namespace: &str) -> Result<OpenOutages, Error> {
 fn fetch_list(client: &Client, namespace: &str, is_strict: bool) -> Result<OpenOutages, Error> {
     let strict = is_strict.to_string();
     let pairs = [("namespaceId", namespace), ("perService", "true"), ("strict", &strict)];
-    let mut json: Value = client
-        .get_if_supported(LIST_PATH, &pairs)?
-        .ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))?;
+    let mut json: Value = client.get_feature(Feature::OUTAGES, LIST_PATH, &pairs)?;
 
     // Release 0.5.0 lacks this field, and tracks outages only with the timeline.
     if json.get("unknown").is_none() && json["enabled"] == false {

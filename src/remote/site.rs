@@ -5,6 +5,7 @@ use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::http::{Method, Pair};
 use crate::output::{Output, format_time, pluralize, table, time_cell};
+use crate::release::Feature;
 use crate::risk::OnRisk;
 use nacre_messages::sites::{
     FailoverCheck, Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites,
@@ -107,10 +108,9 @@ fn put_instance(client: &Client, args: &MirroredInstance, enabled: bool) -> Resu
 }
 
 fn print_check(client: &Client, output: Output, namespace: &str) -> Result<u8, Error> {
-    let found =
-        client.get_if_supported(&format!("{PATH}/sites/check"), &[("namespaceId", namespace)])?;
-    let unsupported = || Error::Request("the server does not support this check".to_owned());
-    let check: FailoverCheck = found.ok_or_else(unsupported)?;
+    let pairs = [("namespaceId", namespace)];
+    let found = client.get_if_supported(&format!("{PATH}/sites/check"), &pairs)?;
+    let check: FailoverCheck = found.ok_or_else(|| missing(Feature::FAILOVER_CHECK))?;
 
     output.print(&to_json(&check), || format_check(&check))?;
     Ok(check.verdict.exit_code())
@@ -180,7 +180,11 @@ fn mirror_request(args: &MirrorArgs) -> Result<MirrorRequest, Error> {
 
 fn fetch(client: &Client) -> Result<Sites, Error> {
     let found = client.get_if_supported(&format!("{PATH}/sites"), &[])?;
-    found.ok_or_else(|| Error::Request("the server does not support sites".to_owned()))
+    found.ok_or_else(|| missing(Feature::SITES))
+}
+
+fn missing(feature: Feature) -> Error {
+    feature.missing().with_hint("A later release lacks it too, if it was built without sites.")
 }
 
 fn silent_lines(all: &Sites) -> String {

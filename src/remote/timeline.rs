@@ -8,6 +8,7 @@ mod text;
 use crate::client::Client;
 use crate::error::Error;
 use crate::output::{Output, note};
+use crate::release::Feature;
 use chrono::{DateTime, Local, TimeZone};
 use clap::{ArgGroup, Args};
 use nacre_messages::timeline::{ClockOffset, TimelineEvent, TimelinePage, TimelineRequest};
@@ -105,8 +106,7 @@ pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<Timeline
     let pairs = values.iter().map(|(name, value)| (*name, value.as_str()));
     let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
 
-    let page = client.get_if_supported("/v3/console/nacre/timeline", &pairs)?;
-    page.ok_or_else(|| Error::Request("the server is an earlier release; upgrade it".to_owned()))
+    client.get_feature(Feature::TIMELINE, "/v3/console/nacre/timeline", &pairs)
 }
 
 /// Prints all pages. Returns the exit code, which says unknown if a node's events are missing.

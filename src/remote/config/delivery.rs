@@ -5,6 +5,7 @@ use crate::client::{JOBS, Session};
 use crate::error::{Error, format_list};
 use crate::output::note;
 use crate::parallel;
+use crate::release::Feature;
 use nacre_runtime::executor::now;
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -80,7 +81,7 @@ impl LongPollSnapshot {
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
         let report = fetch_delivery_report(session, key, false)?;
         if report.versions.is_none() {
-            return Err(Error::Request("--wait requires a newer server".to_owned()));
+            return Err(Feature::WAIT.missing());
         }
         let is_counted_locally = report.outdated_polls.is_none();
         if !is_counted_locally || report.long_polls == 0 {

@@ -8,6 +8,7 @@ use crate::error::{Error, format_list};
 use crate::http::{Method, Pair};
 use crate::namespace::warn_if_unknown;
 use crate::output::{note, pluralize};
+use crate::release::Feature;
 use crate::risk::OnRisk;
 use crate::timeline::local_time;
 use crate::timeline::period::{self, TimeSpec};
@@ -114,10 +115,8 @@ impl Rollback<'_> {
             let mut pairs = self.query(&since);
             pairs.extend(self.args.group.as_deref().map(|group| ("groupName", group)));
             pairs.extend(self.plan.next.as_deref().map(|from| ("from", from)));
-            let page: Option<RollbackPlan> = self.session.client.get_if_supported(PATH, &pairs)?;
-            let page = page.ok_or_else(|| {
-                Error::Request("--since needs a newer release on the server".to_owned())
-            })?;
+            let page: RollbackPlan =
+                self.session.client.get_feature(Feature::ROLLBACK_TO_TIME, PATH, &pairs)?;
 
             let plan = &mut self.plan;
             plan.items.extend(page.items);

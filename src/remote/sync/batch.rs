@@ -6,6 +6,9 @@ use crate::client::Session;
 use crate::config::api::{self, BATCH_PATH, Key, Metadata};
 use crate::error::Error;
 use crate::http::Method;
+use crate::release::Feature;
+use nacre_shards::durable::answer::CommitError;
+use nacre_shards::durable::version;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde::Deserialize;
 use serde_json::Value;
@@ -45,6 +48,20 @@ impl NoBaselinesReason {
             Self::Database => "the server stores configs in an external database",
             Self::ClusterVersion => "the cluster version is below 4",
             Self::Release => "the server is an earlier release",
+        }
+    }
+
+    /// The error of a proposal: a server without baselines has no changes either.
+    pub fn changes_error(self) -> Error {
+        match self {
+            Self::Database => {
+                Error::Request(format!("changes are unavailable, because {}", self.message()))
+            }
+            Self::ClusterVersion => {
+                let error = CommitError::ClusterVersion { required: version::CHANGES };
+                Error::Request(error.message().to_owned())
+            }
+            Self::Release => Feature::CHANGES.missing(),
         }
     }
 }

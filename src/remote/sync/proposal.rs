@@ -23,8 +23,7 @@ fn build_draft(
     open: &OpenChanges,
 ) -> Result<Option<DraftRequest>, Error> {
     if let Some(cause) = workspace.unsupported {
-        let cause = cause.message();
-        return Err(Error::Request(format!("changes are unavailable, because {cause}")));
+        return Err(cause.changes_error());
     }
 
     let entry = workspace.apply_log_entry();
