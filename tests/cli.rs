@@ -37,4 +37,5 @@ mod teams;
 mod terminal;
 mod transfers;
 mod verdicts;
+mod versions;
 mod writes;

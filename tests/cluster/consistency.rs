@@ -87,6 +87,8 @@ fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     until("the version stays at 1", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     let text = nodes.nodes[0].run_command(&["status"]).stdout;
     assert!(text.contains("; held while a member is down"), "{text}");
+    let text = nodes.nodes[0].run_command(&["cluster", "status"]).stdout;
+    assert!(text.contains("; held while a member is down"), "{text}");
 
     nodes.nodes[2].start_again();
     let supported = catalog::cluster_version();
@@ -95,12 +97,6 @@ fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     });
     let text = nodes.nodes[0].run_command(&["status"]).stdout;
     assert!(text.contains(&format!("{supported} (this node supports {supported})\n")), "{text}");
-}
-
-#[test]
-fn status_explains_the_low_version_of_a_new_standalone_node() {
-    let text = Server::start().run_command(&["status"]).stdout;
-    assert!(text.contains("; rises when a feature needs it"), "{text}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `nacre status`: an overview of a running node.
 
+mod cluster_version;
 pub mod text;
 
 use super::handler::{AdminContext, AdminHandler};

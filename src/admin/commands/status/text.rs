@@ -1,6 +1,6 @@
 //! Formats the status of nodes for a terminal.
 
-use super::{DISK_LIMIT, NEAR_PERCENT};
+use super::{DISK_LIMIT, NEAR_PERCENT, cluster_version};
 use crate::commands::display::{self, cell, escape_line, format_bytes, optional_cell, plural};
 use crate::commands::display::{alert_line, warning_line};
 use crate::commands::labels;
@@ -73,7 +73,7 @@ fn overview_rows(status: &NodeStatus) -> Vec<Vec<String>> {
         row("services", services_line(status)),
         row("configs", configs_line(status)),
         row("pending pushes", status.pushes_waiting.to_string()),
-        row("cluster version", version_line(status)),
+        row("cluster version", cluster_version::describe(status)),
         row("store", store_line(status)),
     ];
 
@@ -126,7 +126,7 @@ pub fn format_nodes(nodes: &[(String, Result<NodeStatus, CommandError>)]) -> Str
             let _ = writeln!(warnings, "{address}: authentication: {}", auth_line(status));
         }
     }
-    table::format_table(&header, rows) + &warnings
+    table::format_table(&header, rows) + &warnings + &cluster_version::holds_of_nodes(nodes)
 }
 
 /// The name and the state of each mirror. An alert has the reason of a problem.
@@ -210,28 +210,6 @@ fn engine_line(status: &NodeStatus) -> String {
     }
 }
 
-fn version_line(status: &NodeStatus) -> String {
-    let current = optional_cell(status.cluster_version);
-    let supported = optional_cell(status.cluster_version_supported);
-    format!("{current} (this node supports {supported}){}", version_remark(status))
-}
-
-/// Why the cluster version is lower than this node supports, if it is.
-fn version_remark(status: &NodeStatus) -> &'static str {
-    // An earlier release does not report its limit.
-    let Some(allowed) = status.cluster_version_allowed else { return "" };
-
-    if status.cluster_version >= status.cluster_version_supported {
-        ""
-    } else if status.cluster_version >= Some(allowed) {
-        "; held by nacre.cluster.max-version on this node"
-    } else if status.store.as_ref().is_some_and(|store| store.members.len() > 1) {
-        "; held while a member is down, runs an older release or sets nacre.cluster.max-version"
-    } else {
-        "; rises when a feature needs it"
-    }
-}
-
 fn clients_line(status: &NodeStatus) -> String {
     let http = plural(status.http_connections, "HTTP connection");
     format!("{}, {http}", plural(status.clients, "gRPC client"))
@@ -289,10 +267,12 @@ fn store_line(status: &NodeStatus) -> String {
 pub fn format_members(status: &NodeStatus, health: &ClusterHealth) -> String {
     let rows = member_rows(status);
     let alerts = finding_lines(health);
+    let hold = cluster_version::hold_line(status).unwrap_or_default();
+
     if rows.is_empty() && alerts.is_empty() {
-        return "this node is standalone\n".to_owned();
+        return format!("this node is standalone\n{hold}");
     }
-    table::format_rows(rows) + &alerts + &voter_warning(status)
+    table::format_rows(rows) + &hold + &alerts + &voter_warning(status)
 }
 
 fn member_rows(status: &NodeStatus) -> Vec<Vec<String>> {
