@@ -65,6 +65,7 @@ naming_tests! {
     java_3_2_1 is "java-3.2.1": gets_no_push_after_unsubscribe reregisters_after_restart;
     java_3_1_1 is "java-3.1.1": gets_no_push_after_unsubscribe reregisters_after_restart;
     java_2_5_1 is "java-2.5.1": gets_no_push_after_unsubscribe reregisters_after_restart;
+    go_2_3_5 is "go-2.3.5": gets_no_push_after_unsubscribe reregisters_after_restart;
     go_2_3_2 is "go-2.3.2": gets_no_push_after_unsubscribe reregisters_after_restart;
     python_3_2_0 is "python-3.2.0": gets_no_push_after_unsubscribe reregisters_after_restart;
     python_2_0_11 is "python-2.0.11" (slow):
@@ -79,6 +80,7 @@ naming_tests! {
 sdk_tests! {
     properties_kills:
     java_3_2_1_kills is "java-3.2.1": survives_server_kills;
+    go_2_3_5_kills is "go-2.3.5": survives_server_kills;
     go_2_3_2_kills is "go-2.3.2": survives_server_kills;
     python_3_2_0_kills is "python-3.2.0": survives_server_kills;
     npm_2_6_3_kills is "npm-2.6.3": survives_server_kills;
@@ -90,6 +92,7 @@ sdk_tests! {
 sdk_tests! {
     properties_cluster:
     java_3_2_1_cluster is "java-3.2.1": survives_the_loss_of_each_node;
+    go_2_3_5_cluster is "go-2.3.5": survives_the_loss_of_each_node;
     go_2_3_2_cluster is "go-2.3.2": survives_the_loss_of_each_node;
     python_3_2_0_cluster is "python-3.2.0": survives_the_loss_of_each_node;
     rust_0_8_3_cluster is "rust-0.8.3" (slow): survives_the_loss_of_each_node;
@@ -101,6 +104,7 @@ sdk_tests! {
     properties_tls:
     java_3_2_1_tls is "java-3.2.1": works_over_tls;
     java_2_5_1_tls is "java-2.5.1": works_over_tls;
+    go_2_3_5_tls is "go-2.3.5": works_over_tls;
     go_2_3_2_tls is "go-2.3.2": works_over_tls;
 }
 
@@ -115,6 +119,7 @@ sdk_tests! {
     java_2_5_1_large is "java-2.5.1": receives_large_messages receives_large_messages_over_tls;
     java_2_2_3_large is "java-2.2.3" (slow): receives_large_messages;
     java_2_0_4_large is "java-2.0.4" (slow): receives_large_messages;
+    go_2_3_5_large is "go-2.3.5": receives_large_messages;
     go_2_3_2_large is "go-2.3.2": receives_large_messages;
     python_3_2_0_large is "python-3.2.0":
         receives_large_messages receives_large_messages_over_tls survives_an_oversized_list;
@@ -134,6 +139,7 @@ sdk_tests! {
         config_client_works_across_a_crash fuzzy_watch_reports_changes
         accepts_both_default_namespace_names;
     java_2_5_1_config is "java-2.5.1": config_client_works_across_a_crash;
+    go_2_3_5_config is "go-2.3.5": config_client_works_across_a_crash;
     go_2_3_2_config is "go-2.3.2": config_client_works_across_a_crash;
     python_3_2_0_config is "python-3.2.0": config_client_works_across_a_crash;
     python_2_0_11_config is "python-2.0.11" (slow): config_client_works_across_a_crash;
@@ -143,7 +149,7 @@ sdk_tests! {
 sdk_tests! {
     properties_stores:
     java_3_2_1_stores is "java-3.2.1": sdk_works_on_mariadb sdk_works_on_postgresql;
-    go_2_3_2_stores is "go-2.3.2" (slow): sdk_works_on_mariadb sdk_works_on_postgresql;
+    go_2_3_5_stores is "go-2.3.5" (slow): sdk_works_on_mariadb sdk_works_on_postgresql;
     python_3_2_0_stores is "python-3.2.0" (slow): sdk_works_on_mariadb sdk_works_on_postgresql;
 }
 
@@ -155,6 +161,8 @@ sdk_tests! {
         service_rejects_mixing_ephemeral_and_persistent_instances
         tcp_checks_mark_instances_unhealthy_and_healthy_again
         http_checks_mark_instances_unhealthy_and_healthy_again operator_metadata_overrides_registered_metadata;
+    go_2_3_5_persistent is "go-2.3.5": persistent_instances_outlive_their_client_and_a_server_crash
+        service_rejects_mixing_ephemeral_and_persistent_instances;
     go_2_3_2_persistent is "go-2.3.2": persistent_instances_outlive_their_client_and_a_server_crash
         service_rejects_mixing_ephemeral_and_persistent_instances;
 }
@@ -184,6 +192,7 @@ sdk_tests! {
     java_3_2_1_auth is "java-3.2.1": logs_in_is_denied_and_recovers;
     java_3_1_1_auth is "java-3.1.1": logs_in_is_denied_and_recovers recovers_from_a_revocation;
     java_2_5_1_auth is "java-2.5.1": logs_in_is_denied_and_recovers;
+    go_2_3_5_auth is "go-2.3.5": logs_in_is_denied_and_recovers recovers_from_a_revocation;
     go_2_3_2_auth is "go-2.3.2": logs_in_is_denied_and_recovers recovers_from_a_revocation;
     python_3_2_0_auth is "python-3.2.0": logs_in_is_denied_and_recovers;
     rust_0_8_3_auth is "rust-0.8.3" (slow):
@@ -198,6 +207,6 @@ sdk_tests! {
     properties_auth:
     java_1_4_8_observe is "java-1.4.8" (slow): moves_from_observed_to_enforced;
     java_2_5_1_observe is "java-2.5.1" (slow): moves_from_observed_to_enforced;
-    go_2_3_2_observe is "go-2.3.2" (slow): moves_from_observed_to_enforced;
+    go_2_3_5_observe is "go-2.3.5" (slow): moves_from_observed_to_enforced;
     python_3_2_0_observe is "python-3.2.0" (slow): moves_from_observed_to_enforced;
 }
