@@ -15,10 +15,17 @@ from pathlib import Path
 REPOSITORY = Path(__file__).resolve().parents[2]
 TIMEOUT_SECONDS = 300
 
-# Runs a script as in one terminal: the directory, exported variables and functions persist.
+# Runs a script as in one terminal: the directory, the functions, and the exported and lowercase
+# variables persist.
 TERMINAL = """
 source /given/terminal
-trap '{ export -p; declare -f; echo "cd ${PWD@Q}"; } >/given/terminal' EXIT
+save_terminal() {
+    export -p
+    for NAME in $(compgen -v -X '[![:lower:]]*'); do declare -p "$NAME"; done
+    declare -f
+    echo "cd ${PWD@Q}"
+}
+trap 'save_terminal >/given/terminal' EXIT
 set -eo pipefail
 source /given/script
 """
