@@ -188,7 +188,7 @@ fn members_of_an_earlier_release_keep_the_same_history_through_an_upgrade() {
 }
 
 #[test]
-#[ignore = "needs the previous release: tests/run --part upgrade"]
+#[ignore = "needs a release up to 0.5.0: tests/run --part upgrade"]
 fn rollback_knows_that_an_earlier_release_has_evicted_history() {
     let Some(old) = old_binary() else { return };
     let mut node = Server::spawn_with_binary(old, free_port(), &["-D", ONE_MIB]);
