@@ -12,7 +12,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: nacre
     app.kubernetes.io/name: nacre
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   maxUnavailable: 1
   selector:
@@ -29,7 +29,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: nacre
     app.kubernetes.io/name: nacre
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 data:
   # For the scaling hook of the next upgrade.
   replicas: "3"
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: nacre
     app.kubernetes.io/name: nacre
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   type: ClusterIP
   ipFamilyPolicy: PreferDualStack
@@ -71,7 +71,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: nacre
     app.kubernetes.io/name: nacre
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   clusterIP: None
   ipFamilyPolicy: PreferDualStack
@@ -93,7 +93,7 @@ metadata:
   labels:
     app.kubernetes.io/instance: nacre
     app.kubernetes.io/name: nacre
-    app.kubernetes.io/version: 0.6.0
+    app.kubernetes.io/version: 0.7.0
 spec:
   replicas: 3
   serviceName: nacre-nodes
@@ -110,7 +110,7 @@ spec:
       labels:
         app.kubernetes.io/instance: nacre
         app.kubernetes.io/name: nacre
-        app.kubernetes.io/version: 0.6.0
+        app.kubernetes.io/version: 0.7.0
       annotations:
         checksum/settings: 6be0e84a476b1f2d5c6af1894c0b00b39c188d05585ce165c27b14ff217a6c44
     spec:
@@ -128,7 +128,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: nacre
-          image: "nacre:0.6.0"
+          image: "nacre:0.7.0"
           imagePullPolicy: IfNotPresent
           env:
             - name: POD_NAME

@@ -14,7 +14,7 @@ spec:
     - {name: config, emptyDir: {}}
   initContainers:
     - name: config
-      image: nacre:0.6.0
+      image: nacre:0.7.0
       args: [agent, --file, orders.yaml=/config/app.yaml, --once]
       env: &connection
         - {name: NACRE_SERVER, value: "nacre:8848"}
@@ -36,7 +36,7 @@ spec:
             command: [sleep, "10"]
     # A regular container: a native sidecar would get SIGTERM only after the application has exited.
     - name: agent
-      image: nacre:0.6.0
+      image: nacre:0.7.0
       args:
         - agent
         - --service=orders
