@@ -66,7 +66,7 @@ use crate::message::{CoreReply, Ending, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
 use crate::settings::{PlantedBug, Settings};
-use crate::time::{Lateness, Now};
+use crate::time::Lateness;
 use crate::wheel::{Tick, Timer, Wheel};
 use ahash::RandomState;
 use nacre_types::absence::RESUBSCRIBE_MS;
@@ -448,7 +448,7 @@ impl HomeState {
         let departure = cx.conns.classify_departure(&cx.env, conn, trigger, turn.now.tick_ms);
         let Some(departure) = departure else { return false };
 
-        self.record_departure(conn, departure, turn.now);
+        self.record_departure(conn, departure, turn);
 
         let Context { conns, env, .. } = &mut self.cx;
         conns.end_lock_session(env, conn, departure.releases_locks(), turn);
@@ -461,12 +461,13 @@ impl HomeState {
     }
 
     /// Notes who a client was, while its connection still has its publications and subscriptions.
-    fn record_departure(&mut self, conn: ConnKey, departure: Departure, now: Now) {
+    fn record_departure(&mut self, conn: ConnKey, departure: Departure, turn: &Turn<'_>) {
+        let now = turn.now;
         let (cx, subscriptions) = (&self.cx, &self.subscriptions);
         self.history.record_withdrawal(cx, conn, departure.has_timed_out());
         self.consumers.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
         self.drain_waits.record_departure(cx, subscriptions, conn, departure, now.tick_ms);
-        self.record_departed_listeners(conn, departure, now);
+        self.record_departed_listeners(conn, departure, turn);
 
         let absences = self.cx.env.tables.local().absences();
         let is_client =
@@ -481,15 +482,15 @@ impl HomeState {
     }
 
     /// Notes the configs of which a client may still use older content.
-    fn record_departed_listeners(&self, conn: ConnKey, departure: Departure, now: Now) {
+    fn record_departed_listeners(&self, conn: ConnKey, departure: Departure, turn: &Turn<'_>) {
         let Some(connection) = self.cx.conns.get(conn) else { return };
+        let now = turn.now;
+        let connected_ms = connection.connected_ms(now.unix_ms, turn.run_time_ms);
         let tables = &self.cx.env.tables;
 
         for key in self.listeners.subscriptions().watched_keys(connection) {
             let has_started_since_change = connection.has_started()
-                && tables
-                    .modify_time(key.name())
-                    .is_some_and(|it| it <= connection.connected_ms(now));
+                && tables.modify_time(key.name()).is_some_and(|it| it <= connected_ms);
             if !has_started_since_change {
                 let until_ms = now.tick_ms + departure.return_ms();
                 tables.local().absences().expect_listener_until(key.name(), until_ms);

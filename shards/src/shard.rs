@@ -616,7 +616,7 @@ fn inspect(
         Inspection::Diagnosis(query) => {
             InspectionReply::Diagnosis(crate::inspect::diagnosis::respond(home, owner, query))
         }
-        Inspection::Processes(it) => crate::inspect::processes::respond(home, owner, now, it),
+        Inspection::Processes(it) => crate::inspect::processes::respond(home, owner, clock, it),
         Inspection::Rollout(it) => InspectionReply::Rollout(rollout::respond(home, owner, it)),
         Inspection::Acknowledgements { .. }
         | Inspection::Events(_)

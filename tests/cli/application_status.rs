@@ -3,12 +3,15 @@
 use super::support::{Cli, assert_contains, start};
 use crate::wire::auth::AuthServer;
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::agent::send_signal;
 use nacre_testkit::grpc::{call_json, client_as};
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
+use rustix::process::Signal;
 use serde_json::{Value, json};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const API: &str = "/nacos/v3/console/nacre";
 
@@ -443,4 +446,19 @@ fn an_idle_naming_connection_is_in_no_namespace() {
     let modules = |query: &str| cells(&get(&server, query)["rows"], &["module"]);
     until("both", || modules("clients").len() == 2);
     assert_eq!(modules("clients?namespaceId=public"), ["config"]);
+}
+
+#[test]
+fn a_pause_of_the_node_does_not_backdate_later_connections() {
+    let (server, cli) = start();
+    send_signal(server.pid(), Signal::STOP);
+    std::thread::sleep(Duration::from_secs(4));
+    send_signal(server.pid(), Signal::CONT);
+
+    let resumed_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
+    let _orders = Host::new(&server, 1).registers("orders");
+
+    let shown = cli.json("app show orders");
+    let connected_ms = shown["processes"][0]["connectedTime"].as_u64().unwrap();
+    assert!(connected_ms + 1_000 > resumed_ms, "{connected_ms} is before {resumed_ms}");
 }

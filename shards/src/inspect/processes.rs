@@ -1,5 +1,6 @@
 //! Lists a core's clients and instances, from which the processes of applications are derived.
 
+use super::UnixTimeConverter;
 use super::rollout::instances_of;
 use crate::application::{
     is_dubbo_interface, name_in_dubbo_config, name_in_dubbo_instance, names_all_connections,
@@ -21,7 +22,6 @@ use crate::message::inspection::rollout::Publisher;
 use crate::naming::host::Host;
 use crate::naming::services::Service;
 use crate::owner::OwnerState;
-use crate::time::Now;
 use ahash::AHashSet;
 use std::collections::BTreeSet;
 
@@ -74,7 +74,7 @@ struct PageBuilder<'a> {
 pub(crate) fn respond(
     home: &HomeState,
     owner: &OwnerState,
-    now: Now,
+    clock: UnixTimeConverter,
     query: &ProcessQuery,
 ) -> InspectionReply {
     let mut builder = PageBuilder {
@@ -93,7 +93,7 @@ pub(crate) fn respond(
 
     while slot < end && builder.visits < INSPECTION_VISITS_MAX {
         match &query.table {
-            Table::Connections => builder.add_connection(home, slot, now),
+            Table::Connections => builder.add_connection(home, slot, clock),
             Table::LongPolls => builder.add_long_poll(home, slot),
             Table::Pollers => builder.add_poller(owner, slot),
             Table::Instances { conns, with_others } => {
@@ -117,7 +117,7 @@ pub(crate) fn respond(
 }
 
 impl<'a> PageBuilder<'a> {
-    fn add_connection(&mut self, home: &HomeState, slot: u32, now: Now) {
+    fn add_connection(&mut self, home: &HomeState, slot: u32, clock: UnixTimeConverter) {
         let conns = &home.cx.conns;
         let Some(connection) = conns.at(slot) else { return };
         let Some(profile) = conns.try_profile(connection) else { return };
@@ -128,7 +128,7 @@ impl<'a> PageBuilder<'a> {
         // A client that names no namespace may use any.
         let scope = self.scope;
         if profile.tenant.is_empty() || scope.namespaces.contains(&*profile.tenant) {
-            self.expect_listeners(connection, &profile.client_version, now);
+            self.expect_listeners(connection, &profile.client_version, clock);
         }
 
         let mut is_selected = (name.is_none() || !names_all_connections(&profile.client_version))
@@ -163,7 +163,7 @@ impl<'a> PageBuilder<'a> {
             sdk: profile.client_version.to_string(),
             reported_name: name.map(str::to_owned),
             user: conns.client_at(slot).map(|it| it.user.to_owned()).unwrap_or_default(),
-            connected_ms: connection.connected_ms(now),
+            connected_ms: connection.connected_ms(clock.now.unix_ms, clock.run_time_ms),
             has_started: connection.has_started(),
             subscribes: subscribed().cloned().collect(),
             listens: listened().cloned().collect(),
@@ -173,9 +173,10 @@ impl<'a> PageBuilder<'a> {
         self.page.connections.push(row);
     }
 
-    fn expect_listeners(&mut self, connection: &Connection, sdk: &str, now: Now) {
+    fn expect_listeners(&mut self, connection: &Connection, sdk: &str, clock: UnixTimeConverter) {
         if !connection.is_naming && connection.lacks_config_requests() {
-            let age_ms = now.unix_ms.saturating_sub(connection.connected_ms(now));
+            let connected_ms = connection.connected_ms(clock.now.unix_ms, clock.run_time_ms);
+            let age_ms = clock.now.unix_ms.saturating_sub(connected_ms);
             let remaining_ms = relisten_ms(sdk).saturating_sub(age_ms);
             self.page.relisten_ms = self.page.relisten_ms.max(remaining_ms);
         }

@@ -7,7 +7,7 @@ use crate::home::conns::published::PublishedServices;
 use crate::home::conns::start::StartEvidence;
 use crate::home::fuzzy::delivery::ConnWatches;
 use crate::key::{ConfigKey, ConnKey, ServiceKey};
-use crate::time::{Now, expand_past};
+use crate::time::expand_past;
 use crate::wheel::{NO_TICK, Tick};
 use nacre_proto::quirks::Quirks;
 use std::fmt::Write;
@@ -115,11 +115,11 @@ impl Connection {
         self.resources.as_ref().is_none_or(|it| it.start == StartEvidence::None)
     }
 
-    /// The Unix time of its creation, or an earlier one. The time in its ID runs ahead while many
-    /// clients connect, and its age wraps around.
-    pub fn connected_ms(&self, now: Now) -> u64 {
-        let age_ms = (now.tick_ms as u32).wrapping_sub(self.accepted_ms);
-        self.id_ms.min(now.unix_ms.saturating_sub(age_ms.into()))
+    /// The Unix time of its creation. The time in its ID runs ahead while many clients connect, and
+    /// its age omits the pauses of the node and wraps around, so the earlier result is taken.
+    pub fn connected_ms(&self, unix_ms: u64, run_time_ms: u64) -> u64 {
+        let age_ms = (run_time_ms as u32).wrapping_sub(self.accepted_ms);
+        self.id_ms.min(unix_ms.saturating_sub(age_ms.into()))
     }
 
     pub fn last_active_ms(&self, run_time_ms: u64) -> u64 {
@@ -130,11 +130,11 @@ impl Connection {
         matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
 
-    pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, now_ms: u64) -> Self {
+    pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, run_time_ms: u64) -> Self {
         Self {
             id_ms,
-            accepted_ms: now_ms as u32,
-            active_ms: now_ms as u32,
+            accepted_ms: run_time_ms as u32,
+            active_ms: run_time_ms as u32,
             requests_sent: 0,
             peer_ip: to_ipv6(peer.ip()),
             resources: None,
