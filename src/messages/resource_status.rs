@@ -76,7 +76,7 @@ pub enum CauseKind {
     DependencyMissing,
     ClientProblems,
     Unhealthy,
-    /// A node of release 0.6.0 does not say why.
+    /// The reason is not known.
     Unavailable,
     Disabled,
     Drained,

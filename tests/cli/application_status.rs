@@ -244,19 +244,57 @@ fn a_process_with_hidden_instances_is_at_most_partly_disabled() {
 }
 
 #[test]
-fn a_process_that_has_deregistered_is_not_healthy() {
+fn a_process_keeps_its_name_while_it_starts_and_stops() {
     let (server, cli) = start();
+    let _replica = Host::new(&server, 2).registers("stock");
+    let processes = || cells(&cli.json("app show stock")["processes"], &["address", "status"]);
+    let unregistered = ["127.0.1.1 no-instances", "127.0.1.2 healthy"];
+
     let host = Host::new(&server, 1);
     let _config = host.listens(None, &[["DEFAULT_GROUP", "stock.yml"]]);
+    assert_eq!(processes(), unregistered);
+
     let stock = host.registers("stock");
-    assert_eq!(statuses(&cli), ["stock healthy"]);
+    assert_eq!(processes(), ["127.0.1.1 healthy", "127.0.1.2 healthy"]);
 
     stock.deregister(&ServiceName::public("stock"), &instance(&host.ip, 80, &[])).unwrap();
-    assert_eq!(statuses(&cli), ["127.0.1.1 unknown"]);
+    assert_eq!(processes(), unregistered);
+
+    // Spring closes this connection before the one for configs.
+    drop(stock);
+    until("one connection", || {
+        cli.json("app show stock")["processes"][0]["clientIds"].as_array().unwrap().len() == 1
+    });
+    assert_eq!(processes(), unregistered);
 }
 
 #[test]
-fn a_lost_dubbo_interface_is_no_application_and_degrades_callers_until_it_is_dismissed() {
+fn the_outage_of_a_deregistered_service_belongs_to_its_process() {
+    for (label, name) in [(None, "stock"), (Some("warehouse"), "warehouse")] {
+        let (server, cli) = start();
+        let service = ServiceName::public("stock");
+        let host = Host::new(&server, 1);
+        let address = instance(&host.ip, 80, &[]);
+
+        let provider = host.connect("naming", label);
+        let _config = host.listens(label, &[["DEFAULT_GROUP", "db.yml"]]);
+        provider.register(&service, &address).unwrap();
+        provider.subscribe(&service, "").unwrap();
+        until("the status", || statuses(&cli) == [format!("{name} healthy")]);
+
+        provider.deregister(&service, &address).unwrap();
+        assert_eq!(statuses(&cli), [format!("{name} no-instances")]);
+
+        let _caller = Host::new(&server, 2).calls("stock");
+        until("the outage", || {
+            statuses(&cli) == [format!("{name} down"), "127.0.1.2 degraded".to_owned()]
+        });
+        assert_eq!(cli.json("app list")["rows"][0]["processes"], 1);
+    }
+}
+
+#[test]
+fn a_lost_dubbo_interface_stays_listed_and_degrades_callers_until_it_is_dismissed() {
     let (server, cli) = start();
     let interface = "providers:shop.Stock::";
     let provider = Host::new(&server, 1).registers(interface);
@@ -267,11 +305,41 @@ fn a_lost_dubbo_interface_is_no_application_and_degrades_callers_until_it_is_dis
     until("the outage", || {
         cells(&cli.json("app show orders")["causes"], &["kind"]) == ["dependency-down"]
     });
-    assert_eq!(statuses(&cli), ["orders degraded"]);
+    assert_eq!(statuses(&cli), ["providers:shop.Stock:: down", "orders degraded"]);
 
     cli.ok(&format!("outage dismiss {interface}"));
     until("the dismissal", || statuses(&cli) == ["orders healthy"]);
     assert_eq!(cells(&cli.json("app show orders")["calls"], &["status"]), ["no-instances"]);
+}
+
+#[test]
+fn a_dubbo_interface_is_not_needed_while_its_application_serves_it() {
+    let (server, cli) = start();
+    let interface = "providers:shop.Stock::";
+    let mapping = [("dataId", "shop.Stock"), ("group", "mapping"), ("content", "stock")];
+    request(&server, "POST", "/nacos/v1/cs/configs").form(&mapping).send_ok();
+
+    let host = Host::new(&server, 1);
+    let stock = host.connect("naming", None);
+    let application = instance(&host.ip, 80, &[("dubbo.metadata.revision", "1")]);
+    stock.register(&ServiceName::public("stock"), &application).unwrap();
+    let provider = host.registers(interface);
+
+    let [new, old] = [2, 3].map(|it| Host::new(&server, it));
+    let _new = [new.registers("new"), new.calls(interface), new.calls("stock")];
+    let _old = [old.registers("old"), old.calls(interface)];
+
+    drop(provider);
+    until("the outage", || {
+        cells(&cli.json("app show old")["causes"], &["kind"]) == ["dependency-down"]
+    });
+    assert_eq!(statuses(&cli), ["old degraded", "new healthy", "stock healthy"]);
+
+    // The application registers its interfaces again, and has dropped this one.
+    let other = ServiceName::public("providers:shop.Prices::");
+    stock.register(&other, &instance(&host.ip, 80, &[])).unwrap();
+    let expected = ["providers:shop.Stock:: down", "new degraded", "old degraded", "stock healthy"];
+    assert_eq!(statuses(&cli), expected);
 }
 
 #[test]

@@ -72,6 +72,10 @@ impl Consumers {
         if let Some(resources) = resources.filter(|it| it.published.contains(service)) {
             resources.deregistered_ms = NonZeroU32::new(now_ms as u32);
             all.mark_former_provider(conn, service);
+
+            let former = resources.former_service.as_deref().into_iter().chain([service]);
+            let main = main_service(former, |it| it.service()).unwrap_or(service);
+            resources.former_service = Some(Box::new(main.clone()));
         }
     }
 

@@ -122,6 +122,7 @@ impl<'a> PageBuilder<'a> {
         let Some(connection) = conns.at(slot) else { return };
         let Some(profile) = conns.try_profile(connection) else { return };
         let name = reported_name(&profile.app);
+        let former = connection.resources.as_ref().and_then(|it| it.former_service.as_deref());
         let subscribed = || home.subscriptions.watched_keys(connection);
         let listened = || home.listeners.subscriptions().watched_keys(connection);
 
@@ -138,7 +139,7 @@ impl<'a> PageBuilder<'a> {
             && (!scope.namespaces.is_empty() || name.is_none() && !scope.name_part.is_empty())
         {
             let published = connection.resources.iter().flat_map(|it| it.published.iter());
-            let published = published.map(|it| scope.has_providers_of(it));
+            let published = published.chain(former).map(|it| scope.has_providers_of(it));
             let services = published.chain(subscribed().map(|it| scope.has_service(it)));
             let matches = services.chain(listened().map(|it| scope.has_config(it)));
             is_selected = matches.inspect(|_| self.visits += 1).any(|is_match| is_match);
@@ -165,6 +166,7 @@ impl<'a> PageBuilder<'a> {
             user: conns.client_at(slot).map(|it| it.user.to_owned()).unwrap_or_default(),
             connected_ms: connection.connected_ms(clock.now.unix_ms, clock.run_time_ms),
             has_started: connection.has_started(),
+            former_service: former.cloned(),
             subscribes: subscribed().cloned().collect(),
             listens: listened().cloned().collect(),
             copies: listened().filter(|it| scope.configs.contains(it)).filter_map(copy).collect(),

@@ -1,6 +1,7 @@
 //! The applications of a namespace.
 
-use super::status::{Evidence, stopped_applications, visible_outages};
+use super::status::Evidence;
+use super::stopped::{stopped_applications, visible_outages};
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::processes::fleet::ConfigId;
@@ -14,6 +15,7 @@ use nacre_messages::applications::{
     ProcessCoverage, UnattributedClients,
 };
 use nacre_node::jobs;
+use nacre_shards::application::is_dubbo_interface;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::message::call::CaseSensitivity;
@@ -121,7 +123,8 @@ pub async fn find(
     let search = move || {
         let mut found = BTreeSet::new();
         for (name, services) in stopped_applications(&view, &outages, down) {
-            if CaseSensitivity::Insensitive.contains(&name, &text) {
+            // An interface is found as a service.
+            if !is_dubbo_interface(&name) && CaseSensitivity::Insensitive.contains(&name, &text) {
                 found.extend(services.into_iter().map(|it| (name.clone(), it.namespace)));
             }
         }

@@ -1,24 +1,24 @@
 //! Decides the status of applications and processes. The list and the page take it from here.
 
+use super::dubbo::{Substitutes, find_substitutes};
 use super::list::Member;
+use super::stopped::{stopped_applications, visible_outages};
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::problems::{self, Selection};
 use crate::processes::fleet::ServiceId;
 use crate::processes::grouping::Process;
 use crate::processes::names::ApplicationNames;
-use crate::processes::view::View;
+use crate::processes::view::{Usage, View};
 use crate::service_status::ServiceStatuses;
 use nacre_messages::applications::{InstanceState, ProcessCoverage, ProcessEndpoint};
 use nacre_messages::problems::ClientProblem;
 use nacre_messages::resource_status::{CauseKind, InstanceTally, ResourceStatus, StatusCause};
 use nacre_messages::timeline::TimelineName;
-use nacre_runtime::executor::{for_each, run_blocking};
-use nacre_shards::application::{is_dubbo_interface, main_service};
-use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_runtime::executor::run_blocking;
+use nacre_shards::application::is_dubbo_interface;
 use nacre_shards::message::result::CallError;
 use nacre_shards::problems::names::dubbo_interface;
-use nacre_timeline::outages::Outages;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +33,10 @@ pub(super) struct Evidence {
     pub stopped: BTreeMap<String, BTreeSet<ResourceName>>,
     pub coverage: ProcessCoverage,
     names: ApplicationNames,
+    /// The names of the visible services that a client uses.
+    service_names: BTreeSet<String>,
+    /// Only for Dubbo's interfaces without an available instance.
+    substitutes: Substitutes,
     problems: Vec<ClientProblem>,
     /// The indexes of the problems with each connection ID and each application name.
     problem_index: BTreeMap<String, Vec<usize>>,
@@ -54,7 +58,7 @@ impl Evidence {
             ServiceStatuses::load(cx, &namespace, &view.survey.fleet.services).await?;
         services.rules.has_silent_node |= !view.survey.coverage.silent.is_empty();
         let outages = services.rules.outages.clone();
-        let visible = visible_outages(caller, &outages, Some(&namespace)).await;
+        let mut visible = visible_outages(caller, &outages, Some(&namespace)).await;
         let names = run_blocking(move || ApplicationNames::from_view(view)).await;
 
         let selection = Selection {
@@ -65,13 +69,21 @@ impl Evidence {
         };
         let (problems, silent) = Box::pin(problems::find_all(cx, caller, selection)).await?;
 
+        let tables = cx.tables.clone();
         let build = move || {
+            let used = names.view().survey.fleet.services.iter();
+            let lost = used.filter(|it| it.namespace == namespace && !services.is_callable(it));
+            let substitutes = find_substitutes(names.view(), &tables, lost.chain(&visible));
+            visible.retain(|it| !substitutes.contains_key(it));
+
             let mut coverage = names.view().survey.coverage.clone();
             coverage.add_silent(silent);
             let mut evidence = Self {
                 stopped: stopped_applications(names.view(), &outages, visible),
+                service_names: service_names(names.view(), &namespace),
                 problem_index: index_problems(&problems),
                 ambiguous_calls: BTreeMap::new(),
+                substitutes,
                 namespace,
                 services,
                 coverage,
@@ -91,7 +103,8 @@ impl Evidence {
     fn find_ambiguous_calls(&self) -> BTreeMap<String, BTreeSet<ServiceId>> {
         let mut calls = BTreeMap::<_, BTreeSet<_>>::new();
         for process in self.view().survey.processes.iter().filter(|it| it.name().is_none()) {
-            let mut failing = self.view().usage(process, &self.namespace).calls;
+            let usage = self.view().usage(process, &self.namespace);
+            let mut failing = Vec::from_iter(self.needed_calls(&usage));
             failing.retain(|id| self.call_failure(self.view().service(*id)).is_some());
             for name in &process.names {
                 let (name, _) = self.view().restrict(process, name);
@@ -117,11 +130,19 @@ impl Evidence {
         }
     }
 
+    /// Omits an interface without instances if the process calls it through its application.
+    fn needed_calls<'a>(&'a self, usage: &'a Usage) -> impl Iterator<Item = ServiceId> + 'a {
+        usage.calls.iter().copied().filter(|id| {
+            let substitutes = self.substitutes.get(self.view().service(*id));
+            substitutes.is_none_or(|it| it.is_disjoint(&usage.calls))
+        })
+    }
+
     /// The services that the members call. Dubbo also subscribes to older forms of an interface's
     /// name, which are omitted while they are empty.
     pub fn calls(&self, members: &[Member<'_>]) -> BTreeSet<&ResourceName> {
-        let called = members.iter().flat_map(|(_, usage)| &usage.calls);
-        let mut called = BTreeSet::from_iter(called.map(|id| self.view().service(*id)));
+        let called = members.iter().flat_map(|(_, usage)| self.needed_calls(usage));
+        let mut called = BTreeSet::from_iter(called.map(|id| self.view().service(id)));
 
         called.retain(|service| {
             !is_old_dubbo_name(&service.name)
@@ -148,6 +169,12 @@ impl Evidence {
         let indexes = BTreeSet::from_iter(indexed.flatten());
         let mut own =
             Vec::from_iter(indexes.into_iter().map(|at| &self.problems[*at]).filter(is_own));
+
+        own.retain(|problem| {
+            let missing = problems::missing_service(problem).map(ResourceName::from);
+            let substituted = missing.filter(|it| self.substitutes.contains_key(it));
+            substituted.is_none_or(|it| self.calls(members).contains(&it))
+        });
 
         let explained = own.iter().filter(|it| it.after_failed_login);
         let addresses = BTreeSet::from_iter(explained.map(|it| it.address.clone()));
@@ -183,6 +210,7 @@ impl Evidence {
         let registered = members.iter().flat_map(|(_, usage)| &usage.registers);
         let mut down = BTreeSet::from_iter(registered.map(|id| self.view().service(*id)));
         down.retain(|it| self.services.status_of(it) == ResourceStatus::Down);
+        down.retain(|it| !self.substitutes.contains_key(it));
         down.extend(self.stopped.get(name).into_iter().flatten());
 
         let mut causes = Vec::from_iter(self.service_cause(CauseKind::ServiceDown, &down));
@@ -258,15 +286,16 @@ impl Evidence {
                 .flatten()
                 .any(|(id, is_available)| *is_available && usage.registers.contains(id))
         };
-        // Nothing shows whether a program without a name has deregistered, or never registers.
-        if members.iter().any(|(process, _)| !process.is_named()) && endpoints.is_empty() {
-            return ResourceStatus::Unknown;
-        }
 
         // A hidden instance may be available. Its actual state must not show in the status.
         let may_serve = |it: &Member<'_>| is_available(it) || self.has_hidden_instances(it.0);
-        if endpoints.is_empty() || members.iter().any(may_serve) {
+        if members.iter().any(may_serve) {
             return ResourceStatus::Healthy;
+        }
+
+        if endpoints.is_empty() {
+            let is_provider = members.iter().any(|(process, _)| self.is_provider(process));
+            return if is_provider { ResourceStatus::NoInstances } else { ResourceStatus::Healthy };
         }
 
         if endpoints.iter().all(|it| it.state == InstanceState::Drained) {
@@ -275,6 +304,17 @@ impl Evidence {
         let has_enabled = endpoints.iter().any(|it| it.state > InstanceState::Disabled);
         let tally = InstanceTally { all: endpoints.len(), has_enabled, ..InstanceTally::default() };
         ResourceStatus::from_instances(tally)
+    }
+
+    /// Whether it has deregistered a visible service, or has the name of one.
+    fn is_provider(&self, process: &Process) -> bool {
+        let view = self.view();
+        let is_here = |id: &ServiceId| {
+            view.service(*id).namespace == self.namespace && view.may_see_service(*id)
+        };
+
+        view.clients(process).filter_map(|it| it.former_service).any(|id| is_here(&id))
+            || view.name(process).is_some_and(|(name, _)| self.service_names.contains(name))
     }
 
     fn has_hidden_instances(&self, process: &Process) -> bool {
@@ -315,6 +355,12 @@ impl Evidence {
     }
 }
 
+fn service_names(view: &View, namespace: &str) -> BTreeSet<String> {
+    let all = view.survey.fleet.services.iter().enumerate();
+    let visible = all.filter(|(id, it)| it.namespace == namespace && view.may_see_service(*id));
+    visible.map(|(_, it)| it.name.clone()).collect()
+}
+
 /// The current form is `providers:INTERFACE:VERSION:GROUP`. The old one omits the empty parts.
 fn is_old_dubbo_name(service: &str) -> bool {
     dubbo_interface(service).is_some() && service.split(':').count() < 4
@@ -349,44 +395,4 @@ fn index_problems(problems: &[ClientProblem]) -> BTreeMap<String, Vec<usize>> {
         }
     }
     index
-}
-
-/// The services of one or all namespaces that are down, as far as the caller may see them.
-pub(super) async fn visible_outages(
-    caller: &dyn Caller,
-    outages: &Outages,
-    namespace: Option<&str>,
-) -> BTreeSet<ResourceName> {
-    let mut visible = BTreeSet::new();
-    let all = outages.services.iter();
-    for_each(all.filter(|it| namespace.is_none_or(|id| it.service.namespace == id)), |outage| {
-        let [namespace, group, name] = outage.name();
-        let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-        visible.extend(caller.may_see_clients_of(&resource).then(|| outage.service.clone()));
-    })
-    .await;
-    visible
-}
-
-/// Names the providers of the services that are down, and that no process registers. Services that
-/// have lost the same providers, such as Dubbo's interfaces, belong to one application. Interfaces
-/// alone name none: their provider may be running, and register only its application now.
-pub(super) fn stopped_applications(
-    view: &View,
-    outages: &Outages,
-    mut down: BTreeSet<ResourceName>,
-) -> BTreeMap<String, BTreeSet<ResourceName>> {
-    for id in view.survey.fleet.clients.iter().flat_map(|it| it.registers()) {
-        down.remove(view.service(id));
-    }
-
-    let mut stopped = BTreeMap::<_, BTreeSet<_>>::new();
-    for row in outages.to_rows(&|name| down.contains(&name.into()), true) {
-        let Some(main) = main_service(row.services.iter(), |it| &it.name) else { continue };
-
-        let to_resource =
-            |it: &TimelineName| ResourceName::new(&row.namespace_id, &it.group_name, &it.name);
-        stopped.entry(main.name.clone()).or_default().extend(row.services.iter().map(to_resource));
-    }
-    stopped
 }

@@ -65,6 +65,9 @@ pub struct Client {
     /// Why an address of `instances` is not available. A node of release 0.6.0 reports none.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exclusions: BTreeMap<String, InstanceState>,
+    /// The service that it has deregistered. A node of release 0.6.0 reports none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_service: Option<ServiceId>,
     pub subscribes: Vec<ServiceId>,
     pub listens: Vec<ConfigId>,
     /// Only for the configs that the query names. A node of release 0.6.0 reports none.
@@ -170,6 +173,7 @@ impl FleetBuilder {
             reported_name: row.reported_name,
             connected_ms: Some(row.connected_ms),
             has_started: row.has_started,
+            former_service: row.former_service.and_then(|it| self.service_id(&it)),
             subscribes: row.subscribes.iter().filter_map(|it| self.service_id(it)).collect(),
             listens: self.config_ids(&row.listens),
             copies: self.convert_copies(row.copies),
@@ -229,6 +233,7 @@ impl FleetBuilder {
             client.listens.retain_mut(|id| convert(&configs, id));
             client.copies.retain_mut(|it| convert(&configs, &mut it.config));
             client.dubbo_name.take_if(|(id, _)| !convert(&services, id));
+            client.former_service.take_if(|id| !convert(&services, id));
             for registered in client.instances.values_mut() {
                 registered.retain_mut(|(id, _)| convert(&services, id));
             }
@@ -247,6 +252,8 @@ impl FleetBuilder {
     pub fn finish(self) -> Fleet {
         let (retained, mut clients): (Vec<_>, Vec<_>) =
             self.clients.into_iter().partition(|it| it.kind == ClientKind::Retained);
+        complete_exclusions(&mut clients, &retained);
+
         let claimed = AHashSet::from_iter(clients.iter().flat_map(|it| it.instances.keys()));
         let retained = Vec::from_iter(retained.into_iter().filter(|it| !claimed.contains(&it.id)));
 
@@ -262,6 +269,21 @@ fn to_state(exclusion: Exclusion) -> InstanceState {
         Exclusion::Disabled => InstanceState::Disabled,
         Exclusion::Unhealthy => InstanceState::Unhealthy,
         Exclusion::ZeroWeight => InstanceState::ZeroWeight,
+    }
+}
+
+/// A node of release 0.6.0 does not say why an instance is excluded. This node's copy does.
+fn complete_exclusions(clients: &mut [Client], copies: &[Client]) {
+    let known = AHashMap::from_iter(copies.iter().flat_map(|it| &it.exclusions));
+
+    for client in clients.iter_mut().filter(|it| it.exclusions.is_empty()) {
+        for (address, services) in &client.instances {
+            if services.iter().any(|(_, is_available)| !is_available)
+                && let Some(state) = known.get(address)
+            {
+                client.exclusions.insert(address.clone(), **state);
+            }
+        }
     }
 }
 

@@ -1,14 +1,15 @@
 //! Names the clients that have one address and SDK.
 //!
 //! 1. A client has the name that it reports, of the service that it registers, or from Dubbo.
+//!    On a host without any of these, a config may have the name of a service.
 //! 2. Two names of one program become one.
 //! 3. A client without a name takes that of the only application that fits it.
 
 use super::fleet::{Client, ClientKind, ConfigId, Fleet, ServiceId, count_processes};
-use ahash::AHashSet;
+use ahash::{AHashMap, AHashSet};
 use nacre_messages::applications::NameSource;
 use nacre_shards::application::{main_service, name_in_dubbo_config, names_all_connections};
-use nacre_shards::problems::names::{dubbo_interface, dubbo_rule_subject};
+use nacre_shards::problems::names::{dubbo_interface, dubbo_rule_subject, stem};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -62,7 +63,8 @@ fn own_name(fleet: &Fleet, client: &Client) -> Option<Name> {
     if let Some(text) = &client.reported_name {
         return name(text, Origin::Label);
     }
-    if let Some(id) = main_service(client.registers(), |id| &fleet.services[*id].name) {
+    let services = client.registers().chain(client.former_service);
+    if let Some(id) = main_service(services, |id| &fleet.services[*id].name) {
         return name(&fleet.services[id].name, Origin::Service(id));
     }
     if let Some((id, text)) = &client.dubbo_name {
@@ -110,16 +112,26 @@ fn rename(members: &mut [Member<'_>], old: &Name, new: &Name) {
 pub(super) struct Namer<'a> {
     fleet: &'a Fleet,
     dubbo_applications: AHashSet<&'a str>,
+    /// By namespace and name.
+    services: AHashMap<[&'a str; 2], ServiceId>,
 }
 
 impl<'a> Namer<'a> {
     pub fn new(fleet: &'a Fleet) -> Self {
         let names = fleet.clients.iter().filter_map(|it| Some(&*it.dubbo_name.as_ref()?.1));
-        Self { fleet, dubbo_applications: names.collect() }
+        let services = fleet.services.iter().enumerate();
+        let services = services.map(|(id, it)| ([&*it.namespace, &it.name], id));
+        Self { fleet, dubbo_applications: names.collect(), services: services.collect() }
     }
 
     /// Leaves clients without a name only if there are too many applications.
     pub fn name_host(&self, members: &mut [Member<'a>]) {
+        if members.iter().all(|it| it.names.is_none()) {
+            for member in members.iter_mut() {
+                member.names = self.name_in_configs(member.client).map(|it| vec![it]);
+            }
+        }
+
         let Some(candidates) = self.find_candidates(members) else { return };
         for candidate in &candidates {
             if let Some(name) = self.find_other_name(candidate, &candidates, members) {
@@ -132,6 +144,17 @@ impl<'a> Namer<'a> {
             member.names = Some(self.choose(member.client, &candidates));
         }
         deal_out(members, &candidates);
+    }
+
+    /// Returns the service whose name one of the client's configs has, as in `orders.yaml`. While
+    /// Spring starts or stops, it has only its connection for configs.
+    fn name_in_configs(&self, client: &Client) -> Option<Name> {
+        let configs = client.listens.iter().map(|id| &self.fleet.configs[*id]);
+        let found = configs.filter_map(|it| self.services.get(&[&*it.namespace, stem(&it.name)]));
+        let mut found = BTreeSet::from_iter(found);
+
+        let id = *found.pop_first().filter(|_| found.is_empty())?;
+        Some(Name { text: self.fleet.services[id].name.clone(), origin: Origin::Service(id) })
     }
 
     fn find_candidates(&self, members: &[Member<'a>]) -> Option<Vec<Candidate<'a>>> {

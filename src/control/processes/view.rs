@@ -129,8 +129,11 @@ impl View {
         let registers =
             BTreeSet::from_iter(clients().flat_map(Client::registers).filter(has_service));
         let subscribed = clients().flat_map(|it| &it.subscribes).copied().filter(has_service);
+        let former = BTreeSet::from_iter(clients().filter_map(|it| it.former_service));
         Usage {
-            calls: subscribed.filter(|id| !registers.contains(id)).collect(),
+            calls: subscribed
+                .filter(|id| !registers.contains(id) && !former.contains(id))
+                .collect(),
             listens: clients().flat_map(|it| &it.listens).copied().filter(has_config).collect(),
             registers,
         }

@@ -54,7 +54,7 @@ pub struct Connection {
     pub resources: Option<Box<ConnectionResources>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
-    /// When the connection was accepted, in milliseconds. Wraps around.
+    /// When the connection was accepted, in run time. Wraps around.
     pub accepted_ms: u32,
     pub(super) last_use: LastUse,
     /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
@@ -97,6 +97,8 @@ pub struct ConnectionResources {
     pub start: StartEvidence,
     /// When the client last deregistered an instance, in wrapping milliseconds.
     pub deregistered_ms: Option<NonZeroU32>,
+    /// The main one of the services that it has deregistered since its last registration.
+    pub former_service: Option<Box<ServiceKey>>,
     /// The `Vipserver-Tag` header of the latest config listen request.
     pub listen_tag: Option<Box<str>>,
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,

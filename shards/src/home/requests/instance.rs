@@ -201,12 +201,14 @@ fn register_publication(
     check_network(home, waiter, &service, turn.now)?;
     let owner = home.owner_unless_busy(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
-    let published = &mut connection.resources.get_or_insert_default().published;
+    let resources = connection.resources.get_or_insert_default();
+    let published = &mut resources.published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
         home.cx.env.counters.rejections.published += 1;
         return Err(over_limit_rejection("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
+    resources.former_service = None;
     home.query_cache.evict(&service);
     let profile = connection.profile;
     let age_ms = (turn.run_time_ms as u32).wrapping_sub(connection.accepted_ms);

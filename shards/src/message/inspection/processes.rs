@@ -76,6 +76,8 @@ pub struct ConnectionUsage {
     /// In Unix milliseconds.
     pub connected_ms: u64,
     pub has_started: bool,
+    /// The service that it has deregistered, if it has registered none since.
+    pub former_service: Option<ServiceKey>,
     pub subscribes: Vec<ServiceKey>,
     pub listens: Vec<ConfigKey>,
     pub copies: Vec<ConfigCopy>,
