@@ -13,12 +13,16 @@ use std::time::Duration;
 /// Number of registrations per service whose latency can still be measured.
 const RECENT_CHANGES_MAX: usize = 64;
 
+/// A list must have the instances of a new process after this time. Nodes replicate independently,
+/// so a slow one may lack them at first.
+const REPLICATION_NS_MAX: u64 = 120_000_000_000;
+
+/// Number of incomplete lists that are logged.
+const LOGGED_LISTS_MAX: u64 = 20;
+
 #[derive(Clone, Default)]
 struct ExpectedList {
     fingerprint: u64,
-    instances: usize,
-    /// Whether a deployment has ever stopped one of its instances.
-    was_deployed: bool,
     /// The time and fingerprint of the last registrations by deployments, oldest first.
     changes: VecDeque<(u64, u64)>,
 }
@@ -37,6 +41,9 @@ struct NamingClient {
     step: usize,
     /// The fingerprint of each instance; zero before its first registration.
     instances: Vec<u64>,
+    /// From this time, every list must have its instances. `None` until a new process has
+    /// registered all of them.
+    required_ns: Option<u64>,
     subscriptions: Vec<Subscription>,
 }
 
@@ -50,6 +57,8 @@ pub(super) struct NamingClients<'a> {
     lists: u64,
     outdated_lists: u64,
     incomplete_lists: u64,
+    /// The lists that had to have an instance; `None` before the measurement.
+    checked_lists: Option<u64>,
 }
 
 impl<'a> NamingClients<'a> {
@@ -57,6 +66,7 @@ impl<'a> NamingClients<'a> {
         let clients = company.processes.iter().map(|process| NamingClient {
             release: 0,
             step: 0,
+            required_ns: Some(0),
             instances: vec![0; company.applications[process.application].services.len()],
             subscriptions: vec![Subscription::default(); process.subscriptions.len()],
         });
@@ -71,6 +81,7 @@ impl<'a> NamingClients<'a> {
             lists: 0,
             outdated_lists: 0,
             incomplete_lists: 0,
+            checked_lists: None,
         }
     }
 
@@ -116,6 +127,9 @@ impl<'a> NamingClients<'a> {
     ) -> Result<(), String> {
         let client = &mut self.clients[process];
         client.step += 1;
+        if client.step == client.instances.len() {
+            client.required_ns.get_or_insert(now_ns + REPLICATION_NS_MAX);
+        }
 
         if client.step <= client.instances.len() {
             wire::expect_success(&outcome?, "InstanceResponse")
@@ -146,15 +160,26 @@ impl<'a> NamingClients<'a> {
         subscription.fingerprint = list.fingerprint;
 
         let expected = &self.expected[list.service];
-        let is_short = list.instances.len() < expected.instances;
-        self.incomplete_lists += u64::from(is_short && !expected.was_deployed);
-
         let previous_ns = subscription.current_ns;
         for &(started_ns, instance) in &expected.changes {
             if started_ns > previous_ns && list.instances.contains(&instance) {
                 self.change_each.record(now_ns, now_ns - started_ns);
                 subscription.current_ns = started_ns;
             }
+        }
+
+        let Some(checked_lists) = &mut self.checked_lists else { return Ok(()) };
+        let (required, missing) = count_instances(self.company, &self.clients, &list, now_ns);
+        *checked_lists += u64::from(required > 0);
+        self.incomplete_lists += u64::from(missing > 0);
+
+        if missing > 0 && self.incomplete_lists <= LOGGED_LISTS_MAX {
+            let service = &self.company.services[list.service].name;
+            eprintln!(
+                "incomplete list: revision {} of {service} lacks {missing} of {required} live \
+                 instances, in a {} to process {process}",
+                list.revision, message.kind
+            );
         }
         Ok(())
     }
@@ -168,9 +193,7 @@ impl<'a> NamingClients<'a> {
     /// Replaces a disconnected process with one of the next release.
     pub(super) fn replace_process(&mut self, process: usize) {
         self.clients[process].release += 1;
-        for service in self.company.application_of(process).services.clone() {
-            self.expected[service].was_deployed = true;
-        }
+        self.clients[process].required_ns = None;
     }
 
     pub(super) fn count_wrong_lists(&self) -> usize {
@@ -183,24 +206,40 @@ impl<'a> NamingClients<'a> {
     pub(super) fn start_measurement(&mut self, now_ns: u64, time: Duration) {
         self.change_each.restart(now_ns, time);
         self.lists = 0;
-        self.incomplete_lists = 0;
+        self.checked_lists = Some(0);
     }
 
     pub(super) fn report_results(&self, report: &mut Report) {
         report.add_count("lists", self.lists, "lists received");
         report.add_count("outdated_lists", self.outdated_lists, "outdated lists");
+        report.add_count("checked_lists", self.checked_lists.unwrap_or(0), "checked lists");
         report.add_count("incomplete_lists", self.incomplete_lists, "incomplete lists");
         report.add_series("change_each", "change to each subscriber", &self.change_each);
     }
+}
+
+/// Counts the instances that a list must have, and those of them that it lacks.
+fn count_instances(
+    company: &Company,
+    clients: &[NamingClient],
+    list: &ReceivedList,
+    now_ns: u64,
+) -> (usize, usize) {
+    let index = company.applications.partition_point(|it| it.services.end <= list.service);
+    let application = &company.applications[index];
+    let at = list.service - application.services.start;
+
+    let providers = clients[application.processes.clone()].iter();
+    let required = providers.filter(|it| it.required_ns.is_some_and(|from_ns| from_ns <= now_ns));
+    let missing = required.clone().filter(|it| !list.instances.contains(&it.instances[at]));
+    (required.count(), missing.count())
 }
 
 impl ExpectedList {
     fn replace_instance(&mut self, old: u64, new: u64, now_ns: u64) {
         self.fingerprint = self.fingerprint.wrapping_sub(old).wrapping_add(new);
 
-        if old == 0 {
-            self.instances += 1;
-        } else if old != new {
+        if old != 0 && old != new {
             if self.changes.len() == RECENT_CHANGES_MAX {
                 self.changes.pop_front();
             }
