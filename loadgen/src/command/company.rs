@@ -51,6 +51,9 @@ pub(super) struct CompanyArgs {
     /// File to create once every process has its lists and configs
     #[arg(long)]
     ready_file: Option<PathBuf>,
+    /// End the measured time once this file exists. Unlike after Ctrl-C, the final state is checked
+    #[arg(long)]
+    stop_file: Option<PathBuf>,
     /// A disconnect is no fault, because you restart a node
     #[arg(long)]
     allow_disconnects: bool,
@@ -76,6 +79,7 @@ impl CompanyArgs {
             hold: self.hold,
             timeout: self.patience,
             ready_file: self.ready_file,
+            stop_file: self.stop_file,
             allows_disconnects: self.allow_disconnects,
             stop: Default::default(),
         };

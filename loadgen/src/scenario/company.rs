@@ -102,7 +102,7 @@ fn measure(fleet: &mut Fleet<'_>, plan: &Plan, report: &mut Report) -> io::Resul
 
     fleet.start_measurement();
     let before = fleet.capture_costs()?;
-    fleet.run_for(plan.hold)?;
+    fleet.hold()?;
     let after = fleet.capture_costs()?;
 
     after.report_server_usage(&before, None, report);

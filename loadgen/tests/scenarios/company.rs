@@ -38,6 +38,7 @@ fn quiet_plan() -> Plan {
         hold: Duration::ZERO,
         timeout: Duration::from_secs(30),
         ready_file: None,
+        stop_file: None,
         allows_disconnects: false,
         stop: Default::default(),
     }
@@ -67,6 +68,21 @@ fn deployments_and_config_changes_reach_all_processes() {
         assert!(report.value(name).is_some(), "{name}: {}", report.render());
     }
     assert!(registry.tokens().is_empty());
+}
+
+#[test]
+fn stop_file_ends_the_run_with_the_final_check() {
+    let (registry, _) = start_server();
+    registry.inject_fault(RegistryFault::WrongMetadata);
+    let plan = Plan {
+        hold: Duration::from_secs(3_600),
+        timeout: Duration::from_secs(3),
+        stop_file: Some(std::env::temp_dir()),
+        ..quiet_plan()
+    };
+
+    let text = run_as_admin(&plan, &registry).render();
+    assert!(text.contains("24 subscriptions have a wrong list"), "{text}");
 }
 
 #[test]

@@ -106,6 +106,7 @@ fn plan(ready_file: PathBuf) -> Plan {
         hold: Duration::from_secs(3_600),
         timeout: WAIT,
         ready_file: Some(ready_file),
+        stop_file: None,
         allows_disconnects: false,
         stop: Default::default(),
     }

@@ -16,6 +16,7 @@ use crate::scenario::{
 use crate::session::Shared;
 use nacre_proto::client::request::HealthCheckRequest;
 use std::io;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -173,7 +174,17 @@ impl<'a> Fleet<'a> {
         self.rollout.reset_counts();
     }
 
+    /// Runs the measured time.
+    pub(super) fn hold(&mut self) -> io::Result<()> {
+        self.run_until(self.plan.hold, self.plan.stop_file.as_deref())
+    }
+
     pub(super) fn run_for(&mut self, time: Duration) -> io::Result<()> {
+        self.run_until(time, None)
+    }
+
+    /// Checks once a second whether `stop_file` exists.
+    fn run_until(&mut self, time: Duration, stop_file: Option<&Path>) -> io::Result<()> {
         let begin_ns = self.drive.now_ns();
         let mut progress = ProgressBar::new("seconds", 0, time.as_secs(), begin_ns);
         let mut elapsed = Duration::ZERO;
@@ -183,7 +194,11 @@ impl<'a> Fleet<'a> {
             && !self.plan.stop.load(Ordering::Relaxed)
         {
             self.run_once()?;
+            let previous = elapsed;
             elapsed = Duration::from_nanos(self.drive.now_ns() - begin_ns);
+            if elapsed.as_secs() > previous.as_secs() && stop_file.is_some_and(Path::exists) {
+                break;
+            }
             progress.update(elapsed.as_secs(), self.drive.now_ns());
         }
         Ok(())

@@ -146,6 +146,8 @@ pub struct Plan {
     /// Maximum time without progress.
     pub timeout: Duration,
     pub ready_file: Option<PathBuf>,
+    /// The measured time ends early once this file exists.
+    pub stop_file: Option<PathBuf>,
     pub allows_disconnects: bool,
     /// Another thread sets this to end the warm-up and the measured time early.
     pub stop: Arc<AtomicBool>,
