@@ -57,6 +57,9 @@ pub(super) struct CompanyArgs {
     /// A disconnect is no fault, because you restart a node
     #[arg(long)]
     allow_disconnects: bool,
+    /// Repeat a request that gets 503, as while the cluster has no leader, instead of failing
+    #[arg(long)]
+    retry_unavailable: bool,
 }
 
 fn parse_scale(text: &str) -> Result<f64, String> {
@@ -81,6 +84,7 @@ impl CompanyArgs {
             ready_file: self.ready_file,
             stop_file: self.stop_file,
             allows_disconnects: self.allow_disconnects,
+            retries_unavailable: self.retry_unavailable,
             stop: Default::default(),
         };
         self.common.run_rounds("company", |target, _| company::run(&plan, target))

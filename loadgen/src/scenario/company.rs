@@ -15,6 +15,7 @@ mod logins;
 mod metadata;
 mod naming;
 mod plan;
+mod retries;
 mod rollout;
 mod seed;
 mod wire;

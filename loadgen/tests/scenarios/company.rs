@@ -40,6 +40,7 @@ fn quiet_plan() -> Plan {
         ready_file: None,
         stop_file: None,
         allows_disconnects: false,
+        retries_unavailable: false,
         stop: Default::default(),
     }
 }

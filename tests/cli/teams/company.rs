@@ -108,6 +108,7 @@ fn plan(ready_file: PathBuf) -> Plan {
         ready_file: Some(ready_file),
         stop_file: None,
         allows_disconnects: false,
+        retries_unavailable: false,
         stop: Default::default(),
     }
 }

@@ -6,6 +6,7 @@
 use super::configs::ConfigClients;
 use super::layout::Company;
 use super::naming::NamingClients;
+use super::retries::Retries;
 use super::wire::{self, Outcome, Request};
 use crate::auth::AccessToken;
 use crate::check::ResponseChecker;
@@ -60,6 +61,8 @@ pub(super) struct Connections<'a> {
     /// Requests that wait for their connection's flow-control window.
     unsent: Vec<(u32, Vec<u8>)>,
     in_flight: usize,
+    /// `None` if every rejection is a fault.
+    pub(super) retries: Option<Retries>,
     /// `None` only while it runs.
     reconnector: Option<Reconnector>,
     keepalive_checker: ResponseChecker,
@@ -82,6 +85,7 @@ impl<'a> Connections<'a> {
             woken: Vec::new(),
             unsent: Vec::new(),
             in_flight: 0,
+            retries: None,
             reconnector: Some(Reconnector::for_sdk(count, target.sdk)),
             keepalive_checker: ResponseChecker::accept_any("HealthCheckResponse"),
             keepalive: Series::default(),
@@ -172,10 +176,17 @@ impl<'a> Connections<'a> {
                 Role::Naming(process) | Role::Config(process) => self.tokens.get(process),
                 Role::Publisher => self.admin_token.as_ref(),
             };
-            self.unsent.push((client, request.encode(self.application_name(role), token)));
+            let message = request.encode(self.application_name(role), token);
+            if let Some(retries) = &mut self.retries {
+                retries.on_request(client, &message);
+            }
+            self.unsent.push((client, message));
             self.set_activity(client, Activity::Calling);
         }
 
+        if let Some(retries) = &mut self.retries {
+            self.unsent.extend(std::iter::from_fn(|| retries.pop_due(now_ns)));
+        }
         self.unsent.retain(|(client, message)| !drive.call(*client, message, TAG_REQUEST, now_ns));
     }
 
@@ -217,6 +228,10 @@ impl<'a> Connections<'a> {
         outcome: Outcome<'_>,
         now_ns: u64,
     ) -> Result<(), String> {
+        if self.retries.as_mut().is_some_and(|it| it.on_response(client, &outcome, now_ns)) {
+            return Ok(());
+        }
+
         self.set_activity(client, Activity::Idle);
         match self.role(client) {
             Role::Naming(process) => self.naming.on_response(process, outcome, now_ns),
@@ -270,6 +285,9 @@ impl<'a> Connections<'a> {
         report.add_count("clients_returned", reconnector.failover.recovered, "clients failed over");
         report.add_series("outage", "disconnect to subscribed again", &reconnector.outage);
 
+        if let Some(retries) = &self.retries {
+            report.add_count("retried_requests", retries.count, "requests repeated after 503");
+        }
         report.add_count("rejections", self.rejections, "rejections and wrong responses");
         if let Some(reason) = &self.first_rejection {
             report.fail(format!(
@@ -285,6 +303,9 @@ impl RedoClients for Connections<'_> {
         let was_online = self.activities[client as usize] != Activity::Offline;
         self.set_activity(client, Activity::Offline);
         self.unsent.retain(|(other, _)| *other != client);
+        if let Some(retries) = &mut self.retries {
+            retries.on_disconnect(client);
+        }
 
         let role = self.role(client);
         match role {

@@ -3,6 +3,7 @@
 use super::connections::{Connections, Stage, TAG_KEEPALIVE};
 use super::layout::Company;
 use super::plan::Plan;
+use super::retries::Retries;
 use super::rollout::Rollout;
 use crate::auth::AccessToken;
 use crate::drive::EventLoop;
@@ -52,7 +53,8 @@ impl<'a> Fleet<'a> {
         target: &'a Target,
         tokens: Vec<AccessToken>,
     ) -> io::Result<Self> {
-        let connections = Connections::new(company, tokens, target);
+        let mut connections = Connections::new(company, tokens, target);
+        connections.retries = plan.retries_unavailable.then(Retries::default);
 
         // Each process adds its own token to its requests.
         let anonymous = Target { token: None, ..target.clone() };

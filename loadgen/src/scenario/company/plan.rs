@@ -149,6 +149,7 @@ pub struct Plan {
     /// The measured time ends early once this file exists.
     pub stop_file: Option<PathBuf>,
     pub allows_disconnects: bool,
+    pub retries_unavailable: bool,
     /// Another thread sets this to end the warm-up and the measured time early.
     pub stop: Arc<AtomicBool>,
 }
