@@ -1,6 +1,6 @@
 """Hosts on a private bridge, with nodes and applications. Files go to the working directory.
 
-tests/overload uses this module too.
+tests/overload and tests/soak use this module too.
 """
 
 import json

@@ -1,4 +1,7 @@
-"""Applications that use TLS, begin on a chosen node, and record the lists that they receive."""
+"""Applications that use TLS, begin on a chosen node, and record the lists that they receive.
+
+tests/soak uses this module too.
+"""
 
 import os
 import subprocess
@@ -8,9 +11,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from testbed import MEMBERS, ROOT, Application, Host, Node, password_of, spawn
+from testbed import BINARY, MEMBERS, ROOT, Application, Cluster, Host, Node, password_of, spawn
 
 TOOLS = Path(os.environ.get("NACRE_TOOLS_OUT", ROOT / "target/tools")).resolve()
+SDKS = {"java": "java-3.2.1", "go": "go-2.3.2", "python": "python-3.2.0"}
 HOSTS = [member.split(":")[0] for member in MEMBERS]
 HTTPS_SERVERS = ",".join(f"https://{member}" for member in MEMBERS)
 STORE_PASSWORD = "changeit"
@@ -28,6 +32,24 @@ def create_certificates(binary: str) -> None:
     with open("certificates.log", "w") as log:
         for command in (nacre, keytool):
             subprocess.run(command, stdout=log, stderr=log, check=True)
+
+
+def create_nodes() -> list[Node]:
+    """A cluster with authentication and TLS. It is not started."""
+    create_certificates(BINARY)
+    cluster = Cluster()
+    for node in cluster.nodes:
+        node.ca_file = tls_file("authority.pem")
+        node.settings += [
+            "nacos.remote.server.rpc.tls.enableTls=true",
+            f"nacos.remote.server.rpc.tls.certChainFile={tls_file('server.pem')}",
+            f"nacos.remote.server.rpc.tls.certPrivateKey={tls_file('server-key.pem')}",
+            f"server.ssl.certificate={tls_file('server.pem')}",
+            f"server.ssl.certificate-private-key={tls_file('server-key.pem')}",
+            # For the login of the Go driver.
+            "nacre.http.tls.compatibility=true",
+        ]
+    return cluster.nodes
 
 
 def tls_environment() -> dict[str, str]:
