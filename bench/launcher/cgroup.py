@@ -57,6 +57,11 @@ class Cgroup:
         self.write(quota_us, round(quota_us / cores))
         return f"{cores:.2%} of a core, {len(self.busy_processes)} busy processes"
 
+    def throttled_periods(self) -> int:
+        """How often its processes have used up their quota."""
+        lines = (self.path / "cpu.stat").read_text().splitlines()
+        return int(dict(line.split() for line in lines)["nr_throttled"])
+
     def lift(self) -> None:
         self.write(None, PERIOD_US)
         while self.busy_processes:
