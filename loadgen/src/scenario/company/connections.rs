@@ -205,10 +205,12 @@ impl<'a> Connections<'a> {
         }
     }
 
-    /// Stops a process and starts its next release. Returns false if it is offline.
+    /// Stops a process and starts its next release. Returns false if it is offline, or if its
+    /// application needs it: after a stall, many replacements are due at the same time.
     pub(super) fn replace_process(&mut self, process: usize, drive: &mut EventLoop) -> bool {
         let clients = self.clients_of(process);
-        if clients.iter().any(|&client| self.activities[client as usize] == Activity::Offline) {
+        let is_offline = |&client: &u32| self.activities[client as usize] == Activity::Offline;
+        if clients.iter().any(is_offline) || self.naming.is_deployment_blocked(process) {
             return false;
         }
 

@@ -190,6 +190,12 @@ impl<'a> NamingClients<'a> {
         client.subscriptions.fill(Subscription::default());
     }
 
+    /// Whether half of the processes of its application are new, and have not yet registered.
+    pub(super) fn is_deployment_blocked(&self, process: usize) -> bool {
+        let replicas = &self.clients[self.company.application_of(process).processes.clone()];
+        2 * replicas.iter().filter(|it| it.required_ns.is_none()).count() >= replicas.len()
+    }
+
     /// Replaces a disconnected process with one of the next release.
     pub(super) fn replace_process(&mut self, process: usize) {
         self.clients[process].release += 1;

@@ -123,7 +123,9 @@ impl<'a> Rollout<'a> {
         report.add_count("restarts", self.replaced, "processes replaced");
         if self.skipped > 0 {
             let skipped = self.skipped;
-            report.add_note(format!("{skipped} deployments skipped: no connection or no login"));
+            report.add_note(format!(
+                "{skipped} deployments skipped: no connection, no login, or too few replicas"
+            ));
         }
     }
 }
