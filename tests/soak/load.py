@@ -3,18 +3,22 @@
 import json
 import os
 import subprocess
+import time
 from pathlib import Path
 
 from clients import tls_file
-from launcher import RunError
+from launcher import Cgroup, RunError
 from members import WAIT_SECONDS, Members
-from testbed import MEMBERS, NETWORK, ip, password_of, spawn
+from testbed import MEMBERS, NETWORK, ip, kill, password_of, spawn
 from verdict import report
 
 # One address has too few ports for all connections to one node.
 SOURCE_ADDRESSES = [f"{NETWORK}.{number}" for number in range(240, 248)]
 # The generator fails after this time without progress.
 PATIENCE_SECONDS = 300
+# A generator that never sleeps for this long is behind, so its clients may time out by themselves.
+SATURATION_SECONDS = 10
+SATURATED_SHARE = 0.95
 
 
 def add_source_addresses() -> None:
@@ -45,10 +49,32 @@ class Load:
         arguments += ["--settle=0s", "--warmup=0s", "--hold=600m"]
         arguments += [f"--patience={PATIENCE_SECONDS}s"]
         arguments += [f"--out={name}", f"--ready-file={name}/ready", f"--stop-file={name}/stop"]
+        cgroup = Cgroup(name)
+        members.cleanup.callback(cgroup.remove)
+        cgroup.prefer()
+
         self.process = start_generator(binary, self.log, *arguments)
+        members.cleanup.callback(kill, self.process)
+        cgroup.add(self.process.pid)
 
         members.monitors.append(self.check_process)
         members.until("the start of the company", (self.out / "ready").exists, 2 * WAIT_SECONDS)
+
+        self.saturated_seconds = 0.0
+        self.sample = self.sample_schedule()
+
+    def sample_schedule(self) -> tuple[float, ...]:
+        """The time, and how long the event loop has run and has waited for a CPU."""
+        running, waiting, _ = Path(f"/proc/{self.process.pid}/schedstat").read_text().split()
+        return time.monotonic(), int(running) / 1e9, int(waiting) / 1e9
+
+    def note_saturation(self) -> None:
+        """Helps to explain a failure, and excuses none."""
+        previous, self.sample = self.sample, self.sample_schedule()
+        seconds, running, waiting = (new - old for old, new in zip(previous, self.sample))
+        if running + waiting > SATURATED_SHARE * seconds:
+            self.saturated_seconds += seconds
+            report(f"  the generator is saturated: it ran {running:.0f} s, waited {waiting:.0f} s")
 
     def check_process(self) -> None:
         if self.process.poll() is not None:
@@ -71,12 +97,11 @@ class Load:
         result = json.loads(file.read_text().splitlines()[0].removeprefix("#nacre-loadgen "))
         return result["figures"], result["faults"]
 
-
-def report_figures(figures: dict[str, float]) -> None:
-    counts = ["instances", "disconnects", "asked_to_leave", "restarts", "published"]
-    counts += ["expired_requests", "retried_requests"]
-    report("company: " + ", ".join(f"{name} {figures[name]:,.0f}" for name in counts))
-    report(
-        f"the generator used {figures['own_cpu_share']:.0%} of a core, "
-        f"and waited for one {figures['own_starved_share']:.0%} of the time"
-    )
+    def report_figures(self, figures: dict[str, float]) -> None:
+        counts = ["instances", "disconnects", "asked_to_leave", "restarts", "published"]
+        counts += ["expired_requests", "retried_requests"]
+        report("company: " + ", ".join(f"{name} {figures[name]:,.0f}" for name in counts))
+        report(
+            f"the generator used {figures['own_cpu_share']:.0%} of a core, "
+            f"and was saturated for {self.saturated_seconds:.0f} s"
+        )

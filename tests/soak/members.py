@@ -76,6 +76,7 @@ def read_timeline(node: Node, **filters: Any) -> list[Row]:
 
 class Members:
     def __init__(self, cleanup: ExitStack, binary: Path, settings: list[str]) -> None:
+        self.cleanup = cleanup
         self.nodes = create_nodes()
         self.cgroups: dict[Node, Cgroup] = {}
         # Each raises `RunError` if a process or a thread of the run has failed.
@@ -96,6 +97,7 @@ class Members:
             # In reverse order. A node also needs CPU time to die.
             for action in (cgroup.remove, node.kill, cgroup.lift):
                 cleanup.callback(action)
+            cgroup.prefer()
             self.start(node)
 
         for node in self.nodes:

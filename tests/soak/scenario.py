@@ -11,7 +11,7 @@ from faults import Fault, RollingRestart, plan_faults
 from launcher import Node, RunError
 from levels import MIB, Levels
 from lists import Lists
-from load import Load, add_source_addresses, report_figures
+from load import SATURATION_SECONDS, Load, add_source_addresses
 from members import Members, metrics
 from outages import Outages
 from testbed import BINARY
@@ -55,7 +55,6 @@ class Soak:
     def __init__(self, options: Namespace, checks: Checks, cleanup: ExitStack) -> None:
         self.options = options
         self.checks = checks
-        self.cleanup = cleanup
         self.workers: list[Worker] = []
 
         old = options.upgrade_from
@@ -89,9 +88,10 @@ class Soak:
         for node in self.members.nodes:
             sample = partial(self.sample_node, node)
             self.workers.append(Worker(f"samples-{node.name}", sample, SAMPLE_PAUSE_SECONDS))
+        self.workers.append(Worker("generator", self.load.note_saturation, SATURATION_SECONDS))
 
         for worker in self.workers:
-            self.cleanup.callback(worker.stopping.set)
+            self.members.cleanup.callback(worker.stopping.set)
             self.members.monitors.append(worker.check)
         self.members.monitors.append(partial(self.lists.check_subscribers, self.load))
 
@@ -162,7 +162,7 @@ class Soak:
 
         figures, faults = self.load.finish()
         self.lists.conclude(figures)
-        report_figures(figures)
+        self.load.report_figures(figures)
         for fault in faults:
             self.checks.run.fail(f"the generator reports: {fault}")
 
