@@ -6,7 +6,7 @@ use rustls::client::Resumption;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore};
+use rustls::{ClientConfig, ClientConnection, NamedGroup, RootCertStore};
 use std::io::{self, Read, Write};
 use std::net::IpAddr;
 use std::path::Path;
@@ -35,8 +35,12 @@ impl TlsConfig {
             return Err(invalid("no certificate is in it".to_owned()));
         }
         #[expect(deprecated, reason = "the server uses the same provider")]
-        let provider = Arc::new(ring::default_provider());
-        let mut config = ClientConfig::builder_with_provider(provider)
+        let mut provider = ring::default_provider();
+        // SDKs prefer X25519. The provider prefers P-384, which is so slow that one thread cannot
+        // finish the handshakes of a reconnect storm before they time out.
+        provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
+
+        let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
             .with_root_certificates(roots)
