@@ -169,15 +169,16 @@ impl<'a> NamingClients<'a> {
         }
 
         let Some(checked_lists) = &mut self.checked_lists else { return Ok(()) };
-        let (required, missing) = count_instances(self.company, &self.clients, &list, now_ns);
+        let (required, missing) = find_missing(self.company, &self.clients, &list, now_ns);
         *checked_lists += u64::from(required > 0);
-        self.incomplete_lists += u64::from(missing > 0);
+        self.incomplete_lists += u64::from(!missing.is_empty());
 
-        if missing > 0 && self.incomplete_lists <= LOGGED_LISTS_MAX {
+        if !missing.is_empty() && self.incomplete_lists <= LOGGED_LISTS_MAX {
             let service = &self.company.services[list.service].name;
+            let calls: Vec<_> = missing.iter().map(|&it| self.clients[it].step).collect();
             eprintln!(
-                "incomplete list: revision {} of {service} lacks {missing} of {required} live \
-                 instances, in a {} to process {process}",
+                "incomplete list: revision {} of {service}, in a {} to process {process}, lacks \
+                 the processes {missing:?}, which have made {calls:?} calls on their connections",
                 list.revision, message.kind
             );
         }
@@ -224,21 +225,21 @@ impl<'a> NamingClients<'a> {
     }
 }
 
-/// Counts the instances that a list must have, and those of them that it lacks.
-fn count_instances(
+/// Returns the number of instances that a list must have, and the processes that it lacks.
+fn find_missing(
     company: &Company,
     clients: &[NamingClient],
     list: &ReceivedList,
     now_ns: u64,
-) -> (usize, usize) {
+) -> (usize, Vec<usize>) {
     let index = company.applications.partition_point(|it| it.services.end <= list.service);
     let application = &company.applications[index];
     let at = list.service - application.services.start;
 
-    let providers = clients[application.processes.clone()].iter();
-    let required = providers.filter(|it| it.required_ns.is_some_and(|from_ns| from_ns <= now_ns));
-    let missing = required.clone().filter(|it| !list.instances.contains(&it.instances[at]));
-    (required.count(), missing.count())
+    let is_required = |&it: &usize| clients[it].required_ns.is_some_and(|ns| ns <= now_ns);
+    let required = application.processes.clone().filter(is_required);
+    let is_missing = |&it: &usize| !list.instances.contains(&clients[it].instances[at]);
+    (required.clone().count(), required.filter(is_missing).collect())
 }
 
 impl ExpectedList {
