@@ -29,7 +29,9 @@ class Lists:
             for language, sdk in SDKS.items():
                 client = Client(sdk, Host(11 + len(self.clients)), f"{language}-{node.name}")
                 with reaching_only(node, client.host):
-                    self.clients.append(client.start().register())
+                    client.start().register()
+                members.protect(client.name, client.process)
+                self.clients.append(client)
         members.monitors.append(self.check_processes)
 
         self.live = {client.name: client.address for client in self.clients}

@@ -7,9 +7,9 @@ import time
 from pathlib import Path
 
 from clients import tls_file
-from launcher import Cgroup, RunError
+from launcher import RunError
 from members import WAIT_SECONDS, Members
-from testbed import MEMBERS, NETWORK, ip, kill, password_of, spawn
+from testbed import MEMBERS, NETWORK, ip, password_of, spawn
 from verdict import report
 
 # One address has too few ports for all connections to one node.
@@ -49,13 +49,8 @@ class Load:
         arguments += ["--settle=0s", "--warmup=0s", "--hold=600m"]
         arguments += [f"--patience={PATIENCE_SECONDS}s"]
         arguments += [f"--out={name}", f"--ready-file={name}/ready", f"--stop-file={name}/stop"]
-        cgroup = Cgroup(name)
-        members.cleanup.callback(cgroup.remove)
-        cgroup.prefer()
-
         self.process = start_generator(binary, self.log, *arguments)
-        members.cleanup.callback(kill, self.process)
-        cgroup.add(self.process.pid)
+        members.protect(name, self.process)
 
         members.monitors.append(self.check_process)
         members.until("the start of the company", (self.out / "ready").exists, 2 * WAIT_SECONDS)

@@ -3,7 +3,7 @@
 import json
 import subprocess
 import time
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import ExitStack
 from http.client import HTTPException
@@ -12,7 +12,7 @@ from typing import Any
 
 from clients import create_nodes
 from launcher import Cgroup, Node, RunError
-from testbed import ROOT, add_user, log_in
+from testbed import ROOT, add_user, kill, log_in
 
 # What a request raises if a node is down, slow or unavailable.
 REQUEST_ERRORS = (OSError, HTTPException)
@@ -30,9 +30,9 @@ def now_ms() -> int:
     return round(time.time() * 1000)
 
 
-def metrics(node: Node) -> Counter[str]:
+def metrics(node: Node) -> dict[str, float]:
     """The sum of each metric's series."""
-    totals: Counter[str] = Counter()
+    totals: dict[str, float] = defaultdict(float)
     for line in node.request("GET", "/metrics", REQUEST_SECONDS).splitlines():
         if line.startswith("nacre_"):
             series, value = line.rsplit(" ", 1)
@@ -40,7 +40,9 @@ def metrics(node: Node) -> Counter[str]:
     return totals
 
 
-def call(node: Node, method: str, path: str, seconds: float = REQUEST_SECONDS, **query: Any) -> Any:
+def call(
+    node: Node, method: str, path: str, seconds: float = REQUEST_SECONDS, /, **query: Any
+) -> Any:
     return json.loads(node.request(method, f"/nacos/{path}", seconds, **query))
 
 
@@ -110,6 +112,14 @@ class Members:
     def start(self, node: Node) -> None:
         node.start()
         self.cgroups[node].add(node.process.pid)
+
+    def protect(self, name: str, process: subprocess.Popen[str]) -> None:
+        """Gives a client as much CPU as a node. A starved one would give up on a healthy node."""
+        cgroup = Cgroup(name)
+        self.cleanup.callback(cgroup.remove)
+        self.cleanup.callback(kill, process)
+        cgroup.prefer()
+        cgroup.add(process.pid)
 
     def sync_delay_file(self, node: Node) -> Path:
         return Path(f"{node.name}.sync-delay").absolute()

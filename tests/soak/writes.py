@@ -52,7 +52,8 @@ class Writer:
     def step(self) -> None:
         with self.lock:
             number = next(self.numbers)
-            name, content = f"config-{number}", f"write {number} at {now_ms()}"
+            name = f"config-{number}"
+            content: str | None = f"write {number} at {now_ms()}"
             if self.reusable and self.random.random() >= NEW_CONFIG_SHARE:
                 name = self.reusable.pop(self.random.randrange(len(self.reusable)))
                 if None not in self.allowed[name] and self.random.random() < DELETE_SHARE:
