@@ -36,9 +36,9 @@ impl TlsConfig {
         }
         #[expect(deprecated, reason = "the server uses the same provider")]
         let mut provider = ring::default_provider();
-        // SDKs prefer X25519. The provider prefers P-384, which is so slow that one thread cannot
-        // finish the handshakes of a reconnect storm before they time out.
-        provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
+        // The server selects P-384 if it is offered. That is so slow that one thread cannot finish
+        // the handshakes of a whole fleet's reconnect before they time out.
+        provider.kx_groups.retain(|group| group.name() == NamedGroup::X25519);
 
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
