@@ -1,5 +1,6 @@
 //! Describes applications, from the [processes](crate::processes) of a namespace.
 
+mod client_problems;
 pub mod contents;
 pub mod departures;
 pub mod dependencies;

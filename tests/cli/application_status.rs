@@ -93,6 +93,18 @@ fn get(server: &Server, target: &str) -> Value {
     get_json(server, &format!("{API}/{target}"))["data"].take()
 }
 
+fn publish_mapping(server: &Server, interface: &str, application: &str) {
+    let fields = [("dataId", interface), ("group", "mapping"), ("content", application)];
+    request(server, "POST", "/nacos/v1/cs/configs").form(&fields).send_ok();
+}
+
+fn register_dubbo_application(host: &Host<'_>, name: &str) -> Client {
+    let client = host.connect("naming", None);
+    let address = instance(&host.ip, 80, &[("dubbo.metadata.revision", "1")]);
+    client.register(&ServiceName::public(name), &address).unwrap();
+    client
+}
+
 fn edit(server: &Server, ip: &str, field: &str, value: &str) {
     let instances = json!([{ "ip": ip, "port": 80, "clusterName": "DEFAULT" }]).to_string();
     let fields = [("serviceName", "orders"), ("instances", &instances), (field, value)];
@@ -316,13 +328,10 @@ fn a_lost_dubbo_interface_stays_listed_and_degrades_callers_until_it_is_dismisse
 fn a_dubbo_interface_is_not_needed_while_its_application_serves_it() {
     let (server, cli) = start();
     let interface = "providers:shop.Stock::";
-    let mapping = [("dataId", "shop.Stock"), ("group", "mapping"), ("content", "stock")];
-    request(&server, "POST", "/nacos/v1/cs/configs").form(&mapping).send_ok();
+    publish_mapping(&server, "shop.Stock", "stock");
 
     let host = Host::new(&server, 1);
-    let stock = host.connect("naming", None);
-    let application = instance(&host.ip, 80, &[("dubbo.metadata.revision", "1")]);
-    stock.register(&ServiceName::public("stock"), &application).unwrap();
+    let stock = register_dubbo_application(&host, "stock");
     let provider = host.registers(interface);
 
     let [new, old] = [2, 3].map(|it| Host::new(&server, it));
@@ -340,6 +349,83 @@ fn a_dubbo_interface_is_not_needed_while_its_application_serves_it() {
     stock.register(&other, &instance(&host.ip, 80, &[])).unwrap();
     let expected = ["providers:shop.Stock:: down", "new degraded", "old degraded", "stock healthy"];
     assert_eq!(statuses(&cli), expected);
+}
+
+#[test]
+fn a_dubbo_interface_that_never_had_a_provider_degrades_its_callers() {
+    let (server, cli) = start();
+    let host = Host::new(&server, 1);
+    let forms = ["providers:shop.Stock::", "providers:shop.Stock"];
+    let orders = host.registers("orders");
+    for form in forms {
+        orders.subscribe(&ServiceName::public(form), "").unwrap();
+    }
+    assert_eq!(statuses(&cli), ["orders degraded"]);
+
+    // The consumer has found an application through a mapping that is stored elsewhere.
+    let _stock = register_dubbo_application(&Host::new(&server, 2), "stock");
+    orders.subscribe(&ServiceName::public("stock"), "").unwrap();
+    assert_eq!(statuses(&cli), ["orders healthy", "stock healthy"]);
+
+    // That application turns out to serve another interface.
+    publish_mapping(&server, "shop.Prices", "stock");
+    orders.subscribe(&ServiceName::public("providers:shop.Prices::"), "").unwrap();
+    assert_eq!(statuses(&cli), ["orders degraded", "stock healthy"]);
+
+    // Dubbo 2.6 registers only the old form.
+    let _old = Host::new(&server, 3).registers(forms[1]);
+    assert_eq!(cli.json("app show orders")["status"], "healthy");
+}
+
+#[test]
+fn a_dubbo_application_is_not_needed_while_its_interface_serves() {
+    let (server, cli) = start();
+    let interface = "providers:shop.Stock::";
+    publish_mapping(&server, "shop.Stock", "stock");
+
+    let host = Host::new(&server, 1);
+    let application = register_dubbo_application(&host, "stock");
+    let provider = host.connect("naming", None);
+    let address = instance(&host.ip, 80, &[("application", "stock")]);
+    provider.register(&ServiceName::public(interface), &address).unwrap();
+
+    let caller = Host::new(&server, 2);
+    let _orders = [caller.registers("orders"), caller.calls(interface), caller.calls("stock")];
+    drop(application);
+    until("the outage", || cells(&cli.json("service list"), &["status"]).contains(&"down".into()));
+    assert_eq!(statuses(&cli), ["orders healthy", "stock healthy"]);
+}
+
+#[test]
+fn a_refused_connection_degrades_its_process_until_that_is_replaced() {
+    let auth = AuthServer::start();
+    let cli = Cli::new(&auth.server.address()).env("NACRE_TOKEN", &auth.admin_token);
+    let token = auth.create_user("app", "public:*:*", "rw");
+    let mistyped = ServiceName { namespace: "prd".into(), ..ServiceName::public("stock") };
+
+    for (number, label) in [(1, None), (2, Some("orders"))] {
+        let host = Host::new(&auth.server, number).with_header("accessToken", &token);
+        let register = || {
+            let client = host.connect("naming", label);
+            client.register(&ServiceName::public("orders"), &instance(&host.ip, 80, &[])).unwrap();
+            client
+        };
+        let processes = || cells(&cli.json("app show orders")["processes"], &["status"]);
+
+        let spring = register();
+        let dubbo = host.connect("naming", label);
+        assert!(dubbo.subscribe(&mistyped, "").is_err());
+        assert_eq!(statuses(&cli), ["orders degraded"]);
+        assert_eq!(processes(), ["degraded"]);
+
+        drop((spring, dubbo));
+        until("the stop", || statuses(&cli).is_empty());
+        let corrected = register();
+        assert_eq!(statuses(&cli), ["orders healthy"]);
+
+        drop(corrected);
+        until("the stop", || statuses(&cli).is_empty());
+    }
 }
 
 #[test]

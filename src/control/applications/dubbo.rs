@@ -1,8 +1,10 @@
 //! Dubbo 3 calls an interface through its own service, or through that of its application. A
-//! consumer subscribes to both, so the loss of the first alone fails no call.
+//! consumer subscribes to both, so the loss of one fails no call.
 
 use crate::processes::fleet::{Client, ServiceId};
 use crate::processes::view::View;
+use crate::service_status::ServiceStatuses;
+use nacre_messages::resource_status::ResourceStatus;
 use nacre_shards::config::sharing::dubbo::MAPPING_GROUP;
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
@@ -10,63 +12,174 @@ use nacre_shards::problems::names::dubbo_interface;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// For the service of an interface, those of the applications that serve it.
-pub(super) type Substitutes = BTreeMap<ResourceName, BTreeSet<ServiceId>>;
+/// The services that replace those of one namespace without an available instance.
+#[derive(Default)]
+pub(super) struct Substitutes {
+    by_service: BTreeMap<ResourceName, BTreeSet<ServiceId>>,
+    /// The empty interfaces that have no outage, and no mapping.
+    unmapped_interfaces: BTreeSet<ServiceId>,
+    /// The applications that may serve those: Dubbo can keep its mappings elsewhere.
+    unmapped_applications: BTreeSet<ServiceId>,
+}
 
-/// An available process of a Dubbo application.
+/// A service through which a Dubbo application can be called.
 struct Provider<'a> {
     service: ServiceId,
+    /// The interfaces that its process registers too.
     interfaces: BTreeSet<&'a ResourceName>,
 }
 
-/// Finds the substitutes of some services of a namespace. Omits the services that have none.
-pub(super) fn find_substitutes<'a>(
-    view: &View,
-    tables: &Tables,
-    services: impl Iterator<Item = &'a ResourceName>,
-) -> Substitutes {
-    let mut interfaces =
-        services.filter_map(|it| Some((it, dubbo_interface(&it.name)?))).peekable();
-    if interfaces.peek().is_none() {
-        return Substitutes::new();
+impl Substitutes {
+    pub fn find(view: &View, tables: &Tables, statuses: &ServiceStatuses, namespace: &str) -> Self {
+        let all = view.survey.fleet.services.iter().enumerate();
+        let used = BTreeMap::from_iter(
+            all.filter(|(_, it)| it.namespace == namespace).map(|(id, it)| (it, id)),
+        );
+        let down = statuses.rules.outages.services.iter().map(|it| &it.service);
+        let known = used.keys().copied().chain(down.filter(|it| it.namespace == namespace));
+        let interfaces = BTreeSet::from_iter(known.filter(|it| is_interface(it)));
+        if interfaces.is_empty() {
+            return Self::default();
+        }
+
+        let providers = find_providers(view, statuses, &used);
+        let mut found = Self::default();
+        let mut unmapped = BTreeSet::from_iter(providers.keys().copied());
+
+        for service in interfaces {
+            let applications = read_mapping(tables, service);
+            for application in &applications {
+                unmapped.remove(&**application);
+                let providers = providers.get(&**application).map_or(&[][..], Vec::as_slice);
+                found.add_applications(service, statuses, providers);
+            }
+
+            if applications.is_empty() && statuses.status_of(service) == ResourceStatus::NoInstances
+            {
+                found.unmapped_interfaces.extend(used.get(service));
+            }
+            if is_old_name(&service.name) && statuses.is_callable(service) {
+                found.add(current_name(service), used.get(service).copied());
+            }
+        }
+
+        let unmapped = unmapped.into_iter().flat_map(|name| &providers[name]);
+        found.unmapped_applications =
+            unmapped.filter(|it| it.interfaces.is_empty()).map(|it| it.service).collect();
+        found.add_interfaces(view, tables, statuses);
+        found.by_service.retain(|it, _| it.namespace == namespace && !statuses.is_callable(it));
+        found
     }
 
-    let providers = find_providers(view);
-    let mut substitutes = Substitutes::new();
-    for (service, interface) in interfaces {
-        let mapping = config_name([&service.namespace, MAPPING_GROUP, interface]);
-        let mapping = tables.config_for_default_client(mapping);
-        let Some(formal) = mapping.as_ref().and_then(|it| it.formal.as_ref()) else { continue };
+    fn add(&mut self, service: ResourceName, substitute: Option<ServiceId>) {
+        if let Some(substitute) = substitute {
+            self.by_service.entry(service).or_default().insert(substitute);
+        }
+    }
 
-        // Dubbo deletes no mapping. A provider with only other interfaces has dropped this one.
-        let serves =
-            |it: &&Provider<'_>| it.interfaces.is_empty() || it.interfaces.contains(service);
-        for application in BTreeSet::from_iter(formal.content().split(',').map(str::trim)) {
-            let mapped = providers.get(&[&*service.namespace, application]).into_iter().flatten();
-            for provider in mapped.filter(serves) {
-                substitutes.entry(service.clone()).or_default().insert(provider.service);
+    /// Dubbo deletes no mapping. A provider with only other interfaces has dropped this one.
+    fn add_applications(
+        &mut self,
+        interface: &ResourceName,
+        statuses: &ServiceStatuses,
+        providers: &[Provider<'_>],
+    ) {
+        if !statuses.is_callable(interface) {
+            for Provider { service, interfaces } in providers {
+                let serves = interfaces.is_empty() || interfaces.contains(interface);
+                self.add(interface.clone(), serves.then_some(*service));
             }
         }
     }
-    substitutes
+
+    /// Adds the interfaces of the applications that no longer register themselves.
+    fn add_interfaces(&mut self, view: &View, tables: &Tables, statuses: &ServiceStatuses) {
+        for client in &view.survey.fleet.clients {
+            let Some((_, name)) = &client.dubbo_name else { continue };
+
+            for id in available_services(client).filter(|id| is_interface(view.service(*id))) {
+                let interface = view.service(id);
+                let application = ResourceName::new(&interface.namespace, &interface.group, name);
+                if !statuses.is_callable(&application)
+                    && read_mapping(tables, interface).contains(name)
+                {
+                    self.add(application, Some(id));
+                }
+            }
+        }
+    }
+
+    /// Whether some callers can do without the service.
+    pub fn replace(&self, service: &ResourceName) -> bool {
+        self.by_service.contains_key(service)
+    }
+
+    /// Whether a process with these subscriptions can do without the service `id`.
+    pub fn replace_for(&self, view: &View, id: ServiceId, calls: &BTreeSet<ServiceId>) -> bool {
+        self.by_service.get(view.service(id)).is_some_and(|it| !it.is_disjoint(calls))
+            || self.unmapped_interfaces.contains(&id)
+                && !self.unmapped_applications.is_disjoint(calls)
+    }
 }
 
-/// The providers, by the namespace and the name of their application's service.
-fn find_providers(view: &View) -> BTreeMap<[&str; 2], Vec<Provider<'_>>> {
-    let is_interface = |it: &&ResourceName| dubbo_interface(&it.name).is_some();
+fn is_interface(service: &ResourceName) -> bool {
+    dubbo_interface(&service.name).is_some()
+}
+
+/// The current form is `providers:INTERFACE:VERSION:GROUP`. The old one omits the empty parts.
+pub(super) fn is_old_name(service: &str) -> bool {
+    dubbo_interface(service).is_some() && service.split(':').count() < 4
+}
+
+/// Takes the third part of an old name for the version.
+fn current_name(old: &ResourceName) -> ResourceName {
+    let separators = ":".repeat(4 - old.name.split(':').count());
+    ResourceName::new(&old.namespace, &old.group, &format!("{}{separators}", old.name))
+}
+
+fn available_services(client: &Client) -> impl Iterator<Item = ServiceId> {
+    let registered = client.instances.values().flatten();
+    registered.filter(|(_, is_available)| *is_available).map(|(id, _)| *id)
+}
+
+/// The applications that provide an interface, or have once provided it.
+fn read_mapping(tables: &Tables, service: &ResourceName) -> BTreeSet<String> {
+    let interface = dubbo_interface(&service.name).unwrap_or_default();
+    let name = config_name([&service.namespace, MAPPING_GROUP, interface]);
+    let entry = tables.config_for_default_client(name);
+
+    let Some(formal) = entry.as_ref().and_then(|it| it.formal.as_ref()) else {
+        return BTreeSet::new();
+    };
+    formal.content().split(',').map(|it| it.trim().to_owned()).collect()
+}
+
+/// The available providers of the services in `used`, by the name of their application. The
+/// processes behind a link are not known.
+fn find_providers<'a>(
+    view: &'a View,
+    statuses: &ServiceStatuses,
+    used: &BTreeMap<&'a ResourceName, ServiceId>,
+) -> BTreeMap<&'a str, Vec<Provider<'a>>> {
     let mut providers = BTreeMap::<_, Vec<_>>::new();
+    let mut add = |service: ServiceId, interfaces: &BTreeSet<&'a ResourceName>| {
+        let name = view.service(service);
+        if used.contains_key(name) && !is_interface(name) {
+            let provider = Provider { service, interfaces: interfaces.clone() };
+            providers.entry(&*name.name).or_default().push(provider);
+        }
+    };
 
     for process in &view.survey.processes {
         let clients = || view.clients(process).filter(|it| it.dubbo_name.is_some());
         let registered = clients().flat_map(Client::registers).map(|id| view.service(id));
-        let interfaces = BTreeSet::from_iter(registered.filter(is_interface));
+        let interfaces = BTreeSet::from_iter(registered.filter(|it| is_interface(it)));
+        clients().flat_map(available_services).for_each(|id| add(id, &interfaces));
+    }
 
-        for &(id, is_available) in clients().flat_map(|it| it.instances.values()).flatten() {
-            let service = view.service(id);
-            if is_available && !is_interface(&service) {
-                let provider = Provider { service: id, interfaces: interfaces.clone() };
-                providers.entry([&*service.namespace, &service.name]).or_default().push(provider);
-            }
+    for (service, id) in used {
+        if statuses.own_status_of(service).is_none() {
+            add(*id, &BTreeSet::new());
         }
     }
     providers

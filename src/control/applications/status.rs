@@ -1,11 +1,12 @@
 //! Decides the status of applications and processes. The list and the page take it from here.
 
-use super::dubbo::{Substitutes, find_substitutes};
+use super::client_problems::{self, ProblemIndex};
+use super::dubbo::{self, Substitutes};
 use super::list::Member;
 use super::stopped::{stopped_applications, visible_outages};
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::problems::{self, Selection};
+use crate::problems;
 use crate::processes::fleet::ServiceId;
 use crate::processes::grouping::Process;
 use crate::processes::names::ApplicationNames;
@@ -16,9 +17,7 @@ use nacre_messages::problems::ClientProblem;
 use nacre_messages::resource_status::{CauseKind, InstanceTally, ResourceStatus, StatusCause};
 use nacre_messages::timeline::TimelineName;
 use nacre_runtime::executor::run_blocking;
-use nacre_shards::application::is_dubbo_interface;
 use nacre_shards::message::result::CallError;
-use nacre_shards::problems::names::dubbo_interface;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,11 +34,8 @@ pub(super) struct Evidence {
     names: ApplicationNames,
     /// The names of the visible services that a client uses.
     service_names: BTreeSet<String>,
-    /// Only for Dubbo's interfaces without an available instance.
     substitutes: Substitutes,
-    problems: Vec<ClientProblem>,
-    /// The indexes of the problems with each connection ID and each application name.
-    problem_index: BTreeMap<String, Vec<usize>>,
+    problems: ProblemIndex,
     /// The failing calls of unattributed connections, by the applications that they may belong to.
     ambiguous_calls: BTreeMap<String, BTreeSet<ServiceId>>,
 }
@@ -61,34 +57,25 @@ impl Evidence {
         let mut visible = visible_outages(caller, &outages, Some(&namespace)).await;
         let names = run_blocking(move || ApplicationNames::from_view(view)).await;
 
-        let selection = Selection {
-            namespace: Some(&namespace),
-            is_candidate: &|_| true,
-            is_wanted: &|_| true,
-            names: Some(&names),
-        };
-        let (problems, silent) = Box::pin(problems::find_all(cx, caller, selection)).await?;
+        let (problems, silent) = client_problems::load(cx, caller, &names, &namespace).await?;
 
         let tables = cx.tables.clone();
         let build = move || {
-            let used = names.view().survey.fleet.services.iter();
-            let lost = used.filter(|it| it.namespace == namespace && !services.is_callable(it));
-            let substitutes = find_substitutes(names.view(), &tables, lost.chain(&visible));
-            visible.retain(|it| !substitutes.contains_key(it));
+            let substitutes = Substitutes::find(names.view(), &tables, &services, &namespace);
+            visible.retain(|it| !substitutes.replace(it));
 
             let mut coverage = names.view().survey.coverage.clone();
             coverage.add_silent(silent);
             let mut evidence = Self {
                 stopped: stopped_applications(names.view(), &outages, visible),
                 service_names: service_names(names.view(), &namespace),
-                problem_index: index_problems(&problems),
+                problems: ProblemIndex::new(problems, &names),
                 ambiguous_calls: BTreeMap::new(),
                 substitutes,
                 namespace,
                 services,
                 coverage,
                 names,
-                problems,
             };
             evidence.ambiguous_calls = evidence.find_ambiguous_calls();
             evidence
@@ -114,7 +101,6 @@ impl Evidence {
         calls
     }
 
-    /// Dubbo subscribes to several forms of an interface's name, so a missing one is no failure.
     fn call_failure(&self, service: &ResourceName) -> Option<CauseKind> {
         if self.services.is_callable(service)
             || self.services.rules.outages.is_dismissed(service.parts())
@@ -125,17 +111,15 @@ impl Evidence {
         match self.services.status_of(service) {
             ResourceStatus::Down => Some(CauseKind::DependencyDown),
             ResourceStatus::Unknown => None,
-            ResourceStatus::NoInstances if is_dubbo_interface(&service.name) => None,
+            ResourceStatus::NoInstances if dubbo::is_old_name(&service.name) => None,
             _ => Some(CauseKind::DependencyMissing),
         }
     }
 
-    /// Omits an interface without instances if the process calls it through its application.
+    /// Omits a service of Dubbo without instances if the process calls through another.
     fn needed_calls<'a>(&'a self, usage: &'a Usage) -> impl Iterator<Item = ServiceId> + 'a {
-        usage.calls.iter().copied().filter(|id| {
-            let substitutes = self.substitutes.get(self.view().service(*id));
-            substitutes.is_none_or(|it| it.is_disjoint(&usage.calls))
-        })
+        let called = usage.calls.iter().copied();
+        called.filter(|id| !self.substitutes.replace_for(self.view(), *id, &usage.calls))
     }
 
     /// The services that the members call. Dubbo also subscribes to older forms of an interface's
@@ -145,7 +129,7 @@ impl Evidence {
         let mut called = BTreeSet::from_iter(called.map(|id| self.view().service(id)));
 
         called.retain(|service| {
-            !is_old_dubbo_name(&service.name)
+            !dubbo::is_old_name(&service.name)
                 || self.services.own_status_of(service) != Some(ResourceStatus::NoInstances)
         });
         called
@@ -153,35 +137,13 @@ impl Evidence {
 
     /// The problems of some processes of an application, and the failed logins that explain them.
     pub fn problems_of(&self, name: &str, members: &[Member<'_>]) -> Vec<&ClientProblem> {
-        let clients = || members.iter().flat_map(|(process, _)| self.view().clients(process));
-        let ids = BTreeSet::from_iter(clients().map(|it| &*it.id).filter(|it| !it.is_empty()));
-        let hosts = BTreeSet::from_iter(members.iter().map(|(process, _)| &process.address));
-
-        // Other namespaces have applications of the same name.
-        let is_own = |problem: &&ClientProblem| {
-            let is_here =
-                hosts.contains(&problem.address) || hosts.contains(&problem.reported_address);
-            let namespace = problem.resource.as_ref().map(|it| &it.namespace_id);
-            problem.client_ids.iter().any(|id| ids.contains(&**id))
-                || problem.app_name == name && namespace.map_or(is_here, |it| *it == self.namespace)
-        };
-        let indexed = ids.iter().chain([&name]).filter_map(|key| self.problem_index.get(*key));
-        let indexes = BTreeSet::from_iter(indexed.flatten());
-        let mut own =
-            Vec::from_iter(indexes.into_iter().map(|at| &self.problems[*at]).filter(is_own));
+        let mut own = self.problems.of_application(self.view(), [&self.namespace, name], members);
 
         own.retain(|problem| {
             let missing = problems::missing_service(problem).map(ResourceName::from);
-            let substituted = missing.filter(|it| self.substitutes.contains_key(it));
-            substituted.is_none_or(|it| self.calls(members).contains(&it))
+            let replaced = missing.filter(|it| self.substitutes.replace(it));
+            replaced.is_none_or(|it| self.calls(members).contains(&it))
         });
-
-        let explained = own.iter().filter(|it| it.after_failed_login);
-        let addresses = BTreeSet::from_iter(explained.map(|it| it.address.clone()));
-        if !addresses.is_empty() {
-            let logins = self.problems.iter().filter(|it| problems::is_failed_login(it));
-            own.extend(logins.filter(|it| addresses.contains(&it.address) && !is_own(it)));
-        }
         own
     }
 
@@ -210,7 +172,7 @@ impl Evidence {
         let registered = members.iter().flat_map(|(_, usage)| &usage.registers);
         let mut down = BTreeSet::from_iter(registered.map(|id| self.view().service(*id)));
         down.retain(|it| self.services.status_of(it) == ResourceStatus::Down);
-        down.retain(|it| !self.substitutes.contains_key(it));
+        down.retain(|it| !self.substitutes.replace(it));
         down.extend(self.stopped.get(name).into_iter().flatten());
 
         let mut causes = Vec::from_iter(self.service_cause(CauseKind::ServiceDown, &down));
@@ -224,10 +186,7 @@ impl Evidence {
     /// `problems` are those of its application.
     pub fn assess_process(&self, member: &Member<'_>, problems: &[&ClientProblem]) -> Assessment {
         let (process, _) = member;
-        let is_own = |problem: &&ClientProblem| match &problem.client_ids[..] {
-            [] => [&problem.address, &problem.reported_address].contains(&&process.address),
-            ids => self.view().clients(process).any(|it| ids.contains(&it.id)),
-        };
+        let is_own = |it: &&ClientProblem| self.problems.is_of_process(self.view(), it, process);
 
         let own = Vec::from_iter(problems.iter().copied().filter(is_own));
         self.assess(std::slice::from_ref(member), &own, &BTreeSet::new(), Vec::new())
@@ -361,11 +320,6 @@ fn service_names(view: &View, namespace: &str) -> BTreeSet<String> {
     visible.map(|(_, it)| it.name.clone()).collect()
 }
 
-/// The current form is `providers:INTERFACE:VERSION:GROUP`. The old one omits the empty parts.
-fn is_old_dubbo_name(service: &str) -> bool {
-    dubbo_interface(service).is_some() && service.split(':').count() < 4
-}
-
 fn endpoint_causes(endpoints: &[ProcessEndpoint]) -> Vec<StatusCause> {
     let mut by_kind = BTreeMap::<_, BTreeSet<_>>::new();
     for endpoint in endpoints {
@@ -385,14 +339,4 @@ fn endpoint_causes(endpoints: &[ProcessEndpoint]) -> Vec<StatusCause> {
         ..StatusCause::new(kind, all.len())
     });
     causes.collect()
-}
-
-fn index_problems(problems: &[ClientProblem]) -> BTreeMap<String, Vec<usize>> {
-    let mut index = BTreeMap::<_, Vec<_>>::new();
-    for (at, problem) in problems.iter().enumerate() {
-        for key in problem.client_ids.iter().chain([&problem.app_name]) {
-            index.entry(key.clone()).or_default().push(at);
-        }
-    }
-    index
 }

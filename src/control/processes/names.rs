@@ -74,6 +74,11 @@ impl ApplicationNames {
         &self.view
     }
 
+    /// Whether a process has this address or connection ID.
+    pub(crate) fn contains(&self, key: &str) -> bool {
+        self.processes.contains_key(key)
+    }
+
     /// Returns the same names as another user may see them.
     pub async fn with_visibility(self, may_see: Visibility<'_>) -> Self {
         Self { view: View::new(self.view.survey, may_see).await, processes: self.processes }
