@@ -319,6 +319,9 @@ fn a_lost_dubbo_interface_stays_listed_and_degrades_callers_until_it_is_dismisse
     });
     assert_eq!(statuses(&cli), ["providers:shop.Stock:: down", "orders degraded"]);
 
+    cli.put_config("shop.Stock:::provider:stock -g dubbo", "{}");
+    assert_eq!(statuses(&cli), ["stock down", "orders degraded"]);
+
     cli.ok(&format!("outage dismiss {interface}"));
     until("the dismissal", || statuses(&cli) == ["orders healthy"]);
     assert_eq!(cells(&cli.json("app show orders")["calls"], &["status"]), ["no-instances"]);

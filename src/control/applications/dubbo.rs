@@ -12,6 +12,9 @@ use nacre_shards::problems::names::dubbo_interface;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The group of Dubbo's configs, unless its registry has one.
+const DEFAULT_GROUP: &str = "dubbo";
+
 /// The services that replace those of one namespace without an available instance.
 #[derive(Default)]
 pub(super) struct Substitutes {
@@ -140,6 +143,21 @@ fn current_name(old: &ResourceName) -> ResourceName {
 fn available_services(client: &Client) -> impl Iterator<Item = ServiceId> {
     let registered = client.instances.values().flatten();
     registered.filter(|(_, is_available)| *is_available).map(|(id, _)| *id)
+}
+
+/// Returns the application that has provided an interface, if there is only one. Each provider
+/// publishes a config `INTERFACE:VERSION:GROUP:provider:APPLICATION`, which outlasts it.
+pub(super) fn find_former_provider(tables: &Tables, service: &ResourceName) -> Option<String> {
+    let prefix = format!("{}:provider:", service.name.strip_prefix("providers:")?);
+    let names = tables.config_names();
+
+    let mut applications = BTreeSet::new();
+    for group in [&*service.group, DEFAULT_GROUP] {
+        for key in names.keys(names.data_id_range(&service.namespace, group, &prefix)).take(2) {
+            applications.extend(key.name().data_id.strip_prefix(&prefix).map(str::to_owned));
+        }
+    }
+    applications.pop_first().filter(|name| !name.is_empty() && applications.is_empty())
 }
 
 /// The applications that provide an interface, or have once provided it.

@@ -119,10 +119,11 @@ pub async fn find(
     let view = load_view_by_name(cx, caller, &text).await?;
     let outages = cx.state::<OutageState>().table();
     let down = visible_outages(caller, &outages, None).await;
+    let tables = cx.tables.clone();
 
     let search = move || {
         let mut found = BTreeSet::new();
-        for (name, services) in stopped_applications(&view, &outages, down) {
+        for (name, services) in stopped_applications(&view, &tables, &outages, down) {
             // An interface is found as a service.
             if !is_dubbo_interface(&name) && CaseSensitivity::Insensitive.contains(&name, &text) {
                 found.extend(services.into_iter().map(|it| (name.clone(), it.namespace)));

@@ -67,7 +67,7 @@ impl Evidence {
             let mut coverage = names.view().survey.coverage.clone();
             coverage.add_silent(silent);
             let mut evidence = Self {
-                stopped: stopped_applications(names.view(), &outages, visible),
+                stopped: stopped_applications(names.view(), &tables, &outages, visible),
                 service_names: service_names(names.view(), &namespace),
                 problems: ProblemIndex::new(problems, &names),
                 ambiguous_calls: BTreeMap::new(),

@@ -1,11 +1,13 @@
 //! Finds the applications whose services are down, although no process registers them.
 
+use super::dubbo;
 use crate::caller::Caller;
 use crate::processes::view::View;
 use nacre_messages::timeline::TimelineName;
 use nacre_runtime::executor::for_each;
 use nacre_shards::application::main_service;
 use nacre_shards::auth::{Resource, ResourceKind};
+use nacre_shards::config::table::Tables;
 use nacre_timeline::outages::Outages;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +34,7 @@ pub(super) async fn visible_outages(
 /// name of a process that has deregistered one of them, or else of the main service.
 pub(super) fn stopped_applications(
     view: &View,
+    tables: &Tables,
     outages: &Outages,
     mut down: BTreeSet<ResourceName>,
 ) -> BTreeMap<String, BTreeSet<ResourceName>> {
@@ -53,9 +56,14 @@ pub(super) fn stopped_applications(
         let services = BTreeSet::from_iter(row.services.iter().map(to_resource));
 
         let former = services.iter().find_map(|it| former_providers.get(it).copied());
-        let main = main_service(services.iter(), |it| &it.name).or(services.first());
-        if let Some(name) = former.or(main.map(|it| &*it.name)) {
-            stopped.entry(name.to_owned()).or_default().extend(services);
+        let main = main_service(services.iter(), |it| &it.name).map(|it| &*it.name);
+        let of_interface = || {
+            let first = services.first()?;
+            Some(dubbo::find_former_provider(tables, first).unwrap_or_else(|| first.name.clone()))
+        };
+
+        if let Some(name) = former.or(main).map(str::to_owned).or_else(of_interface) {
+            stopped.entry(name).or_default().extend(services);
         }
     }
     stopped
