@@ -65,8 +65,16 @@ pub async fn collect(
     caller: &dyn Caller,
     selection: Selection<'_>,
 ) -> Result<ClientProblems, CallError> {
-    let (all, silent) = find_all(cx, caller, selection).await?;
-    Ok(describe(cx, all, silent).await)
+    let found = find_all(cx, caller, selection, |_| false).await?;
+    Ok(describe(cx, found.visible, found.silent).await)
+}
+
+pub(crate) struct FoundProblems {
+    pub visible: Vec<ClientProblem>,
+    /// Those that the caller may not see. They must not reach a response.
+    pub hidden: Vec<ClientProblem>,
+    /// The nodes that did not respond.
+    pub silent: Vec<String>,
 }
 
 /// Limits the result of [`find_all`], and adds its texts.
@@ -84,12 +92,13 @@ pub(crate) async fn describe(
     ClientProblems { total, rows, silent }
 }
 
-/// Like [`collect`], without its limit and its texts. Also returns the nodes that did not respond.
+/// Like [`collect`], without its limit and its texts. `keeps_hidden` selects the hidden problems.
 pub(crate) async fn find_all(
     cx: &Context,
     caller: &dyn Caller,
     selection: Selection<'_>,
-) -> Result<(Vec<ClientProblem>, Vec<String>), CallError> {
+    keeps_hidden: fn(&ClientProblem) -> bool,
+) -> Result<FoundProblems, CallError> {
     let (mut replies, silent) = gather(cx, &ProblemsQuery).await?.into_parts();
     if silent.is_empty() {
         replies.extend(presence::unconnected_logins(cx).await?);
@@ -99,6 +108,7 @@ pub(crate) async fn find_all(
 
     let outages = cx.state::<OutageState>().table();
     let mut candidates = Vec::new();
+    let mut hidden = Vec::new();
     let mut failed_logins = HashMap::<String, Vec<ClientProblem>>::new();
 
     for (node, rows) in replies {
@@ -116,7 +126,11 @@ pub(crate) async fn find_all(
             }
 
             let is_kept = |it: &ClientProblem| is_failed_login(it) || (selection.is_candidate)(it);
-            candidates.extend(restrict(caller, problem).filter(is_kept));
+            let copy = keeps_hidden(&problem).then(|| problem.clone());
+            match restrict(caller, problem) {
+                Some(problem) => candidates.extend(Some(problem).filter(is_kept)),
+                None => hidden.extend(copy),
+            }
         })
         .await;
     }
@@ -144,7 +158,7 @@ pub(crate) async fn find_all(
     .await;
 
     add_failed_logins(&mut merged, &failed_logins, visible_logins, selection);
-    Ok((merged.into_values().collect(), silent))
+    Ok(FoundProblems { visible: merged.into_values().collect(), hidden, silent })
 }
 
 pub(crate) fn is_failed_login(problem: &ClientProblem) -> bool {

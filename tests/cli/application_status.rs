@@ -400,6 +400,49 @@ fn a_dubbo_application_is_not_needed_while_its_interface_serves() {
 }
 
 #[test]
+fn a_dubbo_application_does_not_serve_another_version_of_its_interface() {
+    let (server, cli) = start();
+    publish_mapping(&server, "shop.Stock", "stock");
+    cli.put_config("shop.Stock:1.0::provider:stock -g dubbo", "{}");
+    let _stock = register_dubbo_application(&Host::new(&server, 1), "stock");
+
+    let _callers = [(2, "right", "1.0"), (3, "wrong", "2.0")].map(|(number, name, version)| {
+        let host = Host::new(&server, number);
+        let interface = format!("providers:shop.Stock:{version}:");
+        [host.registers(name), host.calls(&interface), host.calls("stock")]
+    });
+    assert_eq!(statuses(&cli), ["wrong degraded", "right healthy", "stock healthy"]);
+}
+
+#[test]
+fn a_refusal_that_is_hidden_or_ambiguous_leaves_the_status_unknown_while_it_is_recent() {
+    let auth = AuthServer::start();
+    let cli = |token: &str| Cli::new(&auth.server.address()).env("NACRE_TOKEN", token);
+    let admin = cli(&auth.admin_token);
+    let team = cli(&auth.create_user("team", "public:*:*", "r"));
+    let token = auth.create_user("app", "public:*:*", "rw");
+
+    let host = Host::new(&auth.server, 1).with_header("accessToken", &token);
+    let _orders = host.registers("orders");
+    let dubbo = host.connect("naming", None);
+    let mistyped = ServiceName { namespace: "prd".into(), ..ServiceName::public("secret") };
+    assert!(dubbo.subscribe(&mistyped, "").is_err());
+
+    assert_eq!(statuses(&admin), ["orders degraded"]);
+    assert_eq!(statuses(&team), ["orders unknown"]);
+    let shown = team.json("app show orders").to_string();
+    assert!(!shown.contains("secret") && !shown.contains("prd"), "{shown}");
+
+    let _mail = host.registers("mail");
+    assert!(dubbo.subscribe(&mistyped, "").is_err());
+    assert_eq!(statuses(&admin), ["mail unknown", "orders unknown"]);
+
+    // The request is not repeated.
+    std::thread::sleep(Duration::from_secs(30));
+    assert_eq!(statuses(&admin), ["mail healthy", "orders healthy"]);
+}
+
+#[test]
 fn a_refused_connection_degrades_its_process_until_that_is_replaced() {
     let auth = AuthServer::start();
     let cli = Cli::new(&auth.server.address()).env("NACRE_TOKEN", &auth.admin_token);

@@ -3,14 +3,21 @@
 use super::list::Member;
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::problems::{self, Selection};
+use crate::problems::{self, FoundProblems, Selection};
 use crate::processes::grouping::Process;
 use crate::processes::names::{self, ApplicationNames};
+use crate::processes::naming::Origin;
 use crate::processes::view::View;
 use nacre_messages::problems::ClientProblem;
+use nacre_shards::application::reported_name;
+use nacre_shards::auth::ResourceKind;
 use nacre_shards::message::result::CallError;
 use nacre_shards::problems::Kind;
+use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A failed request affects a status for this time. SDKs repeat one that still matters sooner.
+const FAILURE_MS: u64 = 30_000;
 
 pub(super) struct ProblemIndex {
     all: Vec<ClientProblem>,
@@ -19,56 +26,89 @@ pub(super) struct ProblemIndex {
     /// The connections of problems that the survey of the namespace lacks. One with a wrong
     /// password or namespace uses nothing in it, but is a part of its process.
     outside: BTreeSet<String>,
+    /// The indexes of their problems that belong to no application, by host.
+    unassigned: BTreeMap<String, Vec<usize>>,
+    now_ms: u64,
 }
 
-/// Also returns the nodes that did not respond.
+/// Returns the problems with the names of their applications. The hidden ones are refusals.
 pub(super) async fn load(
     cx: &Context,
     caller: &dyn Caller,
     known: &ApplicationNames,
     namespace: &str,
-) -> Result<(Vec<ClientProblem>, Vec<String>), CallError> {
+) -> Result<FoundProblems, CallError> {
     let selection = Selection {
         namespace: Some(namespace),
         is_candidate: &|_| true,
         is_wanted: &|_| true,
         names: Some(known),
     };
-    let (mut all, silent) = Box::pin(problems::find_all(cx, caller, selection)).await?;
+    let mut found = Box::pin(problems::find_all(cx, caller, selection, is_refusal)).await?;
 
-    let outside = all.iter_mut().filter(|it| is_outside(it, known)).filter_map(|it| {
+    let all = found.visible.iter_mut().chain(&mut found.hidden);
+    let outside = all.filter(|it| is_outside(it, known)).filter_map(|it| {
         let host = if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
         Some((it.client_ids.last()?.as_str(), host.as_str(), &mut it.app_name))
     });
     Box::pin(names::complete(cx, caller, outside.collect())).await;
-    Ok((all, silent))
+    Ok(found)
 }
 
 fn host_of(problem: &ClientProblem) -> &str {
     if problem.reported_address.is_empty() { &problem.address } else { &problem.reported_address }
 }
 
-/// Whether a connection on a known host is refused, or uses a namespace that does not exist. Other
-/// problems of unknown connections are those of another namespace's application.
+/// Whether a request on a connection has failed, or has named a namespace that does not exist.
+fn is_refusal(problem: &ClientProblem) -> bool {
+    !problem.client_ids.is_empty()
+        && (!problem.ongoing || problem.kind == Kind::UnknownNamespace.name())
+}
+
+/// Other problems of unknown connections are those of another namespace's application.
 fn is_outside(problem: &ClientProblem, known: &ApplicationNames) -> bool {
-    (!problem.ongoing || problem.kind == Kind::UnknownNamespace.name())
+    is_refusal(problem)
         && known.contains(host_of(problem))
         && !problem.client_ids.iter().any(|id| known.contains(id))
 }
 
 impl ProblemIndex {
-    pub fn new(all: Vec<ClientProblem>, known: &ApplicationNames) -> Self {
+    pub fn new(all: Vec<ClientProblem>, known: &ApplicationNames, now_ms: u64) -> Self {
         let mut by_key = BTreeMap::<_, Vec<_>>::new();
         let mut outside = BTreeSet::new();
+        let mut unassigned = BTreeMap::<_, Vec<_>>::new();
+
         for (at, problem) in all.iter().enumerate() {
             for key in problem.client_ids.iter().chain([&problem.app_name]) {
                 by_key.entry(key.clone()).or_default().push(at);
             }
             if is_outside(problem, known) {
                 outside.extend(problem.client_ids.iter().cloned());
+                if reported_name(&problem.app_name).is_none() {
+                    unassigned.entry(host_of(problem).to_owned()).or_default().push(at);
+                }
             }
         }
-        Self { all, by_key, outside }
+        Self { all, by_key, outside, unassigned, now_ms }
+    }
+
+    /// Whether a problem affects a status. One that has ended is still listed.
+    pub fn is_current(&self, problem: &ClientProblem) -> bool {
+        problem.ongoing || self.now_ms < problem.last_time + FAILURE_MS
+    }
+
+    /// The services that are refused to a connection which may be one of this process.
+    pub fn ambiguous_calls(&self, view: &View, process: &Process) -> Vec<ResourceName> {
+        let is_derived = process.name().is_some_and(|it| it.origin != Origin::Label);
+        let indexes = self.unassigned.get(&process.address).filter(|_| is_derived);
+
+        let current = indexes.into_iter().flatten().map(|at| &self.all[*at]);
+        let current =
+            current.filter(|it| self.is_current(it) && self.is_of_process(view, it, process));
+        let resources = current.flat_map(|it| it.resource.iter().chain(&it.requested));
+        let services = resources.filter(|it| it.r#type == ResourceKind::Naming.text());
+        let named = services.filter(|it| !it.name.is_empty());
+        named.map(|it| ResourceName::new(&it.namespace_id, &it.group_name, &it.name)).collect()
     }
 
     /// The problems of some processes of an application, and the failed logins that explain them.
@@ -112,8 +152,8 @@ impl ProblemIndex {
 
         // A failed request stays listed after its process has been replaced.
         let connected_ms = view.clients(process).filter_map(|it| it.connected_ms).min();
-        let is_current = connected_ms.is_none_or(|it| it <= problem.last_time);
+        let has_lasted = connected_ms.is_none_or(|it| it <= problem.last_time);
         view.clients(process).any(|it| ids.contains(&it.id))
-            || is_on_host && is_current && ids.iter().any(|id| self.outside.contains(id))
+            || is_on_host && has_lasted && ids.iter().any(|id| self.outside.contains(id))
     }
 }

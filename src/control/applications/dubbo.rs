@@ -15,6 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The group of Dubbo's configs, unless its registry has one.
 const DEFAULT_GROUP: &str = "dubbo";
 
+/// With more definitions of an interface in a group, none is used.
+const DEFINITIONS_MAX: usize = 200;
+
 /// The services that replace those of one namespace without an available instance.
 #[derive(Default)]
 pub(super) struct Substitutes {
@@ -53,8 +56,12 @@ impl Substitutes {
             let applications = read_mapping(tables, service);
             for application in &applications {
                 unmapped.remove(&**application);
-                let providers = providers.get(&**application).map_or(&[][..], Vec::as_slice);
-                found.add_applications(service, statuses, providers);
+                if !statuses.is_callable(service)
+                    && !has_only_other_versions(tables, service, application)
+                {
+                    let providers = providers.get(&**application).map_or(&[][..], Vec::as_slice);
+                    found.add_applications(service, providers);
+                }
             }
 
             if applications.is_empty() && statuses.status_of(service) == ResourceStatus::NoInstances
@@ -81,17 +88,10 @@ impl Substitutes {
     }
 
     /// Dubbo deletes no mapping. A provider with only other interfaces has dropped this one.
-    fn add_applications(
-        &mut self,
-        interface: &ResourceName,
-        statuses: &ServiceStatuses,
-        providers: &[Provider<'_>],
-    ) {
-        if !statuses.is_callable(interface) {
-            for Provider { service, interfaces } in providers {
-                let serves = interfaces.is_empty() || interfaces.contains(interface);
-                self.add(interface.clone(), serves.then_some(*service));
-            }
+    fn add_applications(&mut self, interface: &ResourceName, providers: &[Provider<'_>]) {
+        for Provider { service, interfaces } in providers {
+            let serves = interfaces.is_empty() || interfaces.contains(interface);
+            self.add(interface.clone(), serves.then_some(*service));
         }
     }
 
@@ -145,19 +145,46 @@ fn available_services(client: &Client) -> impl Iterator<Item = ServiceId> {
     registered.filter(|(_, is_available)| *is_available).map(|(id, _)| *id)
 }
 
-/// Returns the application that has provided an interface, if there is only one. Each provider
-/// publishes a config `INTERFACE:VERSION:GROUP:provider:APPLICATION`, which outlasts it.
-pub(super) fn find_former_provider(tables: &Tables, service: &ResourceName) -> Option<String> {
-    let prefix = format!("{}:provider:", service.name.strip_prefix("providers:")?);
+/// Returns the providers that an interface has had, each with its version and group as in the name
+/// of a service. A provider publishes the config `INTERFACE:VERSION:GROUP:provider:APPLICATION`.
+fn read_definitions(tables: &Tables, service: &ResourceName) -> Vec<(String, String)> {
+    let Some(interface) = dubbo_interface(&service.name) else { return Vec::new() };
     let names = tables.config_names();
 
-    let mut applications = BTreeSet::new();
+    let mut definitions = Vec::new();
     for group in [&*service.group, DEFAULT_GROUP] {
-        for key in names.keys(names.data_id_range(&service.namespace, group, &prefix)).take(2) {
-            applications.extend(key.name().data_id.strip_prefix(&prefix).map(str::to_owned));
+        let range = names.data_id_range(&service.namespace, group, &format!("{interface}:"));
+        if range.len() > DEFINITIONS_MAX {
+            return Vec::new();
+        }
+
+        for key in names.keys(range) {
+            if let Some((provided, application)) = key.name().data_id.split_once(":provider:") {
+                definitions.push((format!("providers:{provided}"), application.to_owned()));
+            }
         }
     }
+    definitions
+}
+
+/// Returns the application that has provided an interface, if there is only one.
+pub(super) fn find_former_provider(tables: &Tables, service: &ResourceName) -> Option<String> {
+    let definitions = read_definitions(tables, service).into_iter();
+    let own = definitions.filter(|(provided, _)| *provided == service.name);
+    let mut applications = BTreeSet::from_iter(own.map(|(_, application)| application));
+
     applications.pop_first().filter(|name| !name.is_empty() && applications.is_empty())
+}
+
+/// A mapping has no version and no group. A consumer may accept several of them.
+fn has_only_other_versions(tables: &Tables, service: &ResourceName, application: &str) -> bool {
+    if is_old_name(&service.name) || service.name.contains(['*', ',']) {
+        return false;
+    }
+
+    let mut own = read_definitions(tables, service);
+    own.retain(|(_, provider)| provider == application);
+    !own.is_empty() && own.iter().all(|(provided, _)| *provided != service.name)
 }
 
 /// The applications that provide an interface, or have once provided it.

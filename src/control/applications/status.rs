@@ -36,6 +36,8 @@ pub(super) struct Evidence {
     service_names: BTreeSet<String>,
     substitutes: Substitutes,
     problems: ProblemIndex,
+    /// They only make a status unknown.
+    hidden_problems: ProblemIndex,
     /// The failing calls of unattributed connections, by the applications that they may belong to.
     ambiguous_calls: BTreeMap<String, BTreeSet<ServiceId>>,
 }
@@ -57,7 +59,8 @@ impl Evidence {
         let mut visible = visible_outages(caller, &outages, Some(&namespace)).await;
         let names = run_blocking(move || ApplicationNames::from_view(view)).await;
 
-        let (problems, silent) = client_problems::load(cx, caller, &names, &namespace).await?;
+        let found = client_problems::load(cx, caller, &names, &namespace).await?;
+        let now_ms = cx.now().unix_ms;
 
         let tables = cx.tables.clone();
         let build = move || {
@@ -65,11 +68,12 @@ impl Evidence {
             visible.retain(|it| !substitutes.replace(it));
 
             let mut coverage = names.view().survey.coverage.clone();
-            coverage.add_silent(silent);
+            coverage.add_silent(found.silent);
             let mut evidence = Self {
                 stopped: stopped_applications(names.view(), &tables, &outages, visible),
                 service_names: service_names(names.view(), &namespace),
-                problems: ProblemIndex::new(problems, &names),
+                problems: ProblemIndex::new(found.visible, &names, now_ms),
+                hidden_problems: ProblemIndex::new(found.hidden, &names, now_ms),
                 ambiguous_calls: BTreeMap::new(),
                 substitutes,
                 namespace,
@@ -177,7 +181,10 @@ impl Evidence {
 
         let mut causes = Vec::from_iter(self.service_cause(CauseKind::ServiceDown, &down));
         let ambiguous = self.ambiguous_calls.get(name).into_iter().flatten();
-        let ambiguous = ambiguous.map(|id| self.view().service(*id)).collect();
+        let refused =
+            members.iter().flat_map(|(it, _)| self.problems.ambiguous_calls(self.view(), it));
+        let refused = Vec::from_iter(refused);
+        let ambiguous = ambiguous.map(|id| self.view().service(*id)).chain(&refused).collect();
         causes.extend(self.service_cause(CauseKind::Ambiguous, &ambiguous));
 
         self.assess(members, &self.problems_of(name, members), &down, causes)
@@ -214,9 +221,10 @@ impl Evidence {
         let others = problems.iter().filter(|problem| {
             !problems::missing_service(problem).map(ResourceName::from).is_some_and(is_named)
         });
-        let problem_count = others.count();
+        let problem_count = others.filter(|it| self.problems.is_current(it)).count();
 
-        let is_hidden = members.iter().any(|(process, _)| self.has_hidden_services(process));
+        let is_hidden =
+            members.iter().any(|it| self.has_hidden_services(it.0) || self.has_hidden_problems(it));
         let is_incomplete = !self.services.rules.is_complete || self.coverage != Default::default();
         for (kind, count) in [
             (CauseKind::ClientProblems, problem_count),
@@ -281,6 +289,15 @@ impl Evidence {
         let mut registered = view.clients(process).flat_map(|it| it.registers());
         registered
             .any(|id| view.service(id).namespace == self.namespace && !view.may_see_service(id))
+    }
+
+    fn has_hidden_problems(&self, member: &Member<'_>) -> bool {
+        let Some((name, _)) = self.view().name(member.0) else { return false };
+        let members = std::slice::from_ref(member);
+
+        let own =
+            self.hidden_problems.of_application(self.view(), [&self.namespace, name], members);
+        own.iter().any(|it| self.hidden_problems.is_current(it))
     }
 
     /// Whether the user cannot see one of its services here, or it registers only elsewhere.
