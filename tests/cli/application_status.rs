@@ -281,6 +281,19 @@ fn a_process_keeps_its_name_while_it_starts_and_stops() {
 }
 
 #[test]
+fn a_process_with_a_persistent_instance_does_not_lack_one() {
+    let (server, cli) = start();
+    let port = server.http_port().to_string();
+    let fields =
+        [("serviceName", "stock"), ("ip", "127.0.0.1"), ("port", &port), ("ephemeral", "false")];
+    request(&server, "POST", "/nacos/v1/ns/instance").form(&fields).send_ok();
+
+    let _stock = Host::new(&server, 1).listens(Some("stock"), &[["DEFAULT_GROUP", "stock.yml"]]);
+    let _caller = Host::new(&server, 2).calls("stock");
+    until("the status", || statuses(&cli) == ["127.0.1.2 healthy", "stock healthy"]);
+}
+
+#[test]
 fn the_outage_of_a_deregistered_service_belongs_to_its_process() {
     for (label, name) in [(None, "stock"), (Some("warehouse"), "warehouse")] {
         let (server, cli) = start();

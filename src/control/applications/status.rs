@@ -71,7 +71,7 @@ impl Evidence {
             coverage.add_silent(found.silent);
             let mut evidence = Self {
                 stopped: stopped_applications(names.view(), &tables, &outages, visible),
-                service_names: service_names(names.view(), &namespace),
+                service_names: service_names(names.view(), &services, &namespace),
                 problems: ProblemIndex::new(found.visible, &names, now_ms),
                 hidden_problems: ProblemIndex::new(found.hidden, &names, now_ms),
                 ambiguous_calls: BTreeMap::new(),
@@ -331,10 +331,15 @@ impl Evidence {
     }
 }
 
-fn service_names(view: &View, namespace: &str) -> BTreeSet<String> {
-    let all = view.survey.fleet.services.iter().enumerate();
+/// Omits the services whose instances belong to no process, such as persistent ones.
+fn service_names(view: &View, services: &ServiceStatuses, namespace: &str) -> BTreeSet<String> {
+    let fleet = &view.survey.fleet;
+    let registered = BTreeSet::from_iter(fleet.clients.iter().flat_map(|it| it.registers()));
+
+    let all = fleet.services.iter().enumerate();
     let visible = all.filter(|(id, it)| it.namespace == namespace && view.may_see_service(*id));
-    visible.map(|(_, it)| it.name.clone()).collect()
+    let own = visible.filter(|(id, it)| registered.contains(id) || !services.is_callable(it));
+    own.map(|(_, it)| it.name.clone()).collect()
 }
 
 fn endpoint_causes(endpoints: &[ProcessEndpoint]) -> Vec<StatusCause> {
