@@ -11,6 +11,7 @@ use nacre_shards::config::table::linked::config_name;
 use nacre_shards::problems::names::dubbo_interface;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// The group of Dubbo's configs, unless its registry has one.
 const DEFAULT_GROUP: &str = "dubbo";
@@ -29,10 +30,10 @@ pub(super) struct Substitutes {
 }
 
 /// A service through which a Dubbo application can be called.
-struct Provider<'a> {
+struct Provider {
     service: ServiceId,
     /// The interfaces that its process registers too.
-    interfaces: BTreeSet<&'a ResourceName>,
+    interfaces: Rc<[ServiceId]>,
 }
 
 impl Substitutes {
@@ -60,7 +61,7 @@ impl Substitutes {
                     && !has_only_other_versions(tables, service, application)
                 {
                     let providers = providers.get(&**application).map_or(&[][..], Vec::as_slice);
-                    found.add_applications(service, providers);
+                    found.add_applications(service, used.get(service), providers);
                 }
             }
 
@@ -88,20 +89,32 @@ impl Substitutes {
     }
 
     /// Dubbo deletes no mapping. A provider with only other interfaces has dropped this one.
-    fn add_applications(&mut self, interface: &ResourceName, providers: &[Provider<'_>]) {
+    fn add_applications(
+        &mut self,
+        interface: &ResourceName,
+        id: Option<&ServiceId>,
+        providers: &[Provider],
+    ) {
         for Provider { service, interfaces } in providers {
-            let serves = interfaces.is_empty() || interfaces.contains(interface);
+            let serves = interfaces.is_empty() || id.is_some_and(|id| interfaces.contains(id));
             self.add(interface.clone(), serves.then_some(*service));
         }
     }
 
     /// Adds the interfaces of the applications that no longer register themselves.
     fn add_interfaces(&mut self, view: &View, tables: &Tables, statuses: &ServiceStatuses) {
+        // The replicas of an application have the same interfaces.
+        let mut examined = vec![None; view.survey.fleet.services.len()];
+
         for client in &view.survey.fleet.clients {
             let Some((_, name)) = &client.dubbo_name else { continue };
 
-            for id in available_services(client).filter(|id| is_interface(view.service(*id))) {
+            for id in available_services(client) {
                 let interface = view.service(id);
+                if examined[id].replace(name) == Some(name) || !is_interface(interface) {
+                    continue;
+                }
+
                 let application = ResourceName::new(&interface.namespace, &interface.group, name);
                 if !statuses.is_callable(&application)
                     && read_mapping(tables, interface).contains(name)
@@ -205,11 +218,12 @@ fn find_providers<'a>(
     view: &'a View,
     statuses: &ServiceStatuses,
     used: &BTreeMap<&'a ResourceName, ServiceId>,
-) -> BTreeMap<&'a str, Vec<Provider<'a>>> {
+) -> BTreeMap<&'a str, Vec<Provider>> {
+    let are_interfaces = Vec::from_iter(view.survey.fleet.services.iter().map(is_interface));
     let mut providers = BTreeMap::<_, Vec<_>>::new();
-    let mut add = |service: ServiceId, interfaces: &BTreeSet<&'a ResourceName>| {
+    let mut add = |service: ServiceId, interfaces: &Rc<[ServiceId]>| {
         let name = view.service(service);
-        if used.contains_key(name) && !is_interface(name) {
+        if !are_interfaces[service] && used.contains_key(name) {
             let provider = Provider { service, interfaces: interfaces.clone() };
             providers.entry(&*name.name).or_default().push(provider);
         }
@@ -217,14 +231,14 @@ fn find_providers<'a>(
 
     for process in &view.survey.processes {
         let clients = || view.clients(process).filter(|it| it.dubbo_name.is_some());
-        let registered = clients().flat_map(Client::registers).map(|id| view.service(id));
-        let interfaces = BTreeSet::from_iter(registered.filter(|it| is_interface(it)));
+        let registered = clients().flat_map(Client::registers);
+        let interfaces = Rc::from_iter(registered.filter(|id| are_interfaces[*id]));
         clients().flat_map(available_services).for_each(|id| add(id, &interfaces));
     }
 
     for (service, id) in used {
         if statuses.own_status_of(service).is_none() {
-            add(*id, &BTreeSet::new());
+            add(*id, &Rc::default());
         }
     }
     providers

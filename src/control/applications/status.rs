@@ -334,11 +334,14 @@ impl Evidence {
 /// Omits the services whose instances belong to no process, such as persistent ones.
 fn service_names(view: &View, services: &ServiceStatuses, namespace: &str) -> BTreeSet<String> {
     let fleet = &view.survey.fleet;
-    let registered = BTreeSet::from_iter(fleet.clients.iter().flat_map(|it| it.registers()));
+    let mut is_registered = vec![false; fleet.services.len()];
+    for id in fleet.clients.iter().flat_map(|it| it.registers()) {
+        is_registered[id] = true;
+    }
 
     let all = fleet.services.iter().enumerate();
     let visible = all.filter(|(id, it)| it.namespace == namespace && view.may_see_service(*id));
-    let own = visible.filter(|(id, it)| registered.contains(id) || !services.is_callable(it));
+    let own = visible.filter(|(id, it)| is_registered[*id] || !services.is_callable(it));
     own.map(|(_, it)| it.name.clone()).collect()
 }
 
