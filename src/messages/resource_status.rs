@@ -76,7 +76,7 @@ pub enum CauseKind {
     DependencyMissing,
     ClientProblems,
     Unhealthy,
-    /// The reason is not known.
+    /// A node of release 0.6.0 does not say why.
     Unavailable,
     Disabled,
     Drained,
