@@ -14,7 +14,7 @@ mod text;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::fairness::interleave;
-use crate::processes::names::{self, ApplicationNames};
+use crate::processes::names::{self, ApplicationNames, ClientFields};
 use crate::query::gather;
 use crate::timeline::outages::state::OutageState;
 pub use addresses::AddressesQuery;
@@ -196,16 +196,20 @@ async fn name_applications(
     problems: &mut [ClientProblem],
 ) {
     let namespace = |it: &&mut ClientProblem| Some(it.resource.as_ref()?.namespace_id.clone());
-    let clients = interleave(problems.iter_mut().collect(), namespace).into_iter().map(|it| {
-        let address =
-            if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
-        (it.client_ids.last().map_or("", String::as_str), address.as_str(), &mut it.app_name)
-    });
+    let clients =
+        interleave(problems.iter_mut().collect(), namespace).into_iter().map(client_fields);
 
     match known {
         Some(names) => names.fill_in(clients.collect()).await,
         None => names::complete(cx, caller, clients.collect()).await,
     }
+}
+
+/// The fields from which a problem's application is named.
+pub(crate) fn client_fields(problem: &mut ClientProblem) -> ClientFields<'_> {
+    let ClientProblem { client_ids, address, reported_address, app_name, .. } = problem;
+    let host = if reported_address.is_empty() { address } else { reported_address };
+    (client_ids.last().map_or("", String::as_str), host, app_name)
 }
 
 fn are_concurrent(login: &ClientProblem, requests: &ClientProblem) -> bool {

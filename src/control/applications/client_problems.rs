@@ -47,10 +47,7 @@ pub(super) async fn load(
     let mut found = Box::pin(problems::find_all(cx, caller, selection, is_refusal)).await?;
 
     let all = found.visible.iter_mut().chain(&mut found.hidden);
-    let outside = all.filter(|it| is_outside(it, known)).filter_map(|it| {
-        let host = if it.reported_address.is_empty() { &it.address } else { &it.reported_address };
-        Some((it.client_ids.last()?.as_str(), host.as_str(), &mut it.app_name))
-    });
+    let outside = all.filter(|it| is_outside(it, known)).map(problems::client_fields);
     Box::pin(names::complete(cx, caller, outside.collect())).await;
     Ok(found)
 }
