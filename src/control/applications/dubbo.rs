@@ -1,13 +1,12 @@
 //! Dubbo 3 calls an interface through its own service, or through that of its application. A
 //! consumer subscribes to both, so the loss of one fails no call.
 
+use crate::failover::dubbo::mapping;
 use crate::processes::fleet::{Client, ServiceId};
 use crate::processes::view::View;
 use crate::service_status::ServiceStatuses;
 use nacre_messages::resource_status::ResourceStatus;
-use nacre_shards::config::sharing::dubbo::MAPPING_GROUP;
 use nacre_shards::config::table::Tables;
-use nacre_shards::config::table::linked::config_name;
 use nacre_shards::problems::names::dubbo_interface;
 use nacre_types::ResourceName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -203,8 +202,7 @@ fn has_only_other_versions(tables: &Tables, service: &ResourceName, application:
 /// The applications that provide an interface, or have once provided it.
 fn read_mapping(tables: &Tables, service: &ResourceName) -> BTreeSet<String> {
     let interface = dubbo_interface(&service.name).unwrap_or_default();
-    let name = config_name([&service.namespace, MAPPING_GROUP, interface]);
-    let entry = tables.config_for_default_client(name);
+    let entry = mapping(tables, &service.namespace, interface);
 
     let Some(formal) = entry.as_ref().and_then(|it| it.formal.as_ref()) else {
         return BTreeSet::new();

@@ -17,7 +17,8 @@ use std::sync::Arc;
 
 const REMEDY: &str = "use --dubbo on the export and the link";
 
-fn mapping(tables: &Tables, namespace: &str, interface: &str) -> Option<Arc<Entry>> {
+/// The config that names the applications of an interface, as its consumers receive it.
+pub(crate) fn mapping(tables: &Tables, namespace: &str, interface: &str) -> Option<Arc<Entry>> {
     tables.config_for_default_client(config_name([namespace, MAPPING_GROUP, interface]))
 }
 
