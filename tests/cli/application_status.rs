@@ -341,6 +341,26 @@ fn a_lost_dubbo_interface_stays_listed_and_degrades_callers_until_it_is_dismisse
 }
 
 #[test]
+fn too_many_metadata_configs_leave_a_stopped_provider_under_its_interface() {
+    let (server, cli) = start();
+    let interface = "providers:shop.Stock::";
+    let _caller = Host::new(&server, 2).calls(interface);
+    let publish = |version: &str| {
+        let name = format!("shop.Stock:{version}::provider:stock");
+        let fields = [("dataId", &*name), ("group", "dubbo"), ("content", "{}")];
+        request(&server, "POST", "/nacos/v1/cs/configs").form(&fields).send_ok();
+    };
+
+    publish("");
+    (1..200).for_each(|version| publish(&version.to_string()));
+    drop(Host::new(&server, 1).registers(interface));
+    until("the outage", || statuses(&cli).contains(&"stock down".into()));
+
+    publish("200");
+    assert_eq!(statuses(&cli)[0], "providers:shop.Stock:: down");
+}
+
+#[test]
 fn a_dubbo_interface_is_not_needed_while_its_application_serves_it() {
     let (server, cli) = start();
     let interface = "providers:shop.Stock::";
