@@ -23,7 +23,7 @@ class Level(NamedTuple):
     heap_mib: float
     resident_mib: float
     descriptors: float
-    # Without the timeline, which grows up to its limit.
+    # Without the timeline and the instances file, which grow up to their limits.
     disk_mib: float
 
     def __str__(self) -> str:
@@ -33,6 +33,11 @@ class Level(NamedTuple):
 # The caches of the log and of the state file have 4 MiB each, and the history fills its limit.
 # The nine SDK clients may all have moved to one node.
 GROWTH_MAX = Level(heap_mib=12, resident_mib=48, descriptors=16, disk_mib=48)
+# A page of the allocator stays resident while it has one live block, such as a config that was
+# published under load. So a node may keep this share of the memory that the company took.
+KEPT_SHARE_MAX = 0.5
+# A compressed snapshot of the company, and the changes that may follow it.
+INSTANCES_FILE_BYTES_MAX = (32 + 128) * MIB
 
 
 def disk_bytes(directory: Path) -> int:
@@ -45,16 +50,28 @@ def disk_bytes(directory: Path) -> int:
     return total
 
 
+def instances_file_bytes(node: Node) -> int:
+    return (node.data / "instances").stat().st_blocks * 512
+
+
 def measure(node: Node) -> Level:
     totals = metrics(node)
     # The sockets of an io_uring have no descriptor.
     descriptors = len(os.listdir(f"/proc/{node.process.pid}/fd")) + totals["nacre_connections"]
+    limited_bytes = disk_bytes(node.data / "timeline") + instances_file_bytes(node)
     return Level(
         heap_mib=node.metric("nacre_memory_used_bytes") / MIB,
         resident_mib=node.memory_bytes("RssAnon") / MIB,
         descriptors=descriptors,
-        disk_mib=(disk_bytes(node.data) - disk_bytes(node.data / "timeline")) / MIB,
+        disk_mib=(disk_bytes(node.data) - limited_bytes) / MIB,
     )
+
+
+def allowed_growth(node: Node) -> Level:
+    """Call it when the company has come and gone."""
+    taken_mib = (node.memory_bytes("VmHWM") - node.memory_bytes()) / MIB
+    resident_mib = max(GROWTH_MAX.resident_mib, round(KEPT_SHARE_MAX * taken_mib))
+    return GROWTH_MAX._replace(resident_mib=resident_mib)
 
 
 class Levels:
@@ -69,6 +86,7 @@ class Levels:
         members.pause(SETTLE_SECONDS)
         self.before = self.measure_all()
         self.report("before", self.before)
+        self.growth_max = {node: allowed_growth(node) for node in members.nodes}
 
     def wait_until_company_is_gone(self) -> None:
         def is_gone(node: Node) -> bool:
@@ -90,7 +108,9 @@ class Levels:
         return [
             f"{name} of {node.name} rose from {old:.0f} to {new:.0f}, by more than {allowed}"
             for node, level in levels.items()
-            for name, old, new, allowed in zip(Level._fields, self.before[node], level, GROWTH_MAX)
+            for name, old, new, allowed in zip(
+                Level._fields, self.before[node], level, self.growth_max[node]
+            )
             if new > old + allowed
         ]
 
@@ -105,8 +125,12 @@ class Levels:
         for excess in self.find_excess(after):
             self.check.fail(excess)
         for node in after:
-            size = disk_bytes(node.data / "timeline")
-            if size > timeline_bytes_max:
-                self.check.fail(f"the timeline of {node.name} exceeds its limit: {size:,} bytes")
+            for name, size, limit in [
+                ("timeline", disk_bytes(node.data / "timeline"), timeline_bytes_max),
+                ("instances file", instances_file_bytes(node), INSTANCES_FILE_BYTES_MAX),
+            ]:
+                report(f"the {name} of {node.name}: {size // MIB} MiB")
+                if size > limit:
+                    self.check.fail(f"the {name} of {node.name} exceeds its limit: {size:,} bytes")
 
         self.check.conclude(levels_compared=sum(map(len, after.values())))
