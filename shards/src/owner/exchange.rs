@@ -12,13 +12,20 @@ use crate::naming::version;
 use crate::time::Now;
 use std::collections::{HashMap, VecDeque};
 
+/// A queued change. It is encoded when it is sent, so that the latest state wins.
+#[derive(Debug)]
+struct QueuedChange {
+    service: ServiceKey,
+    client: ClientKey,
+    is_removal: bool,
+}
+
 /// An owner core's state for Distro replication of ephemeral instances. Exists only in a cluster.
 #[derive(Debug)]
 pub struct DistroExchange {
     core: Core,
     map: CoreMap,
-    /// Publications that changed. Encoded when they are sent, so that the latest state wins.
-    dirty: VecDeque<(ServiceKey, ClientKey)>,
+    dirty: VecDeque<QueuedChange>,
     /// Items that must not be coalesced, such as tombstones. They are sent before `dirty`.
     encoded: VecDeque<SlotItem>,
     version: u32,
@@ -65,7 +72,8 @@ impl DistroExchange {
     ) {
         if !matches!(client, ClientKey::Remote { .. }) {
             if self.dirty.len() < DISTRO_CHANGES_MAX {
-                self.dirty.push_back((service.clone(), client));
+                let is_removal = after == 0;
+                self.dirty.push_back(QueuedChange { service: service.clone(), client, is_removal });
             } else {
                 // The next digest comparison detects the changes that the peers missed.
                 self.is_comparison_due = true;
@@ -164,7 +172,7 @@ impl DistroExchange {
             items.push(item);
         }
         while bytes < REPLY_BYTES
-            && let Some((key, client)) = self.dirty.pop_front()
+            && let Some(QueuedChange { service: key, client, is_removal }) = self.dirty.pop_front()
         {
             let origin = Origin::from_client(client, self.core).expect("a client of this node");
             let service = services.find(&key).and_then(|id| services.get_ref(id));
@@ -173,7 +181,10 @@ impl DistroExchange {
                 Some((version, publication)) => {
                     item::encode_put(&key, origin, version, publication)
                 }
-                None => item::encode_removed(&key, origin),
+                None if is_removal => item::encode_removed(&key, origin),
+                // Its removal follows, unless its client has moved. Peers must not get that one
+                // before the new registration.
+                None => continue,
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));

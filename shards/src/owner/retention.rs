@@ -92,7 +92,7 @@ impl Retention {
 
     /// Whether a client may have come from a late node, which has not yet seen it leave.
     pub(super) fn may_have_given_up(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
-        let is_late = cx.env.lateness.is_late() || cx.env.reachability.conditions.is_late;
+        let is_late = is_any_member_late(cx.env);
         let service =
             cx.services.get_ref(id).filter(|it| is_late && it.replicated_entry().is_some());
         let Some(publishers) = service.map(|it| &it.publishers) else { return false };
@@ -468,6 +468,7 @@ impl Retention {
             return false;
         };
         let may_move = Flags::RETAINED.are_set_in(version)
+            || is_any_member_late(cx.env)
             || cx.env.reachability.conditions.visibility != Reach::Complete;
         if client.uses_heartbeats() || !may_move || self.client_moved(service, client, publication)
         {
@@ -590,6 +591,11 @@ fn provider_address<'a>(
 ) -> Option<(&'a str, i32)> {
     let host = cx.services.get_ref(id)?.publishers.get(client)?.hosts().first()?;
     (!client.uses_heartbeats()).then(|| (host.ip(), host.port()))
+}
+
+/// This core learns of its own lateness before the assessment of the cluster has it.
+fn is_any_member_late(env: &OwnerEnv) -> bool {
+    env.lateness.is_late() || env.reachability.conditions.is_late
 }
 
 /// Removes a publication whose client has registered it again, and notes that client's progress.

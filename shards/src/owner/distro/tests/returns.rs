@@ -89,6 +89,54 @@ fn an_old_connection_that_closes_after_the_new_registration_retains_nothing() {
     assert_eq!(retained, [0, 1]);
 }
 
+/// A client has moved from the first node, which has removed its publication. The second node still
+/// lists that one, and has not received the new registration.
+fn nodes_after_a_move(is_closed_first: bool) -> (OwnerState, OwnerState) {
+    let [mut old, mut new, mut third] = [(); 3].map(|()| new_cluster_node());
+    publish(&mut old, 1, 1, 80);
+    apply(&mut third, take_changes(&mut old));
+    publish(&mut new, 1, 1, 80);
+
+    if is_closed_first {
+        disconnect(&mut old, 1, 1);
+    }
+    apply(&mut old, take_changes(&mut new));
+    if !is_closed_first {
+        disconnect(&mut old, 1, 1);
+    }
+
+    assert_eq!(old.service_counts().instances, 1);
+    (old, third)
+}
+
+#[test]
+fn a_move_sends_no_removal_that_could_overtake_the_new_registration() {
+    for is_closed_first in [true, false] {
+        let (mut old, mut third) = nodes_after_a_move(is_closed_first);
+
+        apply(&mut third, take_changes(&mut old));
+        assert_eq!(ports(&third, 1), [80], "closed first: {is_closed_first}");
+    }
+}
+
+#[test]
+fn a_repair_keeps_a_moved_instance_while_a_member_is_late() {
+    for (is_late, expected) in [(true, &[80][..]), (false, &[])] {
+        let (mut old, mut third) = nodes_after_a_move(false);
+        let mut reachability = Reachability::default();
+        reachability.conditions.is_late = is_late;
+        execute(&mut third, Request::Reachability(reachability));
+
+        let slots = apply(&mut third, take_changes(&mut old));
+        let Reply::Slots { items, .. } = execute(&mut old, Request::Slots { slots, after: 0 })
+        else {
+            panic!("expected the slots")
+        };
+        apply(&mut third, (items, None));
+        assert_eq!(ports(&third, 1), expected);
+    }
+}
+
 #[test]
 fn two_late_nodes_do_not_each_defer_to_the_other() {
     let mut owners = [new_cluster_node(), new_cluster_node()];
