@@ -19,14 +19,16 @@ pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=7000",
     "nacos.naming.clean.expired-metadata.interval=500",
 ];
-/// Duration of each fault. Exceeds every time limit below and the 15 s retention of instances.
-pub const FAULT_DURATION: Duration = Duration::from_secs(26);
+/// Exceeds the 15 s retention of instances, and every time limit below but `SILENT_MEMBER_EXPIRY`.
+const FAULT_DURATION: Duration = Duration::from_secs(26);
 /// Added to each documented time limit, so that the checks also pass on a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// How long a node with incomplete lists may stay ready: 10 s plus link failure detection.
 const INCOMPLETE_MAX: Duration = Duration::from_secs(13);
 const EXPIRY_DELAY_MAX: Duration = Duration::from_secs(10);
+/// Replaces a shorter heartbeat timeout while a member is silent, because it may hold heartbeats.
+const SILENT_MEMBER_EXPIRY: Duration = Duration::from_secs(60);
 /// A node that was isolated retains all instances for this long after it has reconnected.
 const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(18);
 /// A node has a quorum if it has acknowledged a write this recently.
@@ -73,6 +75,8 @@ pub struct Observer {
     incomplete_since: Vec<Option<Instant>>,
     /// Nodes that the fault isolates only briefly, because they can reconnect.
     pub reconnecting: Vec<usize>,
+    /// Whether the fault lets the probes of a member time out.
+    pub has_silent_member: bool,
     /// The longest time for which no majority acknowledged writes.
     pub write_outage: Duration,
     /// The first violation of each invariant.
@@ -88,6 +92,7 @@ impl Observer {
             listeners: nodes.iter().map(|_| None).collect(),
             incomplete_since: vec![None; nodes.len()],
             reconnecting: Vec::new(),
+            has_silent_member: false,
             write_outage: Duration::ZERO,
             violations: Vec::new(),
         })
@@ -101,6 +106,15 @@ impl Observer {
     /// Starts the workload's changes during the fault. Call it right after the fault has begun.
     pub fn begin_fault(&mut self) -> Result<(), String> {
         self.workload.begin_fault()
+    }
+
+    /// How long the fault must last, so that every check becomes due.
+    pub fn fault_duration(&self) -> Duration {
+        FAULT_DURATION + (self.heartbeat_timeout() - DEAD_TIMEOUT)
+    }
+
+    fn heartbeat_timeout(&self) -> Duration {
+        if self.has_silent_member { SILENT_MEMBER_EXPIRY } else { DEAD_TIMEOUT }
     }
 
     /// Runs all checks once. `has_majority` is true if a majority of members can reach each other.
@@ -216,7 +230,7 @@ impl Observer {
 
     fn check_heartbeat_expiry(&mut self, view: &NodeView) {
         let dead = view.listed_ports(Service::Dead);
-        let mut bound = DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
+        let mut bound = self.heartbeat_timeout() + EXPIRY_DELAY_MAX + SLACK;
         if self.reconnecting.contains(&self.nodes[view.member]) {
             bound += RECONNECT_DELAY_MAX;
         }

@@ -2,11 +2,11 @@
 
 use super::{ExplorerRun, Outcome};
 use crate::explorer::action::Fault;
-use crate::explorer::observer::{FAULT_DURATION, Observer};
+use crate::explorer::observer::Observer;
 use crate::explorer::registry::provider_service;
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::endpoint::Endpoint;
-use nacre_testkit::testbed::firewall::{ConnectionAge, Rule};
+use nacre_testkit::testbed::firewall::{ConnectionAge, ConnectionKind, Rule, RuleAction};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,15 @@ const LOGIN: &str = "/nacos/v1/auth/login";
 const PASSWORD: &str = "explorer-1";
 const CLOCK_RECOVERY_MAX: Duration = Duration::from_secs(20);
 const CHECK_INTERVAL: Duration = Duration::from_millis(700);
+
+fn drops_probes(fault: &Fault) -> bool {
+    match fault {
+        Fault::Blocked(rule) | Fault::BlockedBothWays(rule) => {
+            rule.action == RuleAction::Drop && rule.kind != Some(ConnectionKind::CoreLink)
+        }
+        other => matches!(other, Fault::CutDirection(..)),
+    }
+}
 
 impl ExplorerRun {
     fn endpoints(&self) -> Vec<Endpoint> {
@@ -39,10 +48,11 @@ impl ExplorerRun {
                 observer.reconnecting.extend(from.or(*to));
             }
         }
+        observer.has_silent_member = faults.iter().any(drops_probes);
         let is_total =
             |fault: &_| matches!(fault, Fault::Blocked(Rule { from: None, to: None, .. }));
         let started_at = Instant::now();
-        while started_at.elapsed() < FAULT_DURATION {
+        while started_at.elapsed() < observer.fault_duration() {
             let reported = observer.violations.len();
             observer.run_checks(!faults.iter().any(is_total));
             for violation in &observer.violations[reported..] {
