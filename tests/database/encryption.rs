@@ -2,7 +2,9 @@
 
 use crate::database::starts::failed_start_log;
 use crate::database::support::*;
+use nacre_testkit::certificates::as_strs;
 use nacre_testkit::database::{DatabaseServer, Kind, OTHER_ADDRESS};
+use nacre_testkit::server::{Server, free_port, setting_args};
 
 pub fn connections_use_the_configured_tls_mode(engine: &mut DatabaseServer) {
     // Each database's names for the modes: encrypt only, verify the CA, verify the host name.
@@ -47,7 +49,13 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut DatabaseServer) {
         );
         assert_eq!(rows, Ok(vec!["t".to_owned()]));
     } else {
-        assert_fails(engine, "useSSL=false");
+        // The server reports this like a wrong password, so the node waits instead of exiting.
+        let settings = engine.settings();
+        let url = engine.url("useSSL=false");
+        let more = [&*url];
+        let arguments = [as_strs(&settings), setting_args(&more)].concat();
+        let node = Server::spawn_on(free_port(), &arguments);
+        until("the rejection", || node.log().contains("Access denied"));
     }
     // The CA is not in the system trust store.
     assert_fails(engine, modes[1]);
