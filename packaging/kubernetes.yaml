@@ -112,7 +112,7 @@ spec:
         app.kubernetes.io/name: nacre
         app.kubernetes.io/version: 0.7.0
       annotations:
-        checksum/settings: 6be0e84a476b1f2d5c6af1894c0b00b39c188d05585ce165c27b14ff217a6c44
+        checksum/settings: 7a0af967b686133f0a3ba4027021034b66d7e811f10a189b336b819ab9be7387
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
