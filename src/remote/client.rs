@@ -11,6 +11,7 @@ use nacre_messages::expiry::{self, Expiry};
 use nacre_proto::list;
 use nacre_runtime::clock::{Epoch, wall_ms};
 use nacre_runtime::escape;
+use nacre_shards::durable::answer::UPGRADE_REMEDY;
 use nacre_shards::key::PUBLIC;
 use nacre_transport::outbound::{Endpoint, TrustRoots, authority};
 use nacre_transport::tls::Deadline;
@@ -136,7 +137,8 @@ impl Client {
                 result.map_err(|error| self.classify_error(&node.http, &error))
             };
             match self.connect(node).and_then(|()| send()) {
-                Err(Error::Unavailable(reason)) => {
+                // All nodes have the same cluster version.
+                Err(Error::Unavailable(reason)) if !reason.contains(UPGRADE_REMEDY) => {
                     node.is_connected.store(false, Ordering::Relaxed);
                     failures.push(reason);
                 }

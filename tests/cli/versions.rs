@@ -4,7 +4,7 @@ use crate::cli::administration::wait_until_healthy;
 use crate::cli::support::{Cli, assert_contains};
 use nacre_testkit::auth_checks::AuthNode;
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::tool::{data_dir, run_tool_with};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -78,6 +78,17 @@ fn a_command_names_the_cluster_version_that_it_needs() {
         assert_contains(&message, &format!("needs cluster version {version}: "));
         assert_contains(&message, "upgrade all nodes, and remove nacre.cluster.max-version");
     }
+}
+
+#[test]
+fn a_low_cluster_version_is_reported_once_for_several_servers() {
+    let (server, cli) = start_held_at(9);
+    let servers = format!("127.0.0.1:{},{}", free_port(), server.address());
+
+    let command = format!("namespace networks public --allow 127.0.0.0/8 --server {servers}");
+    let message = cli.exits(2, &command).stderr;
+    assert_contains(&message, "needs cluster version 10: ");
+    assert!(!message.contains("no server is available"), "{message}");
 }
 
 #[test]
