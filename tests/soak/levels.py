@@ -5,6 +5,7 @@ Both levels are measured after the company has come and gone, at first without a
 
 import os
 import time
+from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -40,14 +41,21 @@ KEPT_SHARE_MAX = 0.5
 INSTANCES_FILE_BYTES_MAX = (32 + 128) * MIB
 
 
-def disk_bytes(directory: Path) -> int:
-    total = 0
+def stat_files(directory: Path) -> Iterator[os.stat_result]:
     for parent, _, names in os.walk(directory):
         for name in names:
             # A node replaces its files while it runs.
             with suppress(FileNotFoundError):
-                total += Path(parent, name).stat().st_blocks * 512
-    return total
+                yield Path(parent, name).stat()
+
+
+def disk_bytes(directory: Path) -> int:
+    return sum(it.st_blocks * 512 for it in stat_files(directory))
+
+
+def timeline_bytes(node: Node) -> int:
+    """Its limit counts the lengths of the files, not their blocks."""
+    return sum(it.st_size for it in stat_files(node.data / "timeline"))
 
 
 def instances_file_bytes(node: Node) -> int:
@@ -126,7 +134,7 @@ class Levels:
             self.check.fail(excess)
         for node in after:
             for name, size, limit in [
-                ("timeline", disk_bytes(node.data / "timeline"), timeline_bytes_max),
+                ("timeline", timeline_bytes(node), timeline_bytes_max),
                 ("instances file", instances_file_bytes(node), INSTANCES_FILE_BYTES_MAX),
             ]:
                 report(f"the {name} of {node.name}: {size // MIB} MiB")
