@@ -231,11 +231,13 @@ fn real_applications_log_in_over_tls_with_the_address_of_the_guide() {
     );
 
     let mut guide = include_str!("../../../docs/guides/dubbo.md").lines();
-    let address = guide.find_map(|line| line.strip_prefix("dubbo.registry.address=")).unwrap();
+    let address = guide.find_map(|line| line.strip_prefix("registry.dubbo=")).unwrap();
     let address = address
-        .replace("HOST:8848", &site.server.address())
-        .replace("NAME", "nacos")
-        .replace("PASSWORD", PASSWORD);
+        .replace("${registry.host}", &site.server.address())
+        .replace("${registry.namespace}", "prod");
+    assert!(!address.contains("${"), "{address}");
+    // The guide has the credentials in properties of Spring, which this application does not use.
+    let address = format!("{address}&username=nacos&password={PASSWORD}");
 
     let provider = Application::start(&address, &options, &["provider", &free_port().to_string()]);
     provider.wait_for("ready: ", "provider");
