@@ -14,3 +14,4 @@ pub mod peer;
 pub mod scheduling;
 pub mod signals;
 pub mod stop;
+pub mod trim;

@@ -6,6 +6,7 @@ use super::state::{Round, Timeline};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::executor::pause_thread_if_late;
 use nacre_runtime::panic::isolate;
+use nacre_runtime::process::trim::ThreadTrimmer;
 use nacre_storage::at_rest::DataKey;
 use nacre_timeline::block::Cipher;
 use nacre_timeline::outages::evidence::Evidence;
@@ -138,7 +139,8 @@ impl Writer {
         self.timeline.is_loaded.store(true, Ordering::Release);
         lower_thread_priority();
 
-        for round in rounds {
+        let mut trimmer = ThreadTrimmer::default();
+        while let Some(round) = trimmer.receive(rounds) {
             let is_last = round.is_last;
             self.handle(round);
             if is_last {

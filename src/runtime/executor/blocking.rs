@@ -2,6 +2,7 @@
 //! work, one for tenants' jobs and one for compression, so that none of them delays another.
 
 use super::{LocalExecutor, current, sleep};
+use crate::process::trim::ThreadTrimmer;
 use async_task::Runnable;
 use rustix::thread::{CpuSet, sched_setaffinity};
 use std::cell::OnceCell;
@@ -47,7 +48,9 @@ fn unpin(cpus: Option<CpuSet>) {
 
 fn run_jobs(cpus: Option<CpuSet>, jobs: &Receiver<Runnable>) {
     unpin(cpus);
-    for job in jobs {
+
+    let mut trimmer = ThreadTrimmer::default();
+    while let Some(job) = trimmer.receive(jobs) {
         job.run();
     }
 }

@@ -5,6 +5,7 @@ use crate::raft::limits::{MAINTENANCE_INTERVAL, STORAGE_IDLE, STORAGE_JOBS_MAX};
 use crate::raft::runtime::WakerSet;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::now;
+use nacre_runtime::process::trim::ThreadTrimmer;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -82,16 +83,19 @@ struct JobRunner<F> {
 impl<F: WorkerState> JobRunner<F> {
     fn run(mut self) {
         let mut timeout = STORAGE_IDLE;
+        let mut trimmer = ThreadTrimmer::default();
         loop {
             match self.inbox.recv_timeout(timeout) {
                 Ok((ticket, job)) => {
                     if !self.run_job(ticket, job) {
                         return;
                     }
+                    trimmer.note_work(now());
                     timeout = STORAGE_IDLE;
                 }
                 Err(RecvTimeoutError::Timeout) => {
                     self.maintain(true);
+                    trimmer.trim_if_due(now());
                     // Until the next job, only the free disk space can change.
                     timeout = MAINTENANCE_INTERVAL;
                 }
