@@ -24,7 +24,7 @@ class Level(NamedTuple):
     heap_mib: float
     resident_mib: float
     descriptors: float
-    # Without the timeline and the instances file, which grow up to their limits.
+    # Without the timeline, the instances file and the log, which grow up to their limits.
     disk_mib: float
 
     def __str__(self) -> str:
@@ -33,12 +33,15 @@ class Level(NamedTuple):
 
 # The caches of the log and of the state file have 4 MiB each, and the history fills its limit.
 # The nine SDK clients may all have moved to one node.
-GROWTH_MAX = Level(heap_mib=12, resident_mib=48, descriptors=16, disk_mib=48)
+GROWTH_MAX = Level(heap_mib=12, resident_mib=48, descriptors=16, disk_mib=32)
 # A page of the allocator stays resident while it has one live block, such as a config that was
 # published under load. So a node may keep this share of the memory that the company took.
 KEPT_SHARE_MAX = 0.5
 # A compressed snapshot of the company, and the changes that may follow it.
 INSTANCES_FILE_BYTES_MAX = (32 + 128) * MIB
+# The entries that are kept for other members, those since the last checkpoint, the free slots, and
+# the two slots that are partly used. See src/storage/raft/limits.rs.
+LOG_BYTES_MAX = (32 + 8 + 16 + 4) * MIB
 
 
 def stat_files(directory: Path) -> Iterator[os.stat_result]:
@@ -62,11 +65,15 @@ def instances_file_bytes(node: Node) -> int:
     return (node.data / "instances").stat().st_blocks * 512
 
 
+def log_bytes(node: Node) -> int:
+    return (node.data / "raft/log.wal").stat().st_blocks * 512
+
+
 def measure(node: Node) -> Level:
     totals = metrics(node)
     # The sockets of an io_uring have no descriptor.
     descriptors = len(os.listdir(f"/proc/{node.process.pid}/fd")) + totals["nacre_connections"]
-    limited_bytes = disk_bytes(node.data / "timeline") + instances_file_bytes(node)
+    limited_bytes = disk_bytes(node.data / "timeline") + instances_file_bytes(node) + log_bytes(node)
     return Level(
         heap_mib=node.metric("nacre_memory_used_bytes") / MIB,
         resident_mib=node.memory_bytes("RssAnon") / MIB,
@@ -136,6 +143,7 @@ class Levels:
             for name, size, limit in [
                 ("timeline", timeline_bytes(node), timeline_bytes_max),
                 ("instances file", instances_file_bytes(node), INSTANCES_FILE_BYTES_MAX),
+                ("log", log_bytes(node), LOG_BYTES_MAX),
             ]:
                 report(f"the {name} of {node.name}: {size // MIB} MiB")
                 if size > limit:
