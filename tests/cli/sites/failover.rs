@@ -30,7 +30,12 @@ impl Drill {
         let works = cause.is_empty();
         let check = self.beijing.wait_for_check(if works { "yes" } else { "no" }, cause);
         assert_eq!(check["unusedCount"], 1);
-        self.beijing.cli.exits(i32::from(!works), "site check prod");
+
+        // A changed mirror connects again a moment later, and the verdict is unknown meanwhile.
+        until("the command agrees", || {
+            let code = self.beijing.cli.spawn("site check prod", "").wait_exit_code();
+            code == Some(i32::from(!works))
+        });
 
         self.beijing.send_ok("DELETE", &instance_target("prod", "orders", 2));
         until("a real failover agrees", || {
