@@ -44,9 +44,9 @@ INSTANCES_FILE_BYTES_MAX = (32 + 128) * MIB
 LOG_BYTES_MAX = (32 + 8 + 16 + 4) * MIB
 
 
-def stat_files(directory: Path) -> Iterator[os.stat_result]:
+def stat_files(directory: Path, suffixes: tuple[str, ...] = ("",)) -> Iterator[os.stat_result]:
     for parent, _, names in os.walk(directory):
-        for name in names:
+        for name in (it for it in names if it.endswith(suffixes)):
             # A node replaces its files while it runs.
             with suppress(FileNotFoundError):
                 yield Path(parent, name).stat()
@@ -57,8 +57,8 @@ def disk_bytes(directory: Path) -> int:
 
 
 def timeline_bytes(node: Node) -> int:
-    """Its limit counts the lengths of the files, not their blocks."""
-    return sum(it.st_size for it in stat_files(node.data / "timeline"))
+    """Its limit counts the lengths of the files with events and of their indexes."""
+    return sum(it.st_size for it in stat_files(node.data / "timeline", (".events", ".index")))
 
 
 def instances_file_bytes(node: Node) -> int:
