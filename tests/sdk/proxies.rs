@@ -268,12 +268,9 @@ fn assert_no_instance_is_lost(
     assert_eq!(losses, [] as [usize; 0]);
     assert!(java.take_pushes("orders").iter().all(|pushed| *pushed == all));
     for (node, setup_length) in cluster.nodes.nodes.iter().zip(setup_lengths) {
-        // A JVM on a busy host gives up a handshake, with or without an alert. The health checks of
-        // the proxies use the HTTP port.
-        let is_abandoned = |it: &str| {
-            it.contains("CloseNotify") || it.contains("port=grpc error=the client closed")
-        };
-        let is_fault = |it: &str| it.contains("TLS handshake failed") && !is_abandoned(it);
+        // With this alert, a JVM on a busy host gives up a handshake.
+        let is_fault =
+            |it: &str| it.contains("TLS handshake failed") && !it.contains("CloseNotify");
         assert!(!node.log()[setup_length..].lines().any(is_fault), "{}", node.log_tail());
         assert!(!node.log().contains("rejected a connection"), "{}", node.log_tail());
     }
