@@ -89,9 +89,6 @@ pub const STORE_CACHE_BYTES: usize = 4 << 20;
 /// written. The allocator would otherwise keep the blocks that they used.
 pub const RELEASE_MEMORY_COMMANDS: u64 = CHECKPOINT_COMMANDS / 4;
 
-/// After appending this many bytes, the log thread returns free memory to the OS when next idle.
-pub const RELEASE_MEMORY_LOG_BYTES: usize = 1 << 20;
-
 /// Maximum bytes of records per snapshot chunk, unless a single record is larger.
 pub const CHUNK_BYTES: usize = 1 << 20;
 

@@ -17,9 +17,7 @@ use crate::raft::encoding::{
 };
 use crate::raft::error::StoreError;
 use crate::raft::files::{GuardedFile, random, sync_and_drop_cache};
-use crate::raft::limits::{
-    LOG_BUFFER_BYTES, LOG_FREE_SLOTS_MAX, LOG_READ_BYTES_MAX, RELEASE_MEMORY_LOG_BYTES,
-};
+use crate::raft::limits::{LOG_BUFFER_BYTES, LOG_FREE_SLOTS_MAX, LOG_READ_BYTES_MAX};
 use crate::raft::types::{LogId, Vote};
 pub use layout::FORMAT_VERSION;
 use layout::{
@@ -57,14 +55,12 @@ pub struct LogFile {
     first_error: FirstError,
     /// `None` after a write has failed, because the end of the file is unknown then.
     open: Option<LogWriter>,
-    /// Bytes read or appended since unused memory was last returned to the system.
-    bytes_since_release: usize,
 }
 
 impl LogFile {
     pub fn new(shared: &StoreContext) -> Self {
         let first_error = FirstError::new(shared, NAME);
-        Self { shared: shared.clone(), first_error, open: None, bytes_since_release: 0 }
+        Self { shared: shared.clone(), first_error, open: None }
     }
 
     pub fn exists(files: &dyn crate::raft::StoreFiles) -> io::Result<bool> {
@@ -108,10 +104,8 @@ impl LogFile {
                 .remove(legacy::NAME)
                 .map_err(|error| self.first_error.classify_io("clear", &error))?;
         }
-        // Return the freed read buffers to the system now. Callers free the entries later, so make
-        // the next idle maintenance release memory again.
+        // Return the read buffers to the system before the state is loaded.
         memory::release_free_pages();
-        self.bytes_since_release = RELEASE_MEMORY_LOG_BYTES;
         Ok(opened)
     }
 
@@ -177,7 +171,6 @@ impl LogFile {
 
     /// Appends entries and syncs them to disk.
     pub fn append(&mut self, entries: &[StoredEntry]) -> Result<(), StoreError> {
-        self.bytes_since_release += entries.iter().map(StoredEntry::len).sum::<usize>();
         self.with_writer("append", |open| open.append(entries))
     }
 
@@ -270,16 +263,9 @@ impl LogFile {
 
 impl WorkerState for LogFile {
     fn maintain(&mut self, is_idle: bool) {
-        if !is_idle {
-            return;
-        }
-        if self.open.is_some() {
+        if is_idle && self.open.is_some() {
             // An error is kept and returned to the next write.
             let _ = self.with_writer("purge", LogWriter::truncate_free_slots);
-        }
-        if self.bytes_since_release >= RELEASE_MEMORY_LOG_BYTES {
-            self.bytes_since_release = 0;
-            memory::release_free_pages();
         }
     }
 }

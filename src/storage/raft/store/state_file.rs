@@ -22,7 +22,6 @@ use bytes::Bytes;
 use compaction::{CompactionState, estimate_record_bytes};
 use install::SnapshotInstall;
 use nacre_runtime::executor::now;
-use nacre_runtime::process::memory;
 use nacre_shards::durable::{Record, Table};
 use redb::{ReadTransaction, ReadableTable, TableDefinition};
 use std::collections::HashMap;
@@ -59,8 +58,6 @@ pub struct StateFile {
     install: Option<SnapshotInstall>,
     readers: HashMap<u64, ReadTransaction>,
     next_reader: u64,
-    /// Set after large reads or writes, so that idle maintenance releases unused memory.
-    should_release_memory: bool,
 }
 
 impl StateFile {
@@ -72,7 +69,6 @@ impl StateFile {
             install: None,
             readers: HashMap::new(),
             next_reader: 0,
-            should_release_memory: false,
         }
     }
 
@@ -149,7 +145,6 @@ impl StateFile {
             write_checkpoint_meta(&mut meta, &head)?;
             Ok(head.totals)
         })?;
-        self.should_release_memory = true;
         let micros = (now() - start).as_micros() as u64;
         let counters = self.file.counters();
         let used_bytes = counters.state_used_bytes.get().saturating_add_signed(growth);
@@ -169,7 +164,6 @@ impl StateFile {
         cursor: Option<RecordCursor>,
         totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
-        self.should_release_memory = true;
         self.file.read("load", |txn| read_record_batch(txn, cursor, totals))
     }
 
@@ -263,9 +257,6 @@ impl WorkerState for StateFile {
         // The file keeps an error, and returns it to the next checkpoint.
         if is_idle && let Err(error) = self.compact_if_due() {
             tracing::warn!(target: "nacre::raft::group", %error, "failed to compact state.redb");
-        }
-        if is_idle && std::mem::take(&mut self.should_release_memory) {
-            memory::release_free_pages();
         }
     }
 }

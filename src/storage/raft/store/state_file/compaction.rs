@@ -115,7 +115,6 @@ impl StateFile {
         let before_bytes = self.file.counters().state_allocated_bytes.get();
         let compacted = self.file.compact();
 
-        self.should_release_memory = true;
         self.space_checked_at = None;
         self.check_disk();
         self.compaction.residual_bytes = self.unused_bytes();
