@@ -5,6 +5,9 @@
 #![allow(unsafe_code)]
 
 mod allocator;
+pub(crate) mod long_lived;
+
+pub use long_lived::long_lived;
 
 use allocator::Allocator;
 use std::alloc::{GlobalAlloc, Layout};

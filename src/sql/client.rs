@@ -7,6 +7,7 @@ use super::thread::{DatabaseChannels, DatabaseProblems, Health, Report};
 use bytes::Bytes;
 use nacre_runtime::executor::WakerSet;
 use nacre_runtime::executor::{self, Pollable};
+use nacre_runtime::heap::long_lived;
 use nacre_shards::auth::identities::Identities;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::answer::{CommandReply, CommitError};
@@ -146,7 +147,7 @@ impl Database {
                 }
                 Report::Rows(rows) => {
                     let mut state = self.state.borrow_mut();
-                    rows.into_iter().for_each(|row| state.load_row(row));
+                    long_lived(|| rows.into_iter().for_each(|row| state.load_row(row)));
                     is_changed = true;
                 }
                 Report::Loaded => self.is_loaded.set(true),
@@ -170,7 +171,7 @@ impl Database {
     }
 
     fn publish_state(&self) {
-        let changes = self.state.borrow_mut().swap_tables();
+        let changes = long_lived(|| self.state.borrow_mut().swap_tables());
         (self.on_changes)(changes);
     }
 

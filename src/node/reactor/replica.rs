@@ -16,6 +16,7 @@ use futures_lite::future::BoxedLocal;
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor;
+use nacre_runtime::heap::long_lived;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::AdmissionControl;
@@ -138,13 +139,13 @@ impl Machine for Replica {
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
-        self.state.apply(position, command, records)
+        long_lived(|| self.state.apply(position, command, records))
     }
 
     fn expose_applied(&mut self) {
         let removals = self.state.take_removed_configs();
         let lock_events = self.state.take_lock_events();
-        let changes = self.state.swap_tables();
+        let changes = long_lived(|| self.state.swap_tables());
         self.notify_lock_listener(lock_events);
         self.outbox.push_changes(changes, removals, self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
@@ -164,11 +165,11 @@ impl Machine for Replica {
     }
 
     fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
-        Ok(self.state.load(record)?)
+        Ok(long_lived(|| self.state.load(record))?)
     }
 
     fn finish_load(&mut self) {
-        let changes = self.state.finish_loading();
+        let changes = long_lived(|| self.state.finish_loading());
         self.notify_lock_listener(Vec::new());
         self.outbox.push_changes(changes, Vec::new(), self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());

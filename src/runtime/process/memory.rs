@@ -1,5 +1,7 @@
 //! The page size, and the release of freed memory to the system.
 
+use crate::heap::long_lived;
+
 /// The kernel's page size: 4 KiB on x86-64, and 4, 16 or 64 KiB on arm64.
 pub fn page_bytes() -> u64 {
     // SAFETY: the call has no pointer arguments. It cannot fail for this name.
@@ -9,6 +11,8 @@ pub fn page_bytes() -> u64 {
 /// Returns the free pages of this thread's heap to the system. The allocator does this only during
 /// allocations, which an idle core does not make. Takes milliseconds after many clients have left.
 pub fn release_free_pages() {
+    long_lived::release_free_pages();
+
     // SAFETY: no argument refers to memory; the call only releases pages without live blocks.
     unsafe { libmimalloc_sys::mi_collect(true) };
 }

@@ -62,6 +62,9 @@ pub const LOG_KEEP_STANDALONE_BYTES: u64 = 1 << 20;
 /// Bytes of applied log entries kept in memory, for members that are slightly behind.
 pub const LOG_CACHE_BYTES: usize = 4 << 20;
 
+/// The log's cache copies batches up to this size. A larger one has its own page in the allocator.
+pub const LOG_CACHE_COPY_BYTES_MAX: usize = 64 << 10;
+
 /// Maximum bytes of log entries per message to a member, unless a single entry is larger.
 pub const LOG_READ_BYTES_MAX: usize = 4 << 20;
 

@@ -6,10 +6,12 @@
 
 use super::encoding::StoredEntry;
 use super::error::StoreError;
-use super::limits::LOG_CACHE_BYTES;
+use super::limits::{LOG_CACHE_BYTES, LOG_CACHE_COPY_BYTES_MAX};
 use super::store::{Store, log_file};
 use super::types::{Entry, LogId, Payload, Types, Vote};
+use bytes::Bytes;
 use nacre_runtime::executor::now;
+use nacre_runtime::heap::long_lived;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{LogIdOptionExt, OptionalSend};
 use std::cell::{Cell, RefCell};
@@ -265,6 +267,18 @@ impl RaftLog {
     }
 }
 
+/// Returns the stored form of an entry. A small batch is replaced by a copy, because in the cache
+/// it would keep a page of short-lived data resident.
+fn copy_and_encode(entry: &mut Entry) -> StoredEntry {
+    if let Payload::Normal(batch) = &mut entry.payload
+        && batch.0.len() <= LOG_CACHE_COPY_BYTES_MAX
+    {
+        batch.0 = Bytes::copy_from_slice(&batch.0);
+    }
+
+    StoredEntry::new(&entry.log_id, &entry.payload)
+}
+
 impl RaftLogStorage<Types> for RaftLog {
     type LogReader = RaftLog;
 
@@ -292,8 +306,8 @@ impl RaftLogStorage<Types> for RaftLog {
         let mut stored = Vec::new();
         {
             let mut state = self.0.state.borrow_mut();
-            for entry in entries {
-                let one = StoredEntry::new(&entry.log_id, &entry.payload);
+            for mut entry in entries {
+                let one = long_lived(|| copy_and_encode(&mut entry));
                 state.push(entry, one.len());
                 stored.push(one);
             }
