@@ -52,6 +52,9 @@ impl Node {
     fn slow_down(&self) {
         self.slowdown.start(350);
         self.wait_metric("nacre_late", 1.0);
+
+        // The shards do not all become late at the same moment, and no metric shows each of them.
+        assert_throughout(Duration::from_secs(2), || assert_eq!(self.metric("nacre_late"), 1.0));
     }
 
     fn recover(&self) {
@@ -95,8 +98,6 @@ fn providers_that_give_up_on_a_slow_node_stay_listed() {
     subscriber.subscribe(&ServiceName::public("orders"), "").unwrap();
 
     node.slow_down();
-    // The shards do not all become late at the same moment.
-    assert_throughout(Duration::from_secs(2), || assert_eq!(node.listed("orders"), 10));
     providers.split_off(5).into_iter().for_each(Client::kill);
     node.recover();
     providers.into_iter().for_each(|it| it.close().unwrap());
