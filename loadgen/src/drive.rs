@@ -55,7 +55,7 @@ impl EventContext<'_> {
         let stream = self.session.next_stream();
         let has_started = self.session.call(self.script, message, tag, intended_ns);
         if let Some(timeouts) = self.timeouts.as_mut().filter(|_| has_started) {
-            timeouts.on_call(connection, stream, message, self.now_ns);
+            timeouts.on_call(connection, stream, message);
         }
         has_started
     }
@@ -322,7 +322,7 @@ impl EventLoop {
 
         if let Some(timeouts) = &mut self.timeouts {
             let generation = self.sockets[at].generation;
-            timeouts.on_connect(ConnectionId { client: at as u32, generation }, self.now_ns);
+            timeouts.on_connect(ConnectionId { client: at as u32, generation });
         }
     }
 
@@ -344,6 +344,11 @@ impl EventLoop {
         // A send's completion ends the wait at once, so an iteration with sends never sleeps.
         let slept = sends == 0 && !wait.is_zero();
         self.poll_gap_ns = if slept { busy_ns } else { self.now_ns - polled_ns };
+
+        if let Some(timeouts) = &mut self.timeouts {
+            timeouts.advance(self.now_ns - polled_ns, self.engine.has_unread_input());
+        }
+
         let mut closing = Vec::new();
         self.dispatch_events(scenario, &mut closing);
         for client in closing {

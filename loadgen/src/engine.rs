@@ -156,6 +156,11 @@ impl Engine {
         }
     }
 
+    /// Whether the last [`Engine::drain_events`] has left sockets waiting for a receive buffer.
+    pub fn has_unread_input(&self) -> bool {
+        self.rings.iter().any(Ring::has_unread_input)
+    }
+
     fn ring_and_slot(&self, socket: u32) -> (usize, u32) {
         let socket = socket as usize;
         (socket / self.ring_sockets, (socket % self.ring_sockets) as u32)
@@ -222,7 +227,7 @@ fn create_completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Read;
+    use std::io::{Read, Write};
     use std::net::TcpListener;
 
     /// A wait this long counts as a stall; connecting normally takes far less time.
@@ -259,6 +264,37 @@ mod tests {
 
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         assert_eq!(connected_engine(&listener).ring_count(), 2);
+    }
+
+    #[test]
+    fn input_beyond_the_buffers_is_unread_until_it_has_been_received() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut engine = connected_engine(&listener);
+        let peers: Vec<_> = listener.incoming().take(128).map(Result::unwrap).collect();
+        assert!(!engine.has_unread_input());
+
+        // One and a half times the buffers of the two rings.
+        let burst = [0; 96 * 1024];
+        peers.iter().for_each(|mut peer| peer.write_all(&burst).unwrap());
+
+        let mut left = peers.len() * burst.len();
+        let mut was_unread = false;
+        while left > 0 {
+            // The kernel serves only some sockets per call.
+            (0..peers.len()).for_each(|_| engine.wait(Duration::ZERO).unwrap());
+            engine.drain_events(|_, event| match event {
+                SocketEvent::Received(bytes) => left -= bytes.len(),
+                other => panic!("{other:?}"),
+            });
+            was_unread |= engine.has_unread_input();
+        }
+
+        assert!(was_unread);
+        assert!(!engine.has_unread_input());
     }
 
     #[test]

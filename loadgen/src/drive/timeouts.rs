@@ -3,6 +3,9 @@
 //!
 //! All deadlines of one kind have the same length, so each kind is a queue. An entry stays until
 //! it is due, and is ignored then if its call has ended.
+//!
+//! The deadlines stand still while the thread has unread input, because the awaited response may be
+//! in it. Otherwise a busy generator would give up on a server that is on time.
 
 use super::{EventLoop, Scenario, count_loss_reason, mark_dirty};
 use crate::sdk::{REQUEST_TIMEOUT, SETUP_TIMEOUT, Sdk};
@@ -40,6 +43,8 @@ struct Deadline {
 pub(super) struct Timeouts {
     sdk: Sdk,
     keepalive: Vec<u8>,
+    /// The time during which the thread has kept up with its input. Deadlines refer to it.
+    clock_ns: u64,
     requests: VecDeque<Deadline>,
     setups: VecDeque<Deadline>,
     /// The connections whose last keepalive has timed out.
@@ -52,6 +57,7 @@ impl Timeouts {
         Self {
             sdk,
             keepalive: Shared::encode(&HealthCheckRequest::default()),
+            clock_ns: 0,
             requests: VecDeque::new(),
             setups: VecDeque::new(),
             retrying: HashSet::new(),
@@ -59,16 +65,23 @@ impl Timeouts {
         }
     }
 
-    pub fn on_connect(&mut self, connection: ConnectionId, now_ns: u64) {
-        self.start(connection, Awaited::ServerCheck, now_ns);
+    /// Accounts for one iteration of the event loop.
+    pub fn advance(&mut self, elapsed_ns: u64, had_unread_input: bool) {
+        if !had_unread_input {
+            self.clock_ns += elapsed_ns;
+        }
     }
 
-    pub fn on_call(&mut self, connection: ConnectionId, stream: u32, message: &[u8], now_ns: u64) {
+    pub fn on_connect(&mut self, connection: ConnectionId) {
+        self.start(connection, Awaited::ServerCheck);
+    }
+
+    pub fn on_call(&mut self, connection: ConnectionId, stream: u32, message: &[u8]) {
         let awaited = match message == self.keepalive {
             true => Awaited::Keepalive { stream, tries: 1 },
             false => Awaited::Request { stream, message: message.into() },
         };
-        self.start(connection, awaited, now_ns);
+        self.start(connection, awaited);
     }
 
     /// Whether `message` is a periodic keepalive that a retry replaces.
@@ -76,18 +89,18 @@ impl Timeouts {
         self.retrying.contains(&connection) && message == self.keepalive
     }
 
-    fn start(&mut self, connection: ConnectionId, awaited: Awaited, now_ns: u64) {
+    fn start(&mut self, connection: ConnectionId, awaited: Awaited) {
         let (queue, timeout) = match awaited {
             Awaited::Setup => (&mut self.setups, SETUP_TIMEOUT),
             _ => (&mut self.requests, REQUEST_TIMEOUT),
         };
-        let due_ns = now_ns + timeout.as_nanos() as u64;
+        let due_ns = self.clock_ns + timeout.as_nanos() as u64;
         queue.push_back(Deadline { due_ns, connection, awaited });
     }
 
-    fn pop_due(&mut self, now_ns: u64) -> Option<Deadline> {
+    fn pop_due(&mut self) -> Option<Deadline> {
         let is_due = |queue: &&mut VecDeque<Deadline>| {
-            queue.front().is_some_and(|deadline| deadline.due_ns <= now_ns)
+            queue.front().is_some_and(|deadline| deadline.due_ns <= self.clock_ns)
         };
         [&mut self.requests, &mut self.setups].into_iter().find(is_due)?.pop_front()
     }
@@ -98,7 +111,7 @@ impl EventLoop {
     pub(super) fn enforce_timeouts(&mut self, scenario: &mut impl Scenario) {
         let Some(mut timeouts) = self.timeouts.take() else { return };
 
-        while let Some(deadline) = timeouts.pop_due(self.now_ns) {
+        while let Some(deadline) = timeouts.pop_due() {
             let client = deadline.connection.client;
             if let Err(reason) = self.check_deadline(deadline, &mut timeouts) {
                 self.disconnect(client);
@@ -148,7 +161,7 @@ impl EventLoop {
                 Awaited::Request { stream, message }
             }
         };
-        timeouts.start(connection, next, self.now_ns);
+        timeouts.start(connection, next);
         Ok(())
     }
 
@@ -157,5 +170,24 @@ impl EventLoop {
         mark_dirty(&mut self.sockets, &mut self.dirty, connection.client);
         let session = &mut self.sessions[connection.client as usize];
         session.repeat_call(&mut self.script, stream, message, sdk.cancels_requests())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_with_unread_input_does_not_count_towards_a_timeout() {
+        let timeout_ns = REQUEST_TIMEOUT.as_nanos() as u64;
+        let mut timeouts = Timeouts::new(Sdk::Java);
+        timeouts.on_connect(ConnectionId { client: 7, generation: 0 });
+
+        timeouts.advance(timeout_ns - 1, false);
+        timeouts.advance(10 * timeout_ns, true);
+        assert!(timeouts.pop_due().is_none());
+
+        timeouts.advance(1, false);
+        assert_eq!(timeouts.pop_due().map(|it| it.connection.client), Some(7));
     }
 }

@@ -64,6 +64,8 @@ pub(super) struct Ring {
     completed: Vec<cqueue::Entry>,
     /// Slots, with their generation, whose multishot receive has ended and must be resubmitted.
     rearm: VecDeque<(u32, u16)>,
+    /// Whether the last batch of completions has left such slots.
+    has_unread_input: bool,
     /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
     retired_addresses: Vec<Box<(RawSocketAddr, Option<RawSocketAddr>)>>,
@@ -100,6 +102,7 @@ impl Ring {
             queued,
             completed,
             rearm,
+            has_unread_input: false,
             retired_addresses: retired,
             polls_others,
         })
@@ -312,6 +315,8 @@ impl Ring {
         }
         self.completed = completed;
         self.buffers.publish_recycled();
+        self.has_unread_input = !self.rearm.is_empty();
+
         // Re-arm at most half as many receives as there are buffers. Otherwise most would fail
         // again with ENOBUFS, and a burst on n sockets would cost n² receives.
         for _ in 0..buffers::COUNT / 2 {
@@ -321,6 +326,10 @@ impl Ring {
                 self.queue_receive(at);
             }
         }
+    }
+
+    pub(super) fn has_unread_input(&self) -> bool {
+        self.has_unread_input
     }
 
     /// Whether receives are waiting to be re-armed. No completion will wake the thread for them.
