@@ -107,6 +107,11 @@ impl Service for TestService {
     fn on_half_close(&mut self, stream: u32, method: Method) {
         let reply = if method.id == INPUT {
             let sum = self.calls.get(&stream).map_or(0, |call| call.payload_bytes);
+            // Only `cancel_after_begin` sends nothing. The Go client may half-close before it sends
+            // its cancellation, and fails if a response arrives first.
+            if sum == 0 {
+                return;
+            }
             final_reply(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
         } else {
             Reply::End
