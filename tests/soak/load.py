@@ -76,7 +76,7 @@ class Load:
             raise RunError(f"the generator has exited: {self.log.read_text().splitlines()[-1:]}")
 
     def incomplete_lists(self) -> list[str]:
-        """The first ones, which the generator logs as it receives them."""
+        """A sample, which the generator logs as it receives them."""
         lines = self.log.read_text().split("\n")[:-1]
         return [line for line in lines if line.startswith("incomplete list: ")]
 

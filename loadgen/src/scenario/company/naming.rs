@@ -17,8 +17,8 @@ const RECENT_CHANGES_MAX: usize = 64;
 /// so a slow one may lack them at first.
 const REPLICATION_NS_MAX: u64 = 120_000_000_000;
 
-/// Number of incomplete lists that are logged.
-const LOGGED_LISTS_MAX: u64 = 20;
+/// At most one incomplete list is logged in this time.
+const LOG_INTERVAL_NS: u64 = 5_000_000_000;
 
 #[derive(Clone, Default)]
 struct ExpectedList {
@@ -57,6 +57,7 @@ pub(super) struct NamingClients<'a> {
     lists: u64,
     outdated_lists: u64,
     incomplete_lists: u64,
+    next_log_ns: u64,
     /// The lists that had to have an instance; `None` before the measurement.
     checked_lists: Option<u64>,
 }
@@ -81,6 +82,7 @@ impl<'a> NamingClients<'a> {
             lists: 0,
             outdated_lists: 0,
             incomplete_lists: 0,
+            next_log_ns: 0,
             checked_lists: None,
         }
     }
@@ -173,7 +175,9 @@ impl<'a> NamingClients<'a> {
         *checked_lists += u64::from(required > 0);
         self.incomplete_lists += u64::from(!missing.is_empty());
 
-        if !missing.is_empty() && self.incomplete_lists <= LOGGED_LISTS_MAX {
+        if !missing.is_empty() && now_ns >= self.next_log_ns {
+            self.next_log_ns = now_ns + LOG_INTERVAL_NS;
+
             let service = &self.company.services[list.service].name;
             let calls: Vec<_> = missing.iter().map(|&it| self.clients[it].step).collect();
             eprintln!(
