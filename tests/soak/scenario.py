@@ -119,6 +119,10 @@ class Soak:
             raise OSError(f"the nodes have only {subscriptions:,.0f} subscriptions")
         return True
 
+    def describe_heaps(self) -> str:
+        used = (node.metric("nacre_memory_used_bytes") for node in self.members.nodes)
+        return "/".join(f"{it / MIB:.0f}" for it in used)
+
     def verify(self) -> None:
         self.lists.verify()
         self.outages.verify()
@@ -139,8 +143,10 @@ class Soak:
             self.verify()
 
             resident = "/".join(str(node.memory_bytes() // MIB) for node in self.members.nodes)
+            heap = self.members.until("the metrics", self.describe_heaps)
             failures = sum(len(check.failures) for check in self.checks.all)
-            report(f"  {recovery}; resident {resident} MiB; {failures} failures so far")
+            memory = f"heap {heap} MiB, resident {resident} MiB"
+            report(f"  {recovery}; {memory}; {failures} failures so far")
             self.members.pause(start + seconds * number / len(faults) - time.monotonic())
 
     def stop_observing(self) -> None:
