@@ -173,6 +173,11 @@ impl EventLoop {
         self.timeouts.as_ref().map(|timeouts| timeouts.expired_requests)
     }
 
+    /// For how long the timeouts have stood still; `None` if clients never give up.
+    pub fn paused_timeouts(&self) -> Option<Duration> {
+        self.timeouts.as_ref().map(|timeouts| Duration::from_nanos(timeouts.paused_ns))
+    }
+
     /// Sets the number of inflated messages that are kept for other clients that receive them.
     pub fn set_inflate_cache_size(&mut self, messages: usize) {
         self.script.set_inflate_cache_size(messages);

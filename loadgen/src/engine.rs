@@ -135,7 +135,7 @@ impl Engine {
     /// [`Engine::drain_events`] then returns the events.
     pub fn wait(&mut self, timeout: Duration) -> io::Result<()> {
         let (first, rest) = self.rings.split_first_mut().expect("an engine has a ring");
-        let mut busy = first.has_receives_to_rearm();
+        let mut busy = first.has_unread_input();
         for ring in &mut *rest {
             busy |= ring.submit()?;
         }
@@ -156,7 +156,8 @@ impl Engine {
         }
     }
 
-    /// Whether the last [`Engine::drain_events`] has left sockets waiting for a receive buffer.
+    /// Whether the last [`Engine::drain_events`] has left sockets waiting for their turn in the
+    /// kernel or for a receive buffer. A new connect waits behind them at each of its steps.
     pub fn has_unread_input(&self) -> bool {
         self.rings.iter().any(Ring::has_unread_input)
     }
@@ -267,6 +268,39 @@ mod tests {
     }
 
     #[test]
+    fn connects_to_a_silent_server_leave_no_unread_input() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        assert!(!connected_engine(&listener).has_unread_input());
+    }
+
+    #[test]
+    fn input_that_the_kernel_has_yet_to_deliver_is_unread() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut engine = connected_engine(&listener);
+        let peers: Vec<_> = listener.incoming().take(128).map(Result::unwrap).collect();
+        engine.wait(Duration::ZERO).unwrap();
+        peers.iter().for_each(|mut peer| peer.write_all(&[0]).unwrap());
+
+        let mut left = peers.len();
+        while left > 0 {
+            let before = left;
+            engine.wait(STALL_TIMEOUT).unwrap();
+            engine.drain_events(|_, _| left -= 1);
+
+            let is_partial = 0 < left && left < before;
+            assert!(!is_partial || engine.has_unread_input(), "{left} sockets have input");
+        }
+    }
+
+    #[test]
     fn input_beyond_the_buffers_is_unread_until_it_has_been_received() {
         if !nacre_prerequisites::has_io_uring() {
             return;
@@ -275,11 +309,13 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let mut engine = connected_engine(&listener);
         let peers: Vec<_> = listener.incoming().take(128).map(Result::unwrap).collect();
-        assert!(!engine.has_unread_input());
 
         // One and a half times the buffers of the two rings.
         let burst = [0; 96 * 1024];
-        peers.iter().for_each(|mut peer| peer.write_all(&burst).unwrap());
+        for mut peer in &peers {
+            peer.set_write_timeout(Some(STALL_TIMEOUT)).unwrap();
+            peer.write_all(&burst).unwrap();
+        }
 
         let mut left = peers.len() * burst.len();
         let mut was_unread = false;
@@ -294,6 +330,9 @@ mod tests {
         }
 
         assert!(was_unread);
+
+        engine.wait(Duration::ZERO).unwrap();
+        engine.drain_events(|_, event| panic!("{event:?}"));
         assert!(!engine.has_unread_input());
     }
 

@@ -175,12 +175,17 @@ impl Target {
 fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost_connections();
     report_conn_loss(lost, reasons, report);
-    report_expired_requests(drive, report);
+    report_timeouts(drive, report);
 }
 
-fn report_expired_requests(drive: &EventLoop, report: &mut Report) {
+fn report_timeouts(drive: &EventLoop, report: &mut Report) {
     if let Some(count) = drive.expired_requests() {
         report.add_count("expired_requests", count, "requests that timed out");
+    }
+    if let Some(paused) = drive.paused_timeouts() {
+        let seconds = paused.as_secs_f64();
+        let text = format!("{seconds:.1} s");
+        report.add_figure("paused_timeouts_s", seconds, "timeouts stood still for", text);
     }
 }
 

@@ -50,6 +50,8 @@ pub(super) struct Timeouts {
     /// The connections whose last keepalive has timed out.
     retrying: HashSet<ConnectionId>,
     pub expired_requests: u64,
+    /// The time during which the deadlines have stood still.
+    pub paused_ns: u64,
 }
 
 impl Timeouts {
@@ -62,12 +64,15 @@ impl Timeouts {
             setups: VecDeque::new(),
             retrying: HashSet::new(),
             expired_requests: 0,
+            paused_ns: 0,
         }
     }
 
     /// Accounts for one iteration of the event loop.
     pub fn advance(&mut self, elapsed_ns: u64, had_unread_input: bool) {
-        if !had_unread_input {
+        if had_unread_input {
+            self.paused_ns += elapsed_ns;
+        } else {
             self.clock_ns += elapsed_ns;
         }
     }
@@ -186,6 +191,7 @@ mod tests {
         timeouts.advance(timeout_ns - 1, false);
         timeouts.advance(10 * timeout_ns, true);
         assert!(timeouts.pop_due().is_none());
+        assert_eq!(timeouts.paused_ns, 10 * timeout_ns);
 
         timeouts.advance(1, false);
         assert_eq!(timeouts.pop_due().map(|it| it.connection.client), Some(7));

@@ -64,7 +64,7 @@ pub(super) struct Ring {
     completed: Vec<cqueue::Entry>,
     /// Slots, with their generation, whose multishot receive has ended and must be resubmitted.
     rearm: VecDeque<(u32, u16)>,
-    /// Whether the last batch of completions has left such slots.
+    /// Whether the last batch of completions has left such slots, or work in the kernel.
     has_unread_input: bool,
     /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
@@ -310,12 +310,19 @@ impl Ring {
     pub(super) fn drain_events(&mut self, mut on_event: impl FnMut(u32, SocketEvent<'_>)) {
         let mut completed = std::mem::take(&mut self.completed);
         completed.extend(self.uring.completion());
+
+        // The kernel completes only a few operations per call, and queues the rest. Its flag may
+        // stay set when that queue is empty, so the flag counts only while input arrives.
+        let has_input =
+            completed.iter().any(|entry| cqueue::buffer_select(entry.flags()).is_some());
+        let has_queued_work = has_input && self.uring.submission().taskrun();
+
         for entry in completed.drain(..) {
             self.handle_cqe(&entry, &mut on_event);
         }
         self.completed = completed;
         self.buffers.publish_recycled();
-        self.has_unread_input = !self.rearm.is_empty();
+        self.has_unread_input = has_queued_work || !self.rearm.is_empty();
 
         // Re-arm at most half as many receives as there are buffers. Otherwise most would fail
         // again with ENOBUFS, and a burst on n sockets would cost n² receives.
@@ -333,7 +340,7 @@ impl Ring {
     }
 
     /// Whether receives are waiting to be re-armed. No completion will wake the thread for them.
-    pub(super) fn has_receives_to_rearm(&self) -> bool {
+    fn has_receives_to_rearm(&self) -> bool {
         !self.rearm.is_empty()
     }
 

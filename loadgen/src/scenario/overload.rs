@@ -7,7 +7,7 @@ use super::clients::ClientGroup;
 use super::clients::keepalive_timers::KeepaliveTimers;
 use super::clients::phases::{self, ConnectedGroup};
 use super::clients::redo::{Reconnector, STORM_CONNECTING_MAX};
-use super::{Target, fleet, report_errors, report_expired_requests};
+use super::{Target, fleet, report_errors, report_timeouts};
 use crate::report::Report;
 use serde_json::json;
 use std::fs::File;
@@ -109,7 +109,7 @@ impl ConnectedGroup {
         let missing = group.oracle.missing_instances();
         report.add_count("clients_held", group.complete as u64, "complete clients at the end");
         report.add_count("missing_instances", missing, "live instances ever missing");
-        report_expired_requests(drive, report);
+        report_timeouts(drive, report);
         report.add_note(Reconnector::describe_losses(drive.lost_connections().1));
 
         report_errors(&[(missing, "live instances were missing from a subscriber's list")], report);

@@ -12,7 +12,7 @@ use crate::report::Report;
 use crate::scenario::config::SETUP_KEEPALIVE_FACTOR;
 use crate::scenario::schedule::Schedule;
 use crate::scenario::{
-    CostSnapshot, Target, report_errors, report_expired_requests, report_lost_connections,
+    CostSnapshot, Target, report_errors, report_lost_connections, report_timeouts,
 };
 use crate::session::Shared;
 use nacre_proto::client::request::HealthCheckRequest;
@@ -256,7 +256,7 @@ impl<'a> Fleet<'a> {
         if !self.plan.allows_disconnects {
             report_lost_connections(&self.drive, report);
         } else {
-            report_expired_requests(&self.drive, report);
+            report_timeouts(&self.drive, report);
         }
 
         let [lists, listeners, clients] = self.count_remaining().map(|count| count as u64);
