@@ -98,5 +98,6 @@ class Load:
         report("company: " + ", ".join(f"{name} {figures[name]:,.0f}" for name in counts))
         report(
             f"the generator used {figures['own_cpu_share']:.0%} of a core, "
-            f"and was saturated for {self.saturated_seconds:.0f} s"
+            f"and was saturated for {self.saturated_seconds:.0f} s; "
+            f"its timeouts stood still for {figures['paused_timeouts_s']:.0f} s"
         )
