@@ -173,7 +173,7 @@ impl EventLoop {
         self.timeouts.as_ref().map(|timeouts| timeouts.expired_requests)
     }
 
-    /// For how long the timeouts have stood still; `None` if clients never give up.
+    /// For how long the timeouts were paused; `None` if clients never give up.
     pub fn paused_timeouts(&self) -> Option<Duration> {
         self.timeouts.as_ref().map(|timeouts| Duration::from_nanos(timeouts.paused_ns))
     }

@@ -156,8 +156,8 @@ impl Engine {
         }
     }
 
-    /// Whether the last [`Engine::drain_events`] has left sockets waiting for their turn in the
-    /// kernel or for a receive buffer. A new connect waits behind them at each of its steps.
+    /// Whether the last [`Engine::drain_events`] has delivered only part of the input. The rest is
+    /// queued in the kernel, where it also delays each step of a connect, or awaits a buffer.
     pub fn has_unread_input(&self) -> bool {
         self.rings.iter().any(Ring::has_unread_input)
     }
@@ -290,7 +290,10 @@ mod tests {
         peers.iter().for_each(|mut peer| peer.write_all(&[0]).unwrap());
 
         let mut left = peers.len();
+        let started = clock::now();
         while left > 0 {
+            assert!(started.elapsed() < STALL_TIMEOUT, "{left} sockets were never read");
+
             let before = left;
             engine.wait(STALL_TIMEOUT).unwrap();
             engine.drain_events(|_, _| left -= 1);
@@ -319,7 +322,10 @@ mod tests {
 
         let mut left = peers.len() * burst.len();
         let mut was_unread = false;
+        let started = clock::now();
         while left > 0 {
+            assert!(started.elapsed() < STALL_TIMEOUT, "{left} bytes were never read");
+
             // The kernel serves only some sockets per call.
             (0..peers.len()).for_each(|_| engine.wait(Duration::ZERO).unwrap());
             engine.drain_events(|_, event| match event {

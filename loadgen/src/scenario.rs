@@ -185,7 +185,7 @@ fn report_timeouts(drive: &EventLoop, report: &mut Report) {
     if let Some(paused) = drive.paused_timeouts() {
         let seconds = paused.as_secs_f64();
         let text = format!("{seconds:.1} s");
-        report.add_figure("paused_timeouts_s", seconds, "timeouts stood still for", text);
+        report.add_figure("paused_timeouts_s", seconds, "timeouts were paused for", text);
     }
 }
 

@@ -16,7 +16,7 @@ from verdict import report
 SOURCE_ADDRESSES = [f"{NETWORK}.{number}" for number in range(240, 248)]
 # The generator fails after this time without progress.
 PATIENCE_SECONDS = 300
-# A generator that never sleeps for this long is behind, so its clients may time out by themselves.
+# A generator that never sleeps for this long is behind, so its clients register late.
 SATURATION_SECONDS = 10
 SATURATED_SHARE = 0.95
 
@@ -99,5 +99,5 @@ class Load:
         report(
             f"the generator used {figures['own_cpu_share']:.0%} of a core, "
             f"and was saturated for {self.saturated_seconds:.0f} s; "
-            f"its timeouts stood still for {figures['paused_timeouts_s']:.0f} s"
+            f"its timeouts were paused for {figures['paused_timeouts_s']:.0f} s"
         )

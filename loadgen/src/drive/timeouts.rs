@@ -4,7 +4,7 @@
 //! All deadlines of one kind have the same length, so each kind is a queue. An entry stays until
 //! it is due, and is ignored then if its call has ended.
 //!
-//! The deadlines stand still while the thread has unread input, because the awaited response may be
+//! The deadlines are paused while the thread has unread input, because the awaited response may be
 //! in it. Otherwise a busy generator would give up on a server that is on time.
 
 use super::{EventLoop, Scenario, count_loss_reason, mark_dirty};
@@ -50,7 +50,7 @@ pub(super) struct Timeouts {
     /// The connections whose last keepalive has timed out.
     retrying: HashSet<ConnectionId>,
     pub expired_requests: u64,
-    /// The time during which the deadlines have stood still.
+    /// The time during which the deadlines were paused.
     pub paused_ns: u64,
 }
 

@@ -64,7 +64,7 @@ pub(super) struct Ring {
     completed: Vec<cqueue::Entry>,
     /// Slots, with their generation, whose multishot receive has ended and must be resubmitted.
     rearm: VecDeque<(u32, u16)>,
-    /// Whether the last batch of completions has left such slots, or work in the kernel.
+    /// Whether the last batch of completions has left receives to resubmit, or queued work.
     has_unread_input: bool,
     /// Addresses of abandoned connects. Kept alive because unsubmitted entries may point to them.
     #[allow(clippy::vec_box, reason = "what the kernel may point to must not move")]
@@ -311,8 +311,8 @@ impl Ring {
         let mut completed = std::mem::take(&mut self.completed);
         completed.extend(self.uring.completion());
 
-        // The kernel completes only a few operations per call, and queues the rest. Its flag may
-        // stay set when that queue is empty, so the flag counts only while input arrives.
+        // Recent kernels complete only 20 operations at a time, and queue the rest. The flag
+        // `IORING_SQ_TASKRUN` may stay set on an empty queue, so it counts only with input.
         let has_input =
             completed.iter().any(|entry| cqueue::buffer_select(entry.flags()).is_some());
         let has_queued_work = has_input && self.uring.submission().taskrun();
