@@ -20,6 +20,7 @@ from v2.nacos.naming.model.naming_param import (
     SubscribeServiceParam,
 )
 from v2.nacos.naming.nacos_naming_service import NacosNamingService
+from v2.nacos.transport.grpc_connection import GrpcConnection
 from v2.nacos.transport.rpc_client import RpcClient
 from v2.nacos.utils.net_util import NetUtils
 
@@ -28,6 +29,7 @@ OUT = os.fdopen(os.dup(1), "w", encoding="utf-8")
 os.dup2(2, 1)
 
 sdk_reconnect = RpcClient.reconnect
+sdk_request = GrpcConnection.request
 
 
 async def reconnect_exclusively(client, context):
@@ -36,7 +38,18 @@ async def reconnect_exclusively(client, context):
         await sdk_reconnect(client, context)
 
 
+async def request_or_fail(connection, request, timeout_millis):
+    """A reconnect cancels the pending calls, which would end the SDK's redo task for good."""
+    try:
+        return await sdk_request(connection, request, timeout_millis)
+    except asyncio.CancelledError:
+        if not connection.is_abandon():
+            raise
+        raise ConnectionError("the connection was closed during the call") from None
+
+
 RpcClient.reconnect = reconnect_exclusively
+GrpcConnection.request = request_or_fail
 
 
 class Unsupported(Exception):
