@@ -461,7 +461,8 @@ impl Authenticator {
                 self.bind_credential(self.verify_token(signer.as_deref(), token, now)?, identities)
             }
         };
-        Ok(state.tokens.add_verified(token, claims.map_err(TokenError::Denied)?, uses_accepted_key))
+        let claims = claims.map_err(TokenError::Denied)?;
+        Ok(state.tokens.add_verified(token, &claims, uses_accepted_key))
     }
 
     /// Verifies a token issued by this server or by the OpenID Connect provider.

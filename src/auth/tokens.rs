@@ -2,6 +2,7 @@
 
 use super::limits::TOKENS_PER_GENERATION_MAX;
 use super::token::Claims;
+use nacre_runtime::heap::long_lived;
 use nacre_shards::auth::{Action, Denial, Identities, Resource, UserPermissions};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -52,7 +53,9 @@ impl VerifiedToken {
         {
             return granted.authorize(action, resource);
         }
-        granted.insert(identities.permissions_of(&self.claims.user)).authorize(action, resource)
+
+        let permissions = long_lived(|| identities.permissions_of(&self.claims.user));
+        granted.insert(permissions).authorize(action, resource)
     }
 }
 
@@ -138,16 +141,21 @@ impl TokenCache {
         Some(verified)
     }
 
+    /// Copies the token and its claims to long-lived pages, because they outlast their client.
     pub fn add_verified(
         &mut self,
         token: &str,
-        claims: Claims,
+        claims: &Claims,
         uses_accepted_key: bool,
     ) -> Rc<VerifiedToken> {
-        let verified =
-            Rc::new(VerifiedToken { uses_accepted_key, ..VerifiedToken::new(Rc::new(claims)) });
-        self.insert(token.into(), Rc::clone(&verified));
-        verified
+        long_lived(|| {
+            let claims = Rc::new(claims.clone());
+            let verified =
+                Rc::new(VerifiedToken { uses_accepted_key, ..VerifiedToken::new(claims) });
+
+            self.insert(token.into(), Rc::clone(&verified));
+            verified
+        })
     }
 
     /// Empties the cache. Called when the signing key changes.
@@ -184,9 +192,9 @@ mod tests {
     #[test]
     fn cache_is_bounded_and_keeps_tokens_in_use() {
         let mut tokens = TokenCache::default();
-        tokens.add_verified("mine", claims_for_user("me"), false);
+        tokens.add_verified("mine", &claims_for_user("me"), false);
         for number in 0..10 * TOKENS_PER_GENERATION_MAX {
-            tokens.add_verified(&number.to_string(), claims_for_user("other"), false);
+            tokens.add_verified(&number.to_string(), &claims_for_user("other"), false);
             if number % 1_000 == 0 {
                 assert_eq!(cached_user(&mut tokens, "mine"), Some("me".into()));
             }
@@ -201,7 +209,7 @@ mod tests {
     fn tokens_with_the_same_suffix_are_distinguished() {
         let mut tokens = TokenCache::default();
         for (token, user) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
-            tokens.add_verified(token, claims_for_user(user), false);
+            tokens.add_verified(token, &claims_for_user(user), false);
         }
         assert_eq!(cached_user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
         assert_eq!(cached_user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));
