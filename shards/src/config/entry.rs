@@ -100,7 +100,7 @@ impl Variant {
             Box::new(GrayFields { is_beta: rule.kind == RuleKind::Beta, tag, inherited_type: None })
         };
         Self {
-            escaped: escaped.into(),
+            escaped: with_reference_count(escaped),
             md5: draft.md5,
             id: draft.id,
             created_ms: draft.created_ms,
@@ -159,6 +159,15 @@ impl Variant {
     pub fn details(&self) -> Details<'_> {
         self.details.unpack()
     }
+}
+
+/// `Bytes` allocates its reference count at the first clone. A query would put it in a page of
+/// short-lived data, which would then stay resident. `Bytes::from_owner` is no alternative: the cache
+/// of compressed contents needs `is_unique` to see that a content was replaced.
+fn with_reference_count(content: Vec<u8>) -> Bytes {
+    let content = Bytes::from(content);
+    drop(content.clone());
+    content
 }
 
 impl Gray {

@@ -79,3 +79,13 @@ fn client_gets_the_matching_gray_variant_with_highest_priority() {
     assert_eq!(seen("10.0.0.2", Some("c")), "formal");
     assert_eq!(seen("10.0.0.2", None), "formal");
 }
+
+#[test]
+fn content_is_unique_once_its_variant_is_gone() {
+    let variant = Variant::new(&variant_params("a: 1", Details::default()), None);
+    let cached = variant.escaped.clone();
+    assert!(!cached.is_unique());
+
+    drop(variant);
+    assert!(cached.is_unique());
+}
