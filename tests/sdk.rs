@@ -21,6 +21,7 @@ mod properties_persistent;
 mod properties_stores;
 mod properties_tls;
 mod proxies;
+mod redirects;
 mod rollouts;
 
 /// Runs the same properties for every SDK: `cargo test --test interop sdk::java_3_1_1` tests one
@@ -98,6 +99,14 @@ sdk_tests! {
     rust_0_8_3_cluster is "rust-0.8.3" (slow): survives_the_loss_of_each_node;
     java_1_4_8_cluster is "java-1.4.8": survives_the_loss_of_each_node;
     npm_2_6_3_cluster is "npm-2.6.3": survives_the_loss_of_each_node;
+}
+
+sdk_tests! {
+    redirects:
+    java_3_2_1_redirects is "java-3.2.1" (slow): recovers_after_repeated_redirects;
+    go_2_3_5_redirects is "go-2.3.5" (slow): recovers_after_repeated_redirects;
+    python_3_2_0_redirects is "python-3.2.0" (slow): recovers_after_repeated_redirects;
+    rust_0_8_3_redirects is "rust-0.8.3" (slow): recovers_after_repeated_redirects;
 }
 
 sdk_tests! {

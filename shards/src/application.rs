@@ -42,6 +42,12 @@ pub fn reconnects_concurrently(sdk: &str) -> bool {
     sdk.starts_with("Nacos-Python-Client")
 }
 
+/// Whether the SDK can deadlock if it is redirected and then disconnected while it is still
+/// subscribing again after an earlier reconnect.
+pub fn deadlocks_on_early_redirect(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Go-Client")
+}
+
 pub fn is_dubbo_interface(service: &str) -> bool {
     service.starts_with("providers:") || service.starts_with("consumers:")
 }

@@ -572,6 +572,10 @@ pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 /// member is late.
 pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 
+/// Milliseconds after it has connected, in which a naming client of the Go SDK is sent no redirect.
+/// If it must leave, it is disconnected after [`REDIRECT_TIMEOUT_MS`].
+pub const EARLY_REDIRECT_MS: u32 = 30_000;
+
 /// Milliseconds until a client is forced to reconnect after its token was rejected on a register or
 /// subscribe request. The reconnect makes the client retry the request.
 pub const REJECTED_RECONNECT_MS: u64 = 10_000;

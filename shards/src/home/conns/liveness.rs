@@ -3,6 +3,7 @@
 //! All times are running time of the process, so a process stall extends every deadline. Activity
 //! only stores a timestamp, which is checked when the timer fires.
 
+use crate::application::deadlocks_on_early_redirect;
 use crate::home::conns::connection::{Connection, ExpectedResponse, Stage};
 use crate::home::conns::table::ConnectionTable;
 use crate::home::conns::{Connections, MustClose};
@@ -10,7 +11,9 @@ use crate::home::env::Env;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
 use crate::key::ConnKey;
-use crate::limits::{INSPECTION_ROWS_MAX, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS};
+use crate::limits::{
+    EARLY_REDIRECT_MS, INSPECTION_ROWS_MAX, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS,
+};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
 use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
@@ -286,6 +289,10 @@ impl Connections {
         to: Option<&ServerAddr>,
         turn: &mut Turn<'_>,
     ) {
+        if self.is_too_early_to_redirect(env, conn, turn.run_time_ms) {
+            return;
+        }
+
         let is_free =
             |it: &&mut Connection| it.expected == ExpectedResponse::Nothing && !it.congested;
         let Some(connection) = self.table.get_mut(conn).filter(is_free) else { return };
@@ -337,10 +344,22 @@ impl Connections {
             let request = CoreRequest::Retain { conn, service: service.clone(), reason };
             env.queues.send_mandatory(env.map.owner(service), request, turn);
         }
-        if !connection.congested {
+        // A client that is sent nothing is disconnected at the deadline.
+        if !connection.congested && !self.is_too_early_to_redirect(env, conn, now_ms) {
             push_reset(conn, number, to, turn);
         }
         self.arm_connection_timer(env, conn.slot, now_ms);
+    }
+
+    /// Whether a redirect could deadlock the client's SDK now.
+    fn is_too_early_to_redirect(&self, env: &Env, conn: ConnKey, now_ms: u64) -> bool {
+        let Some(connection) = self.table.get(conn) else { return false };
+        let age_ms = (now_ms as u32).wrapping_sub(connection.accepted_ms);
+
+        env.settings.has_peers
+            && connection.is_naming
+            && age_ms < EARLY_REDIRECT_MS
+            && deadlocks_on_early_redirect(&self.profiles.get(connection.profile).client_version)
     }
 }
 

@@ -1,7 +1,9 @@
 use crate::home::conns::connection::ExpectedResponse;
-use crate::home::fixture::{Fixture, body_text, pushes, requests, service};
+use crate::home::fixture::{Fixture, body_text, pushes, requests, service, setup};
 use crate::key::ConnKey;
-use crate::limits::{OPTIONAL_REDIRECT_MS, TIMER_EFFECTS_MAX};
+use crate::limits::{
+    EARLY_REDIRECT_MS, OPTIONAL_REDIRECT_MS, REDIRECT_TIMEOUT_MS, TIMER_EFFECTS_MAX,
+};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
 use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
@@ -205,6 +207,45 @@ fn lock_clients_are_redirected_only_if_no_target_server_is_given() {
         redirect(&mut core, Some(ServerAddr { ip: "192.0.2.1".into(), port: "1".into() }));
     assert!(matches!(effects[..], [Effect::Push { conn, .. }] if conn == other), "{effects:?}");
     assert_eq!(redirect(&mut core, None).len(), 1);
+}
+
+fn connect_go_client(module: &str) -> (Fixture, ConnKey) {
+    let settings =
+        Settings { has_peers: true, idle_ms: 2 * EARLY_REDIRECT_MS, ..Settings::default() };
+    let mut core = Fixture::new(settings);
+    let conn = core.connect(1);
+
+    let mut setup = setup("sdk", module, false);
+    setup.client_version = Some("Nacos-Go-Client:v2.2.7".into());
+    core.handle(Message::Setup { conn, client_ip: "192.0.2.2", setup });
+    (core, conn)
+}
+
+#[test]
+fn new_go_naming_client_is_disconnected_without_a_redirect() {
+    let (mut core, _) = connect_go_client("naming");
+    assert_eq!(redirect(&mut core, None), []);
+    assert_eq!(core.advance(u64::from(REDIRECT_TIMEOUT_MS) - 1), []);
+    assert_eq!(close_reasons(&core.advance(300)), [CloseReason::Redirected]);
+}
+
+#[test]
+fn new_go_naming_client_is_left_out_of_an_optional_redirect() {
+    let (mut core, conn) = connect_go_client("naming");
+    let optional = Redirect { clients: RedirectScope::Optional, to: None };
+    let effects = core.turn(|home, turn| home.cx.conns.redirect(&mut home.cx.env, &optional, turn));
+
+    assert_eq!(effects, []);
+    assert_eq!(core.home.cx.conns.get(conn).map(|it| it.expected), Some(ExpectedResponse::Nothing));
+}
+
+#[test]
+fn other_go_clients_are_sent_the_redirect() {
+    for (module, age_ms) in [("naming", EARLY_REDIRECT_MS), ("config", 0)] {
+        let (mut core, _) = connect_go_client(module);
+        core.advance(age_ms.into());
+        assert_eq!(pushes(&redirect(&mut core, None)).len(), 1, "{module}");
+    }
 }
 
 #[test]
