@@ -162,8 +162,8 @@ impl Variant {
 }
 
 /// `Bytes` allocates its reference count at the first clone. A query would put it in a page of
-/// short-lived data, which would then stay resident. `Bytes::from_owner` is no alternative: the cache
-/// of compressed contents needs `is_unique` to see that a content was replaced.
+/// short-lived data, which would then stay resident. `Bytes::from_owner` is no alternative: the
+/// cache of compressed contents needs `is_unique` to see that a content was replaced.
 fn with_reference_count(content: Vec<u8>) -> Bytes {
     let content = Bytes::from(content);
     drop(content.clone());
