@@ -2,6 +2,7 @@
 //! received from departed nodes or over failed core links once their retention time ends.
 
 use super::job::JobKind;
+use super::sender::Sender;
 use super::{PeerAction, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
 use crate::distro::limits::LINKS_OPEN_MS;
@@ -56,16 +57,19 @@ impl Peers {
 
     /// Notifies the cores if the cluster assessment changes which instances they may delete.
     pub fn set_assessment(&mut self, assessment: &Assessment) {
-        let visibility = match self.has_bug(PlantedBug::UnreachableIsDown) {
-            true => Reach::Complete,
-            false => assessment.visibility,
+        // The assessment waits only `SYNC_MS_MAX` for a repair, so that a long one is no fault.
+        let is_repairing = self.senders.values().any(Sender::is_being_repaired);
+        let visibility = match assessment.visibility {
+            _ if self.has_bug(PlantedBug::UnreachableIsDown) => Reach::Complete,
+            Reach::Complete | Reach::MemberUnreachable if is_repairing => Reach::Incomplete,
+            visibility => visibility,
         };
         let awaits_clients = self.awaits_reconnecting_clients();
         let reachability = Reachability {
             has_started: !self.is_starting,
             conditions: ClusterState {
                 visibility,
-                is_synced: assessment.is_synced,
+                is_synced: assessment.is_synced && !is_repairing,
                 is_late: !assessment.late.is_empty(),
                 has_silent_member: assessment.has_silent_member,
                 retention_ms: self.retention_ms,

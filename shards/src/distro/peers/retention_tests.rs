@@ -5,8 +5,9 @@ use crate::distro::DigestSpan;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::distro::late_members::Pace;
+use crate::distro::retention::Reach;
 use crate::limits::{
-    DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS,
+    DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS, SYNC_MS_MAX,
     UNREACHABLE_RETENTION_MS,
 };
 
@@ -323,4 +324,22 @@ fn startup_waits_for_a_slow_core_link() {
     node.open_core_links(&[0, 1]);
     node.peers.last_tick_ms += 60_000;
     assert_eq!(node.peers.initial_sync_status(60_000), None);
+}
+
+#[test]
+fn view_for_retention_is_incomplete_until_a_long_repair_has_ended() {
+    let mut node = Node::serving();
+    node.open_core_links(&[0, 1]);
+    node.compared_slots = 3_000;
+    node.run_for(6 * SYNC_MS_MAX);
+
+    let conditions = node.peers.retention_conditions();
+    assert_eq!((conditions.visibility, conditions.is_synced), (Reach::Incomplete, false));
+    assert_eq!(node.assessment.visibility, Reach::Complete);
+
+    node.compared_slots = SLOTS as usize;
+    node.run_for(TICK_MS);
+
+    let conditions = node.peers.retention_conditions();
+    assert_eq!((conditions.visibility, conditions.is_synced), (Reach::Complete, true));
 }

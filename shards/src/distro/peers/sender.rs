@@ -188,6 +188,12 @@ impl Sender {
         !self.is_departed && (self.was_synced || now_ms >= self.contact_since_ms + SYNC_MS_MAX)
     }
 
+    /// Whether the changes that were lost before the core links opened are still arriving.
+    pub fn is_being_repaired(&self) -> bool {
+        let has_all_links = self.links_since_ms.is_some() && !self.lacks_core_links();
+        has_all_links && !self.is_departed && !self.was_synced
+    }
+
     pub fn ms_since_last_message(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
