@@ -284,7 +284,9 @@ pub(super) fn apply_peer_items(
             }
             ReplicatedChange::Removed { service, client } => {
                 if let Some(id) = cx.services.find(&service) {
-                    retention.on_peer_removal(cx, id, remote_client_key(peer, client));
+                    let client = remote_client_key(peer, client);
+                    retention.drop_predecessors(cx, id, client);
+                    retention.on_peer_removal(cx, id, client);
                 }
             }
             ReplicatedChange::Ended { service, ip, port, end } => {
@@ -305,12 +307,20 @@ pub(super) fn apply_peer_items(
                 if !heartbeats.is_latest_registration(cx, &service, client, &publication) {
                     continue;
                 }
+
+                // A repair repeats what the sender had then, and does not show a new registration.
+                let known = cx.services.service(&service);
+                let known = known.and_then(|it| it.publishers.get_with_version(client));
+                let is_repeated = known.is_some_and(|(known_version, _)| known_version == version);
+
                 // This fails only if the service is persistent on this node; the publication is
                 // then not listed.
                 let put = cx.put_publication(&service, client, publication, version);
                 let Ok(id) = put else { continue };
                 heartbeats.remove_superseded(cx, id, client);
-                retention.drop_superseded_publications(cx, id, client);
+                if !is_repeated || client.uses_heartbeats() {
+                    retention.drop_superseded_publications(cx, id, client);
+                }
             }
         }
     }

@@ -55,6 +55,15 @@ struct MovingPublication {
     cause: retention::Cause,
 }
 
+/// The publications that show where a client has gone. That of a peer may instead be one that the
+/// client has left behind, because only a repair removes those.
+#[derive(Debug, Clone, Copy)]
+enum Witnesses {
+    Local,
+    /// Also those of peers, unless they arrived before the client's own.
+    LocalOrLater,
+}
+
 impl Retention {
     fn next_sequence(&mut self) -> u32 {
         self.sequence = self.sequence.wrapping_add(1);
@@ -140,17 +149,31 @@ impl Retention {
         service: &Service,
         client: ClientKey,
         publication: &Publication,
+        witnesses: Witnesses,
     ) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
+        let publishers = &service.publishers;
+        if publishers.len() > REPLACEMENT_SCAN_MAX {
+            return false;
+        }
+
+        let own_position = publishers.versioned().position(|(other, ..)| other == client);
+        let is_witness = |position: usize, other: ClientKey| match (other, witnesses) {
+            (ClientKey::Remote { .. }, Witnesses::Local) => false,
+            (ClientKey::Remote { .. }, Witnesses::LocalOrLater) => {
+                !other.is_from(peer) && own_position.is_none_or(|own| own < position)
+            }
+            _ => true,
+        };
         let is_published = |host: &Host| {
-            service.publishers.versioned().any(|(other, version, other_publication)| {
-                !other.is_from(peer)
+            let mut others = publishers.versioned().enumerate();
+            others.any(|(position, (other, version, other_publication))| {
+                is_witness(position, other)
                     && !self.is_retained(other, version)
                     && publishes_address(other_publication, host)
             })
         };
-        service.publishers.len() <= REPLACEMENT_SCAN_MAX
-            && publication.hosts().iter().all(is_published)
+        publication.hosts().iter().all(is_published)
     }
 
     /// Whether a later registration has all addresses of a client. A late node may learn of that
@@ -162,9 +185,11 @@ impl Retention {
 
         // Two nodes must not each drop their publication for that of the other. So only a later
         // arrival counts, and none from a peer whose changes may arrive after their successors.
-        let is_in_order = |other: ClientKey| {
-            !env.reachability.has_late_peer || !matches!(other, ClientKey::Remote { .. })
-        };
+        let visibility = env.reachability.conditions.visibility;
+        let peers_may_lag = env.reachability.has_late_peer
+            || !matches!(visibility, Reach::Complete | Reach::MemberUnreachable);
+        let is_in_order =
+            |other: ClientKey| !peers_may_lag || !matches!(other, ClientKey::Remote { .. });
         let mut later = service.publishers.versioned().skip_while(|(other, ..)| *other != client);
         let Some((.., own)) = later.next() else { return false };
         later.any(|(other, version, publication)| {
@@ -207,7 +232,8 @@ impl Retention {
         let Some(id) = cx.services.find(key) else { return };
         let Some(service) = cx.services.get(id) else { return };
         let Some((before, _)) = service.publishers.get_with_version(client) else { return };
-        if reason == RetainReason::Disconnected && self.has_successor(cx.env, service, client) {
+        let has_left = matches!(reason, RetainReason::Disconnected | RetainReason::Reconnecting);
+        if has_left && self.has_successor(cx.env, service, client) {
             return supersede(cx, id, client);
         }
 
@@ -263,6 +289,26 @@ impl Retention {
         let due_ms = since_ms + DISTRO_COMPARE_MS;
         self.schedule_expiry(due_ms, MovingPublication { id, client, since_ms, cause });
         client
+    }
+
+    /// Call this before removing a peer's publication that was deregistered, or whose client has
+    /// exited. It was not left behind, so other peers' retained copies of it are obsolete.
+    pub(super) fn drop_predecessors(&self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
+        let service = cx.services.get_ref(id);
+        let Some(service) = service.filter(|it| self.may_have_retained_publications(it)) else {
+            return;
+        };
+        let Some((version, ended)) = service.publishers.get_with_version(client) else { return };
+        let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
+        if is_large || client.uses_heartbeats() || self.is_retained(client, version) {
+            return;
+        }
+
+        for other in self.find_retained(service, |host| publishes_address(ended, host)) {
+            if matches!(other, ClientKey::Remote { .. }) {
+                cx.remove_publication(id, other, Cause::Node);
+            }
+        }
     }
 
     /// Handles a peer's removal of an instance. A removal without a tombstone means that an HTTP
@@ -447,8 +493,16 @@ impl Retention {
         let Some(service) = cx.services.get_ref(id) else { return has_started };
         let is_listed =
             || service.registered_hosts().any(|host| publishes_address(publication, host));
-        let rejects =
-            self.client_moved(service, client, publication) || has_started && !is_listed();
+
+        // A running peer ends the retention itself, so a duplicate does not last. An unknown
+        // publication has been superseded here, unless its registration has not arrived.
+        let may_be_newest = has_started
+            && !self.is_from_departed_node(client)
+            && (service.publishers.get(client).is_some() || may_lack_changes(cx.env));
+        let witnesses = if may_be_newest { Witnesses::Local } else { Witnesses::LocalOrLater };
+
+        let has_moved = self.client_moved(service, client, publication, witnesses);
+        let rejects = has_moved || has_started && !is_listed();
         if rejects {
             cx.remove_publication(id, client, Cause::Node);
         }
@@ -467,10 +521,10 @@ impl Retention {
         let Some((version, publication)) = service.publishers.get_with_version(client) else {
             return false;
         };
-        let may_move = Flags::RETAINED.are_set_in(version)
-            || is_any_member_late(cx.env)
-            || cx.env.reachability.conditions.visibility != Reach::Complete;
-        if client.uses_heartbeats() || !may_move || self.client_moved(service, client, publication)
+        let may_move = Flags::RETAINED.are_set_in(version) || may_lack_changes(cx.env);
+        if client.uses_heartbeats()
+            || !may_move
+            || self.client_moved(service, client, publication, Witnesses::LocalOrLater)
         {
             return false;
         }
@@ -515,7 +569,9 @@ impl Retention {
                 all.filter(|(publisher, ..)| publisher.is_from(peer))
             {
                 let is_in_scope = match scope {
-                    PurgeScope::Moved => self.client_moved(service, client, publication),
+                    PurgeScope::Moved => {
+                        self.client_moved(service, client, publication, Witnesses::LocalOrLater)
+                    }
                     PurgeScope::Idle { .. }
                         if !client.uses_heartbeats() || Flags::DIRECT.are_set_in(version) =>
                     {
@@ -596,6 +652,11 @@ fn provider_address<'a>(
 /// This core learns of its own lateness before the assessment of the cluster has it.
 fn is_any_member_late(env: &OwnerEnv) -> bool {
     env.lateness.is_late() || env.reachability.conditions.is_late
+}
+
+/// Whether some changes of a member may not have arrived.
+fn may_lack_changes(env: &OwnerEnv) -> bool {
+    is_any_member_late(env) || env.reachability.conditions.visibility != Reach::Complete
 }
 
 /// Removes a publication whose client has registered it again, and notes that client's progress.

@@ -1,3 +1,4 @@
+mod moves;
 mod returns;
 
 use super::*;
