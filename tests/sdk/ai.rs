@@ -18,6 +18,7 @@ use std::net::SocketAddr;
 const JAVA_3_1: &str = "java-3.1.1";
 const JAVA_3_2: &str = "java-3.2.1";
 const PYTHON: &str = "python-3.2.0";
+const PYTHON_MCP: &str = "python-mcp-1.1.0";
 
 const PASSWORD: &str = "the-judges-own";
 const PROVIDER_NODE: usize = 0;
@@ -107,7 +108,7 @@ fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::SdkClients<'a> {
 
 #[test]
 fn sdks_use_the_ai_registry_across_cluster_nodes() {
-    if ![JAVA_3_1, JAVA_3_2, PYTHON].into_iter().all(can_run_sdk_driver) {
+    if ![JAVA_3_1, JAVA_3_2, PYTHON, PYTHON_MCP].into_iter().all(can_run_sdk_driver) {
         return;
     }
     let mut nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);

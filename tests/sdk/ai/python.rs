@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use super::servers::{card, endpoints, mcp_server, tools};
-use super::{ADMIN_NODE, CONSUMER_NODE, Cluster, PROVIDER_NODE, PYTHON};
+use super::{ADMIN_NODE, CONSUMER_NODE, Cluster, PROVIDER_NODE, PYTHON, PYTHON_MCP};
 use crate::sdk::driver::SdkDriver;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::until;
@@ -63,7 +63,8 @@ fn check_agent_api(maintain: &mut impl FnMut(&str, Value) -> Value) {
 }
 
 fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
-    let (mut server, port) = (SdkDriver::start_ai(PYTHON), free_port());
+    let (mut server, port) = (SdkDriver::start(PYTHON_MCP), free_port());
+    server.call_ok("load_mcp", json!({}));
     let mut request = cluster.connect_fields(PROVIDER_NODE, "writer");
     request["name"] = "calculator".into();
     request["port"] = port.into();
@@ -78,7 +79,7 @@ fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
         "tool": found["toolSpec"]["tools"][0]["name"],
         "arguments": {"a": 19, "b": 23},
     });
-    assert_eq!(client.call_ok("call_tool", call)["content"][0]["text"], "42");
+    assert_eq!(server.call_ok("call_tool", call)["content"][0]["text"], "42");
     drop(server);
     client.call_ai_until("getMcpServer", query, |it| endpoints(it).is_empty());
 }

@@ -1,21 +1,14 @@
-"""The AI operations of the judge: nacos-sdk-python 3, its maintainer SDK and its MCP wrapper."""
+"""The AI operations of the judge: nacos-sdk-python 3 and its maintainer SDK."""
 
-import asyncio
 import inspect
 import io
 import re
 import zipfile
 
 from maintainer.ai.nacos_ai_maintainer_service import NacosAIMaintainerService
-from mcp import ClientSession
-from mcp.client.streamable_http import streamable_http_client
-from nacos_mcp_wrapper.server.nacos_mcp import NacosMCP
-from nacos_mcp_wrapper.server.nacos_settings import NacosSettings
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 from v2.nacos.ai.nacos_ai_service import NacosAIService
-
-LOOPBACK = "127.0.0.1"
 
 
 def plain(value):
@@ -37,7 +30,6 @@ class AiJudge:
         self.say = say
         self.service = None
         self.maintainer = None
-        self.mcp_server = None
 
     async def op_connect_ai(self, request):
         config = self.settings(request)
@@ -66,27 +58,3 @@ class AiJudge:
             for kind, value in zip(types, request["args"], strict=True)
         ]
         return plain(await method(*arguments))
-
-    async def op_serve_mcp(self, request):
-        settings = NacosSettings(
-            SERVER_ADDR=request["server"],
-            USERNAME=request["username"],
-            PASSWORD=request["password"],
-            SERVICE_IP=LOOPBACK,
-        )
-        server = NacosMCP(request["name"], "1.0.0", settings, host=LOOPBACK, port=request["port"])
-
-        @server.tool()
-        def add(a: int, b: int) -> int:
-            """Adds two numbers."""
-            return a + b
-
-        self.mcp_server = asyncio.create_task(server.run_streamable_http_async())
-
-    async def op_call_tool(self, request):
-        async with (
-            streamable_http_client(request["url"]) as (read, write, _),
-            ClientSession(read, write) as session,
-        ):
-            await session.initialize()
-            return plain(await session.call_tool(request["tool"], request["arguments"]))

@@ -95,6 +95,12 @@ class Judge:
 
         self.ai = AiJudge(settings, say)
 
+    async def op_load_mcp(self, _request):
+        # Only the environment of the MCP wrapper has its packages.
+        from mcp_judge import McpJudge
+
+        self.ai = McpJudge()
+
     async def op_connect_config(self, request):
         self.config = await NacosConfigService.create_config_service(settings(request))
 
