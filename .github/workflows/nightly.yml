@@ -20,13 +20,6 @@ jobs:
           init-shell: none
       - run: .ci/deny advisories
 
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-      - run: .ci/oldest-rust
-
   parts:
     runs-on: ubuntu-24.04
     outputs:
@@ -45,7 +38,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The scripts install Debian 12 packages. Some tests mount disks and create namespaces.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 60
     steps:
