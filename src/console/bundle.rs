@@ -12,6 +12,9 @@ const PROJECT: &str = ".";
 const INSTALL_INPUTS: [&str; 3] = [".npmrc", "package.json", "package-lock.json"];
 const BUILD_INPUTS: [&str; 4] = ["index.html", "src", "tsconfig.json", "vite.config.js"];
 
+/// The same as `engines` in `package.json`, which npm does not enforce.
+const NODE_JS_MAJOR_MIN: u32 = 26;
+
 /// Vite's list of bundled packages. It is for the third-party notices, and is not served.
 const LICENSES: &str = "licenses.json";
 
@@ -120,20 +123,17 @@ fn run_if_changed(
     Ok(fs::write(stamp, expected)?)
 }
 
-/// Checks that Node.js is recent enough for Vite: 20.19, or 22.12 or later.
 fn check_node_js_version() -> Result<(), BuildError> {
     let version =
         run_command(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
     let version = version.trim();
-    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse::<u32>);
-    match (numbers.next(), numbers.next()) {
-        (Some(Ok(20)), Some(Ok(19..))) | (Some(Ok(22)), Some(Ok(12..))) | (Some(Ok(23..)), _) => {
-            Ok(())
-        }
-        _ => Err(BuildError::Unavailable(format!(
-            "Node.js {version} is not supported: expected 20.19, or 22.12 or later"
-        ))),
+    let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
+    if major.parse::<u32>().is_ok_and(|major| major >= NODE_JS_MAJOR_MIN) {
+        return Ok(());
     }
+    Err(BuildError::Unavailable(format!(
+        "Node.js {version} is not supported: expected {NODE_JS_MAJOR_MIN} or later"
+    )))
 }
 
 /// Returns the command's standard output, or an error message whose first line is a summary.
