@@ -48,7 +48,7 @@ export function useQuery<T>(
   });
   const latest = useRef({ load, live });
   latest.current = { load, live };
-  const run = useRef<() => void>();
+  const run = useRef<() => void>(undefined);
 
   useLayoutEffect(() => {
     let controller = new AbortController();

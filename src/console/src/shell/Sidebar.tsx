@@ -39,7 +39,7 @@ interface EntryProps {
 /** Under a mouse, an entry lists its tabs beside it, so that each is one click away. */
 function Entry({ entry, scope, isCurrent, onNavigate }: EntryProps) {
   const { title, icon: Icon, startsGroup, tabs, first } = entry;
-  const [position, setPosition] = useState<{ top: number; left: number }>();
+  const [position, setPosition] = useState<{ top: string; left: string }>();
   const close = () => setPosition(undefined);
   useEffect(() => {
     if (!position) return;
@@ -55,7 +55,7 @@ function Entry({ entry, scope, isCurrent, onNavigate }: EntryProps) {
   function open({ pointerType, currentTarget }: PointerEvent & { currentTarget: HTMLElement }) {
     if (position || pointerType !== "mouse" || isCurrent || tabs.length < 2) return;
     const { top, right } = currentTarget.getBoundingClientRect();
-    setPosition({ top, left: right });
+    setPosition({ top: `${top}px`, left: `${right}px` });
   }
   return (
     <div class={classes(startsGroup && "sidebar-gap")} onPointerMove={open} onPointerLeave={close}>

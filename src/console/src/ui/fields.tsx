@@ -1,5 +1,5 @@
 import type { ComponentChildren, InputHTMLAttributes, TextareaHTMLAttributes } from "preact";
-import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import Search from "~icons/search";
 import { findSecrets, secretsRevealed } from "@/lib/secrets";
 import { useStore } from "@/lib/store";
@@ -70,7 +70,7 @@ export function TextField({
   mono,
   onChange,
   ...native
-}: ValueProps & Native<InputHTMLAttributes<HTMLInputElement>>) {
+}: ValueProps & Native<InputHTMLAttributes<HTMLInputElement>> & { list?: string }) {
   const isMasked = useMasked(native.value);
   return (
     <Field {...{ label, hint, error, inline }}>
@@ -198,14 +198,15 @@ export function SearchField({
 }: ValueProps & { placeholder?: string }) {
   const [text, setText] = useState(value);
   const reported = useRef(value);
-  const timer = useRef<number>();
+  const timer = useRef<number>(undefined);
   useLayoutEffect(() => {
     if (value === reported.current) return;
     reported.current = value;
     clearTimeout(timer.current);
     setText(value);
   }, [value]);
-  useEffect(() => () => clearTimeout(timer.current), []);
+  // The cleanup of `useEffect` runs after the next paint, so the timer could filter the next page.
+  useLayoutEffect(() => () => clearTimeout(timer.current), []);
   const input = (next: string) => {
     setText(next);
     clearTimeout(timer.current);

@@ -142,6 +142,9 @@ module.exports = {
       await open("#/ns/public/services");
       await entry.hover();
       await flyout.waitFor();
+      const [link, list] = [await entry.boundingBox(), await flyout.boundingBox()];
+      const distance = Math.hypot(list.x - link.x - link.width, list.y - link.y);
+      assert.ok(distance < 10, `the tabs are ${distance} px from their entry`);
       await checkAccessibility();
       await page.keyboard.press("Escape");
       await flyout.waitFor({ state: "detached" });

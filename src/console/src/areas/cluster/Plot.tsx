@@ -84,7 +84,7 @@ interface PlotProps {
 
 export function Plot({ time, values, onHover }: PlotProps) {
   const host = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(undefined);
   useLayoutEffect(() => {
     const element = host.current;
     if (!element) return;

@@ -42,7 +42,7 @@ function Loader({ configKey: key, mode }: { configKey: ResourceKey; mode: Mode }
   const canWrite =
     mode.kind === "create" ? me.canWriteIn(key.namespace, "configs") : me.canWrite(key, "configs");
   // The edit keeps the state that it began with, whatever is loaded later.
-  const session = useRef<Session>();
+  const session = useRef<Session>(undefined);
   const opened = query.data;
   if (
     opened &&

@@ -1,6 +1,6 @@
 // Unpublished edits stay in the tab's session storage until they are published or discarded.
 
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { TOKEN_KEY } from "@/lib/api";
 import type { ResourceKey } from "@/lib/router";
 import { useMe } from "@/lib/session";
@@ -44,7 +44,8 @@ export function useDraft(key: string, initial: Draft) {
   const hasEnded = useRef(false);
   pending.current = isDirty && !hasEnded.current ? draft : null;
 
-  useEffect(() => {
+  // The cleanup of `useEffect` runs after the next paint, so the timer could save after a logout.
+  useLayoutEffect(() => {
     const timer = setTimeout(() => {
       if (pending.current) setIsTooLarge(!saveDraft(key, pending.current));
       else sessionStorage.removeItem(key);

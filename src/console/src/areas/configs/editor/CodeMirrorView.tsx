@@ -9,7 +9,7 @@ import { Editor } from "./codemirror";
 export function CodeMirrorView({ content, format, problems, handle, ...props }: CodeEditorProps) {
   const isMasked = !useStore(secretsRevealed);
   const host = useRef<HTMLDivElement>(null);
-  const editor = useRef<Editor>();
+  const editor = useRef<Editor>(undefined);
   const latest = useRef({ content, ...props });
   latest.current = { content, ...props };
 
