@@ -19,7 +19,7 @@ const types = await compile(root, "Messages", {
 });
 // Drop the empty root, and the library's remark that it refers to each definition.
 const text = types
-  .replace("export interface Messages {}\n", "")
+  .replace(/export interface Messages \{[^}]*\}\n/, "")
   .replace(/( \*\n)? \* This interface was referenced by .*\n.*\n/g, "")
   .replaceAll("/**\n */\n", "");
 

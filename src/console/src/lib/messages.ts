@@ -1,7 +1,14 @@
 // Generated from src/messages/schemas.json by `npm run messages`. Do not edit.
 
 export type AdminRequest =
-  | ("status" | "users" | "unblock-locks" | "confirm-kubernetes-deletions" | "backup")
+  | "status"
+  | "users"
+  | "unblock-locks"
+  | "confirm-kubernetes-deletions"
+  | "backup"
+  /**
+   * Requests the status of the log, the checkpoint and the members.
+   */
   | "store"
   | {
       services: ListRequest;
@@ -12,9 +19,15 @@ export type AdminRequest =
   | {
       configs: ListRequest;
     }
+  /**
+   * Counts the node's subscribers of each service, given as namespace, group and name.
+   */
   | {
       "subscriber-counts": [string, string, string][];
     }
+  /**
+   * Counts the node's listeners of each config, given as namespace, group and data ID.
+   */
   | {
       "listener-counts": [string, string, string][];
     }
@@ -30,9 +43,15 @@ export type AdminRequest =
   | {
       events: EventSelection;
     }
+  /**
+   * Requests a page of the stored events of all nodes.
+   */
   | {
       timeline: TimelineRequest;
     }
+  /**
+   * Sends a test event to the node's webhook with this number, or else to all of them.
+   */
   | {
       "test-webhooks": {
         number?: number | null;
@@ -42,22 +61,34 @@ export type AdminRequest =
  * A change to a user. The CLI hashes passwords, so no plaintext is sent.
  */
 export type UserChange =
+  /**
+   * Creates the first administrator.
+   */
   | {
       admin: {
         hash: Hash;
       };
+      add?: never;
+      password?: never;
+      remove?: never;
     }
   | {
       add: {
         hash: Hash;
         name: string;
       };
+      admin?: never;
+      password?: never;
+      remove?: never;
     }
   | {
       password: {
         hash: Hash;
         name: string;
       };
+      add?: never;
+      admin?: never;
+      remove?: never;
     }
   | {
       remove: {
@@ -67,6 +98,9 @@ export type UserChange =
          */
         revoke_tokens?: boolean;
       };
+      add?: never;
+      admin?: never;
+      password?: never;
     };
 /**
  * A password hash, which its `Debug` output hides.
@@ -81,16 +115,22 @@ export type MemberChange =
         address: string;
         replaces?: string | null;
       };
+      remove?: never;
+      "transfer-leader"?: never;
     }
   | {
       remove: {
         address: string;
       };
+      add?: never;
+      "transfer-leader"?: never;
     }
   | {
       "transfer-leader": {
         address: string;
       };
+      add?: never;
+      remove?: never;
     };
 export type TraceTarget =
   | {
@@ -99,6 +139,7 @@ export type TraceTarget =
         name: string;
         namespace: string;
       };
+      config?: never;
     }
   | {
       config: {
@@ -106,38 +147,83 @@ export type TraceTarget =
         group: string;
         namespace: string;
       };
+      service?: never;
     };
 /**
  * Ordered from worst to best.
  */
 export type ResourceStatus =
-  | ("disabled" | "drained" | "no-instances" | "healthy")
+  | "disabled"
+  | "drained"
+  | "no-instances"
+  | "healthy"
+  /**
+   * It has an open outage.
+   */
   | "down"
+  /**
+   * It has instances, but callers can use none.
+   */
   | "unavailable"
+  /**
+   * An instance is unhealthy, or an application lacks something that it needs.
+   */
   | "degraded"
+  /**
+   * Some instances are disabled, drained, or have a weight of 0.
+   */
   | "partly-disabled"
+  /**
+   * Also stands for the status of a server of release 0.6.0, which reports none.
+   */
   | "unknown";
 /**
  * Ordered by urgency.
  */
 export type CauseKind =
-  | (
-      | "service-down"
-      | "dependency-down"
-      | "client-problems"
-      | "unhealthy"
-      | "disabled"
-      | "drained"
-      | "zero-weight"
-    )
+  | "service-down"
+  | "dependency-down"
+  | "client-problems"
+  | "unhealthy"
+  | "disabled"
+  | "drained"
+  | "zero-weight"
+  /**
+   * A called service has no available instance, and no outage.
+   */
   | "dependency-missing"
+  /**
+   * A node of release 0.6.0 does not say why.
+   */
   | "unavailable"
+  /**
+   * It uses a service that the user may not read, or registers only in other namespaces.
+   */
   | "hidden"
+  /**
+   * A connection that may be its own calls a service without available instances.
+   */
   | "ambiguous"
+  /**
+   * A node has not responded, or cannot tell.
+   */
   | "incomplete";
 export type OperatorEditKind =
   "disabled" | "weight" | "metadata" | "drain" | "maintenance" | "gray-release";
 export type NameSource = "reported" | "dubbo" | "service" | "address";
+/**
+ * Whether callers use an instance, or why they do not. Nodes also send this to each other.
+ */
+export type InstanceState =
+  | "drained"
+  | "disabled"
+  | "unhealthy"
+  | "zero-weight"
+  | "available"
+  /**
+   * A node of release 0.6.0 does not say why.
+   */
+  | "unavailable";
 export type StartStatus = "not-started" | "unknown" | "started";
 /**
  * The response of `/v3/console/nacre/preview/import`.
@@ -208,18 +294,12 @@ export type ReasonCode =
 export type Verdict = "yes" | "unknown" | "no";
 export type ItemAction = "publish" | "delete" | "keep" | "claim";
 export type MaintenanceRestriction = "permission" | "cluster-version" | "limit";
-export type StreamedEvent = StreamedEvent1 & {
+export type StreamedEvent = (InstanceEvent | ConfigEvent) & {
   group: string;
   kind: string;
   namespace: string;
   unix_ms: number;
 };
-export type StreamedEvent1 = InstanceEvent | ConfigEvent;
-/**
- * Whether callers use an instance, or why they do not. Nodes also send this to each other.
- */
-export type InstanceState =
-  ("drained" | "disabled" | "unhealthy" | "zero-weight" | "available") | "unavailable";
 /**
  * The data of a successful edit of instances.
  */
@@ -234,7 +314,10 @@ export type MergePiece =
       theirs: string;
     };
 export type OutageUncertainty = "not-tracked" | "no-quorum" | "incomplete-lists" | "limit-reached";
-export type TraceSummary =
+/**
+ * The last line of a trace.
+ */
+export type TraceSummary = (
   | {
       healthy: number | null;
       instances: number | null;
@@ -246,7 +329,23 @@ export type TraceSummary =
       kind: "config";
       md5: string | null;
       modified_ms: number | null;
-    };
+    }
+) & {
+  events_overwritten: number;
+  exists: boolean;
+  group: string;
+  long_polls: number;
+  name: string;
+  namespace: string;
+  silent_cores: number[];
+  /**
+   * Each node with its error. The command line adds it when it asks a cluster.
+   */
+  silent_nodes?: {
+    [k: string]: string;
+  } | null;
+  subscribers: number;
+};
 
 export interface ListRequest {
   /**
@@ -277,28 +376,63 @@ export interface EventSelection {
 export interface TimelineRequest {
   /**
    * A host, with or without a port.
+   *
+   * @default ""
    */
   address?: string;
+  /**
+   * @default ""
+   */
   config?: string;
+  /**
+   * @default ""
+   */
   cursor?: string;
+  /**
+   * @default ""
+   */
   group?: string;
   /**
    * Kinds and categories.
+   *
+   * @default []
    */
   kinds?: string[];
+  /**
+   * @default null
+   */
   limit?: number | null;
   /**
    * Whether a request is a part of the rows of its effects, instead of a row of its own.
+   *
+   * @default false
    */
   merge_requests?: boolean;
+  /**
+   * @default []
+   */
   namespaces?: string[];
+  /**
+   * @default false
+   */
   oldest_first?: boolean;
+  /**
+   * @default ""
+   */
   service?: string;
+  /**
+   * @default 0
+   */
   since?: number;
   /**
    * Exclusive; by default, there is no end.
+   *
+   * @default null
    */
   until?: number | null;
+  /**
+   * @default ""
+   */
   user?: string;
 }
 export interface ApiToken {
@@ -317,6 +451,9 @@ export interface Application {
   causes: StatusCause[];
   configs: ApplicationConfig[];
   coverage: ProcessCoverage;
+  /**
+   * What operators have changed in its instances and configs.
+   */
   edits: OperatorEdits;
   /**
    * The latest events of its services and configs; null if the timeline cannot be read.
@@ -425,9 +562,6 @@ export interface ProcessCoverage {
    */
   truncated: boolean;
 }
-/**
- * What operators have changed in its instances and configs.
- */
 export interface OperatorEdits {
   /**
    * Whether there are more than the limit, or this node lacks instances.
@@ -846,7 +980,7 @@ export interface ProcessEndpoint {
   /**
    * Its worst state in those services.
    */
-  state: ("drained" | "disabled" | "unhealthy" | "zero-weight" | "available") | "unavailable";
+  state: InstanceState;
 }
 /**
  * Connections that may belong to any of several applications on one host.
@@ -1144,10 +1278,16 @@ export interface RolloutPlan {
   check?: boolean;
   conditions?: string[];
   replaceSeconds?: number | null;
+  /**
+   * @default []
+   */
   services?: WatchedService[];
   stages: RolloutStage[];
 }
 export interface WatchedService {
+  /**
+   * @default ""
+   */
   groupName?: string;
   serviceName: string;
 }
@@ -1172,20 +1312,29 @@ export interface CheckRequest {
   digest: string;
   /**
    * Why it has failed.
+   *
+   * @default ""
    */
   failure?: string;
   /**
    * What the events call the check.
+   *
+   * @default ""
    */
   name?: string;
   /**
    * The end of its output.
+   *
+   * @default ""
    */
   output?: string;
   /**
    * A random number above 0, which is the same in all reports of one runner.
    */
   runner: number;
+  /**
+   * @default 0
+   */
   stage?: number;
 }
 export interface CheckResponse {
@@ -1309,7 +1458,7 @@ export interface HealthFinding {
   /**
    * `yes` for a remark that does not affect the health.
    */
-  verdict: "yes" | "unknown" | "no";
+  verdict: Verdict;
 }
 /**
  * An explanation. A client that does not know the code shows the text.
@@ -1356,7 +1505,10 @@ export interface ConfigDifference {
  */
 export interface ConfigAudience {
   all: ListenerGroup;
-  matching: ListenerGroup1;
+  /**
+   * The listeners that match the rule in the request, whatever its priority.
+   */
+  matching: ListenerGroup;
   /**
    * The listeners that are served each gray release, by its name. Omits those without any.
    */
@@ -1369,26 +1521,6 @@ export interface ConfigAudience {
   silent: string[];
 }
 export interface ListenerGroup {
-  /**
-   * Up to 1,000 of their addresses, each with one of its applications.
-   */
-  addresses: {
-    [k: string]: string;
-  };
-  count: number;
-  /**
-   * How many of them have the content that they are served.
-   */
-  current: number;
-  /**
-   * Whether there are more addresses.
-   */
-  truncated: boolean;
-}
-/**
- * The listeners that match the rule in the request, whatever its priority.
- */
-export interface ListenerGroup1 {
   /**
    * Up to 1,000 of their addresses, each with one of its applications.
    */
@@ -1895,6 +2027,9 @@ export interface ItemRequest {
   baseMd5: string;
   comment?: string | null;
   configTags?: string | null;
+  /**
+   * @default ""
+   */
   content?: string;
   dataId: string;
   desc?: string | null;
@@ -1918,9 +2053,9 @@ export interface DrainDelivery {
    */
   unknown: string[];
   /**
-   * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+   * Whether all gRPC subscribers on all nodes have acknowledged lists without the instances.
    */
-  verdict: "yes" | "unknown" | "no";
+  verdict: Verdict;
 }
 export interface UnconfirmedConsumer {
   /**
@@ -2030,9 +2165,9 @@ export interface EnforcementCheck {
    */
   unknown: string[];
   /**
-   * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+   * About the requested namespace, or else about all, including those that were never created.
    */
-  verdict: "yes" | "unknown" | "no";
+  verdict: Verdict;
 }
 export interface NamespaceEnforcement {
   enforced: boolean;
@@ -2152,7 +2287,13 @@ export interface ExportReader {
   token: string;
 }
 export interface ExportRequest {
+  /**
+   * @default ""
+   */
   comment?: string;
+  /**
+   * @default []
+   */
   consumers?: string[];
   /**
    * True by default.
@@ -2338,15 +2479,9 @@ export interface InstanceHealthPage {
    */
   silent: string[];
   /**
-   * Ordered from worst to best.
+   * The status of the whole service. Sent with `withInstances=true`.
    */
-  status?:
-    | ("disabled" | "drained" | "no-instances" | "healthy")
-    | "down"
-    | "unavailable"
-    | "degraded"
-    | "partly-disabled"
-    | "unknown";
+  status?: ResourceStatus;
   totalCount: number;
 }
 export interface InstanceMatch {
@@ -2543,8 +2678,14 @@ export interface KeyProblem {
   text: string;
 }
 export interface KeyDiffRequest {
+  /**
+   * @default {"content":null,"dataId":"","groupName":"","md5":null,"namespaceId":"","type":null}
+   */
   after?: KeySource;
-  before?: KeySource1;
+  /**
+   * @default {"content":null,"dataId":"","groupName":"","md5":null,"namespaceId":"","type":null}
+   */
+  before?: KeySource;
 }
 /**
  * A stored config, or a text that the caller supplies.
@@ -2552,37 +2693,39 @@ export interface KeyDiffRequest {
 export interface KeySource {
   /**
    * Read instead of the stored config. `dataId` and `type` then only select the format.
+   *
+   * @default null
    */
   content?: string | null;
+  /**
+   * @default ""
+   */
   dataId?: string;
+  /**
+   * @default ""
+   */
   groupName?: string;
   /**
    * The MD5 that the stored config must have; empty if it must not exist.
+   *
+   * @default null
    */
   md5?: string | null;
-  namespaceId?: string;
-  type?: string | null;
-}
-/**
- * A stored config, or a text that the caller supplies.
- */
-export interface KeySource1 {
   /**
-   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   * @default ""
    */
-  content?: string | null;
-  dataId?: string;
-  groupName?: string;
-  /**
-   * The MD5 that the stored config must have; empty if it must not exist.
-   */
-  md5?: string | null;
   namespaceId?: string;
+  /**
+   * @default null
+   */
   type?: string | null;
 }
 export interface KeyEdit {
   action: KeyAction;
   key: string;
+  /**
+   * @default ""
+   */
   profile?: string;
   /**
    * Required by `set` and `set-json`.
@@ -2590,46 +2733,20 @@ export interface KeyEdit {
   value?: string | null;
 }
 export interface KeyEditRequest {
+  /**
+   * @default []
+   */
   edits?: KeyEdit[];
   /**
    * Where `copy` takes its values from.
+   *
+   * @default null
    */
-  source?: KeySource2 | null;
-  target?: KeySource3;
-}
-/**
- * A stored config, or a text that the caller supplies.
- */
-export interface KeySource2 {
+  source?: KeySource | null;
   /**
-   * Read instead of the stored config. `dataId` and `type` then only select the format.
+   * @default {"content":null,"dataId":"","groupName":"","md5":null,"namespaceId":"","type":null}
    */
-  content?: string | null;
-  dataId?: string;
-  groupName?: string;
-  /**
-   * The MD5 that the stored config must have; empty if it must not exist.
-   */
-  md5?: string | null;
-  namespaceId?: string;
-  type?: string | null;
-}
-/**
- * A stored config, or a text that the caller supplies.
- */
-export interface KeySource3 {
-  /**
-   * Read instead of the stored config. `dataId` and `type` then only select the format.
-   */
-  content?: string | null;
-  dataId?: string;
-  groupName?: string;
-  /**
-   * The MD5 that the stored config must have; empty if it must not exist.
-   */
-  md5?: string | null;
-  namespaceId?: string;
-  type?: string | null;
+  target?: KeySource;
 }
 /**
  * The preview of an edit.
@@ -2640,7 +2757,10 @@ export interface KeyEditResult {
    * The IDs that several Sentinel rules have after the edit, and had not before.
    */
   duplicateRuleIds?: number[];
-  file: KeyFile1;
+  /**
+   * The config before the edit.
+   */
+  file: KeyFile;
   /**
    * The item for a change or a batch, with the new content, which is never masked. Null if
    * something is refused, or if nothing changes.
@@ -2651,43 +2771,6 @@ export interface KeyEditResult {
    * The placeholders in copied values that the config does not define.
    */
   unresolved?: string[];
-}
-/**
- * What is known about a config apart from its keys.
- */
-export interface KeyFile1 {
-  dataId: string;
-  /**
-   * False if clients receive nothing. Such a config has no keys.
-   */
-  exists: boolean;
-  format: "yaml" | "properties" | "json" | "text";
-  /**
-   * The number of gray releases, which are neither read nor edited.
-   */
-  grayCount: number;
-  groupName: string;
-  /**
-   * The namespace that supplies the config through a link. An edit would override it.
-   */
-  linkedFrom: string | null;
-  /**
-   * The MD5 of the stored or linked config; otherwise empty.
-   */
-  md5: string;
-  namespaceId: string;
-  /**
-   * Why the config is handled as text.
-   */
-  problem: KeyProblem | null;
-  /**
-   * The profiles of its documents. Documents that are always active have the empty profile.
-   */
-  profiles: string[];
-  /**
-   * The change that is rolling the config out.
-   */
-  rollout: number | null;
 }
 export interface KeyElement {
   /**
@@ -2742,17 +2825,33 @@ export interface KeyList {
   keys: KeyEntry[];
 }
 export interface KeyReplaceRequest {
+  /**
+   * @default ""
+   */
   find?: string;
+  /**
+   * @default null
+   */
   from?: string | null;
+  /**
+   * @default ""
+   */
   groupName?: string;
   /**
    * Only this key, and the keys below it.
+   *
+   * @default ""
    */
   key?: string;
   /**
    * Empty for all readable namespaces.
+   *
+   * @default []
    */
   namespaceIds?: string[];
+  /**
+   * @default ""
+   */
   replacement?: string;
 }
 /**
@@ -2880,7 +2979,13 @@ export interface LinkSource {
   problem?: string | null;
 }
 export interface LinkRequest {
+  /**
+   * @default false
+   */
   bypassApproval?: boolean;
+  /**
+   * @default ""
+   */
   comment?: string;
   /**
    * Includes the Dubbo metadata of the services.
@@ -3359,16 +3464,6 @@ export interface StoreMember {
   node: string;
   votes: boolean;
 }
-export interface OperatorEdits1 {
-  /**
-   * Whether there are more than the limit, or this node lacks instances.
-   */
-  incomplete: boolean;
-  /**
-   * Latest first.
-   */
-  rows: OperatorEdit[];
-}
 export interface PermissionPreview {
   configs: CoveredNames;
   /**
@@ -3460,7 +3555,10 @@ export interface RelatedChanges {
  * Which listeners of a config, or of the configs of a change, have started since it changed.
  */
 export interface RestartReport {
-  counts: StartCounts1;
+  /**
+   * These also count the processes that are not listed.
+   */
+  counts: StartCounts;
   coverage: ProcessCoverage;
   /**
    * The configs that no longer have what the change wrote, as `GROUP/DATA_ID`.
@@ -3485,17 +3583,9 @@ export interface RestartReport {
    */
   unusedConfigs: string[];
   /**
-   * `yes` needs complete evidence. The greatest of several verdicts is their combined verdict.
+   * Whether all have, with that content. It is unknown if one of the configs has no listener.
    */
-  verdict: "yes" | "unknown" | "no";
-}
-/**
- * The numbers of processes, by whether they have started since a change.
- */
-export interface StartCounts1 {
-  notStarted: number;
-  started: number;
-  unknown: number;
+  verdict: Verdict;
 }
 export interface Review {
   /**
@@ -3980,22 +4070,6 @@ export interface TracedPush {
   outcome: string;
   revision: number | null;
   what: "answered" | "pushed";
-}
-export interface TraceSummary1 {
-  events_overwritten: number;
-  exists: boolean;
-  group: string;
-  long_polls: number;
-  name: string;
-  namespace: string;
-  silent_cores: number[];
-  /**
-   * Each node with its error. The command line adds it when it asks a cluster.
-   */
-  silent_nodes?: {
-    [k: string]: string;
-  } | null;
-  subscribers: number;
 }
 export interface TroubledService {
   changedTime: number;
