@@ -1,8 +1,9 @@
 import js from "@eslint/js";
+import { defineConfig } from "eslint/config";
 import hooks from "eslint-plugin-react-hooks";
 import ts from "typescript-eslint";
 
-export default ts.config(js.configs.recommended, ts.configs.strict, {
+export default defineConfig(js.configs.recommended, ts.configs.strict, {
   plugins: { "react-hooks": hooks },
   rules: {
     eqeqeq: ["error", "smart"],
