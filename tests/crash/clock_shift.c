@@ -11,7 +11,7 @@
 
 static long shift(void) {
     const char *path = getenv("NACRE_CLOCK_SHIFT");
-    char text[32] = {0};
+    char text[32] = {};
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0) {
         return 0;

@@ -10,7 +10,7 @@ pub fn build_library(dir: &Path, name: &str) -> Option<String> {
     let source = repository().join("tests/crash").join(name);
     let library = dir.join(name).with_extension("so");
     let mut compiler = Command::new("gcc");
-    compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]);
+    compiler.args(["-std=c23", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]);
     match compiler.arg(&library).arg(source).output() {
         Ok(output) => {
             assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -10,18 +10,18 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static int fails(void) {
+static bool fails(void) {
     const char *fault = getenv("NACRE_SYNC_FAULT");
     return fault && access(fault, F_OK) == 0;
 }
 
 static void delay(void) {
     const char *path = getenv("NACRE_SYNC_DELAY");
-    FILE *file = path ? fopen(path, "re") : NULL;
+    FILE *file = path ? fopen(path, "re") : nullptr;
     if (!file) return;
 
     unsigned milliseconds;
-    int has_value = fscanf(file, "%u", &milliseconds) == 1;
+    bool has_value = fscanf(file, "%u", &milliseconds) == 1;
     fclose(file);
     if (has_value) usleep(milliseconds * 1000);
 }

@@ -86,7 +86,8 @@ class Members:
 
         library = Path("sync_fault.so").absolute()
         source = ROOT / "tests/crash/sync_fault.c"
-        subprocess.run(["gcc", "-shared", "-fPIC", "-O1", "-o", library, source], check=True)
+        options = ["-std=c23", "-shared", "-fPIC", "-O1"]
+        subprocess.run(["gcc", *options, "-o", library, source], check=True)
 
         for node in self.nodes:
             node.binary = binary

@@ -142,8 +142,9 @@ fn libc_resolvers_resolve_services() {
     let [resolver, order, lookup] = ["resolv.conf", "nsswitch.conf", "lookup"].map(file);
     fs::write(&resolver, "nameserver 127.0.0.1\nsearch nacos\n").expect("write a file");
     fs::write(&order, "hosts: dns\n").expect("write a file");
-    let (is_ok, output) =
-        run("musl-gcc", &["-static", "-o", &lookup, &format!("{TOOLS_DIR}/lookup.c")]);
+    let source = format!("{TOOLS_DIR}/lookup.c");
+    // musl-gcc runs Debian's GCC 12, in which C23 is called c2x.
+    let (is_ok, output) = run("musl-gcc", &["-std=c2x", "-static", "-o", &lookup, &source]);
     assert!(is_ok, "{output}");
     let script = format!(
         "mount --bind '{resolver}' /etc/resolv.conf && \

@@ -1,4 +1,5 @@
 /* Prints the addresses of a name, as the C library finds them. */
+#define _POSIX_C_SOURCE 200809L
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdio.h>

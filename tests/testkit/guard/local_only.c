@@ -15,7 +15,6 @@
 #include <linux/seccomp.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -155,7 +154,7 @@ static bool transfer(long system_call, int channel, int *descriptor) {
 static _Noreturn void run_supervisor(pid_t server, int channel) {
     sigset_t signals;
     sigfillset(&signals);
-    sigprocmask(SIG_BLOCK, &signals, NULL);
+    sigprocmask(SIG_BLOCK, &signals, nullptr);
     prctl(PR_SET_PDEATHSIG, SIGKILL);
 
     int listener = -1;

@@ -16,18 +16,17 @@
 #include <unistd.h>
 
 /* No node outlives a test process that is killed. */
-__attribute__((constructor)) static void exit_with_parent(void) {
+[[gnu::constructor]] static void exit_with_parent(void) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
 }
 
-static int is_active(const char *fault) {
+static bool is_active(const char *fault) {
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%s", getenv("TESTBED_DISK_FAULTS"), fault);
     return access(path, F_OK) == 0;
 }
 
-int fsync(int file) {
-    (void)file;
+int fsync([[maybe_unused]] int file) {
     while (is_active("Hung")) usleep(20 * 1000);
     if (is_active("Slow")) usleep(200 * 1000);
     if (is_active("SyncError")) {

@@ -14,7 +14,8 @@ pub fn build_library(source: &str) -> PathBuf {
     // Renamed into place, because another test process may be using the library.
     let draft = library.with_extension(std::process::id().to_string());
     let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&draft).arg(&source);
+    compiler.args(["-std=c23", "-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]);
+    compiler.arg(&draft).arg(&source);
     run_ok(&mut compiler);
     fs::rename(draft, &library).expect("install the library");
     library
