@@ -1,8 +1,8 @@
 # Builds the same image as packaging/image. See docs/installing.md.
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl python3
 # Node.js builds the web console. Debian 12's own is too old.
-COPY --from=node:22-bookworm-slim /usr/local /usr/local
+COPY --from=node:26-bookworm-slim /usr/local /usr/local
 WORKDIR /src
 COPY . .
 # The Compose files select `release`, which builds faster.

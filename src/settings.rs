@@ -270,11 +270,10 @@ impl Settings {
     }
 
     pub fn is_ai_enabled(&self) -> bool {
-        #[cfg(feature = "ai")]
-        if self.ai.is_some() {
-            return true;
+        cfg_select! {
+            feature = "ai" => self.ai.is_some(),
+            _ => false,
         }
-        false
     }
 
     pub fn ai_registry_addresses(&self) -> &[SocketAddr] {

@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       # The scripts install Debian 12 packages. Some tests mount disks and create namespaces.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 60
     steps:

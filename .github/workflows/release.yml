@@ -32,7 +32,7 @@ jobs:
   packages:
     needs: [first-tier, full-tier]
     runs-on: ubuntu-24.04
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4

@@ -170,7 +170,7 @@ impl LdapDirectory {
     fn try_start_backoff(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
         let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
-        until_ms.fetch_update(Relaxed, Relaxed, later).is_ok()
+        until_ms.try_update(Relaxed, Relaxed, later).is_ok()
     }
 }
 

@@ -11,10 +11,13 @@ use tokio::time::sleep;
 
 pub fn run_io_thread(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
     // Our own operations catch their panics. This guard catches those of library tasks.
-    for failures in 1.. {
+    let mut failures: u32 = 0;
+    loop {
         let _ = isolate("kubernetes runtime", || {
             runtime.block_on(supervise_watches(watches, counts));
         });
+
+        failures = failures.saturating_add(1);
         std::thread::sleep(retry_backoff(failures));
     }
 }

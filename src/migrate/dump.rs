@@ -90,7 +90,7 @@ fn read_tables(text: &[u8], dialect: Dialect, wanted: Option<&str>) -> Result<Ta
 /// Removes a byte order mark. PowerShell redirects the output of a dump tool as UTF-16.
 fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>, DumpError> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let units = rest.as_chunks().0.iter().copied().map(unit);
         let text: Result<String, _> = char::decode_utf16(units).collect();
         text.map(|it| Cow::Owned(it.into_bytes())).map_err(|_| DumpError::Encoding(1))
     };

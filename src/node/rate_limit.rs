@@ -201,7 +201,7 @@ impl PointLimiter {
             let count = if is_over && intercepts { count } else { count.saturating_add(1) };
             Some(u64::from(number) << 32 | u64::from(count))
         };
-        let _ = self.window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let _ = self.window.try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         match (is_over, intercepts) {
             (false, _) => self.passed.inc(),
             (true, false) => self.monitored.inc(),

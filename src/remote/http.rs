@@ -549,7 +549,7 @@ impl HttpClient {
     fn renew_token(&self) {
         let now = self.clock.elapsed_ms();
         let claim = |last| (now >= last + LOGIN_INTERVAL_MS).then_some(now);
-        let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
+        let claimed = self.logged_in_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, claim);
         if let (Ok(_), Some(path)) = (claimed, self.login_path.get()) {
             let _ = self.send_login(path);
         }

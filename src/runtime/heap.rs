@@ -141,7 +141,7 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     }
     let (bytes, free) = (bytes as u64, limit().saturating_sub(live_bytes()));
     let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= free);
-    let is_reserved = RESERVED.fetch_update(Relaxed, Relaxed, add).is_ok();
+    let is_reserved = RESERVED.try_update(Relaxed, Relaxed, add).is_ok();
     count_if_rejected(is_reserved).then(|| Reservation(bytes))
 }
 

@@ -47,12 +47,12 @@ impl JdbcOptions {
                 let path = value.strip_prefix("file:").unwrap_or(value);
                 // The CA file may also be given as a `file:///path` URL.
                 let path = path.strip_prefix("//").unwrap_or(path);
-                self.ca_file = Some(path.into()).filter(|_| !path.is_empty());
+                self.ca_file = (!path.is_empty()).then(|| path.into());
             }
             // `ssl` without a value means true.
             (Platform::PostgreSql, "ssl") => self.use_tls = Some(value.is_empty() || flag()?),
             (Platform::PostgreSql, "sslrootcert") => {
-                self.ca_file = Some(value.into()).filter(|_| !value.is_empty());
+                self.ca_file = (!value.is_empty()).then(|| value.into());
             }
             (Platform::PostgreSql, "sslfactory") => {
                 self.is_verified = Some(match value.rsplit('.').next() {

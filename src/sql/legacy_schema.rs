@@ -252,9 +252,8 @@ fn adapt_statement(statement: &str, tables: &TableSchemas) -> AdaptedStatement {
             text = text.replace(&format!(" {},", addition.column), " '',");
         } else if let Some((shorter, value)) = remove_column(&text, addition.column) {
             text = shorter;
-            omitted.extend(
-                value.map(|at| (at, Some(addition.feature).filter(|_| !addition.is_optional))),
-            );
+            omitted
+                .extend(value.map(|at| (at, (!addition.is_optional).then_some(addition.feature))));
         }
     }
     AdaptedStatement::Rewritten { text, omitted }

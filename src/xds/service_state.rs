@@ -137,6 +137,6 @@ fn build_xds_cluster(is_http2: bool) -> Cluster {
         name: String::new(),
         discovery_type: DiscoveryType::Eds.into(),
         eds_cluster_config: Some(EdsClusterConfig { eds_config: ConfigSource::ads() }),
-        typed_extension_protocol_options: Some(options).filter(|_| is_http2).into_iter().collect(),
+        typed_extension_protocol_options: is_http2.then_some(options).into_iter().collect(),
     }
 }

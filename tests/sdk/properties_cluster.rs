@@ -26,8 +26,8 @@ pub fn survives_the_loss_of_each_node(sdk: &str) {
     provider.register("orders", &first);
     consumer.subscribe("orders");
     consumer.query_until("orders", &instance_set(&[&first]));
-    for victim in 0..3 {
-        nodes.nodes[victim].kill();
+    for (victim, node) in nodes.nodes.iter_mut().enumerate() {
+        node.kill();
         let word = format!("without node {victim}");
         let instance = Instance::new(1, &word);
         let deadline = Instant::now() + FAILOVER_TIMEOUT;
@@ -37,6 +37,6 @@ pub fn survives_the_loss_of_each_node(sdk: &str) {
         consumer.query_until("orders", &instance_set(&[&instance]));
         provider.publish_with_retry("kept", &word);
         consumer.wait_until_get_returns("kept", &word);
-        nodes.nodes[victim].start_again();
+        node.start_again();
     }
 }

@@ -38,7 +38,7 @@ impl ListCache {
     /// Accounts for a list unless the allowance is used up. The last list may exceed it.
     pub(crate) fn try_add(&self, bytes: usize) -> bool {
         let add = |used: u64| (used < self.bytes_max).then_some(used + bytes as u64);
-        let is_added = self.bytes.fetch_update(Relaxed, Relaxed, add).is_ok();
+        let is_added = self.bytes.try_update(Relaxed, Relaxed, add).is_ok();
         if !is_added {
             self.rejections.fetch_add(1, Relaxed);
         }

@@ -118,10 +118,9 @@ impl Cursor<'_> {
 
 fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     const WORD: usize = size_of::<u64>();
-    let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
     let mut at = 0;
-    for (left, right) in one.chunks_exact(WORD).zip(other.chunks_exact(WORD)) {
-        let difference = word(left) ^ word(right);
+    for (left, right) in one.as_chunks::<WORD>().0.iter().zip(other.as_chunks::<WORD>().0) {
+        let difference = u64::from_le_bytes(*left) ^ u64::from_le_bytes(*right);
         if difference != 0 {
             return at + difference.trailing_zeros() as usize / 8;
         }

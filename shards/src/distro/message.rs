@@ -46,9 +46,8 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
 pub fn decode(mut message: Bytes) -> Option<(Items, Option<DigestSpan>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };
-    let chunks = message.chunks_exact(DIGEST_BYTES);
-    let digests: Vec<u64> =
-        chunks.map(|chunk| u64::from_le_bytes(chunk.try_into().expect("8 bytes"))).collect();
+    let (chunks, _) = message.as_chunks::<DIGEST_BYTES>();
+    let digests: Vec<u64> = chunks.iter().copied().map(u64::from_le_bytes).collect();
     if usize::from(first) + digests.len() > SLOTS as usize {
         return None;
     }

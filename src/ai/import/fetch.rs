@@ -117,10 +117,7 @@ struct ImportPermit;
 impl ImportPermit {
     fn acquire() -> Result<Self, FetchError> {
         let add = |count| (count < IMPORTS_MAX).then_some(count + 1);
-        ACTIVE_IMPORTS
-            .fetch_update(Relaxed, Relaxed, add)
-            .map(|_| Self)
-            .map_err(|_| FetchError::Busy)
+        ACTIVE_IMPORTS.try_update(Relaxed, Relaxed, add).map(|_| Self).map_err(|_| FetchError::Busy)
     }
 }
 

@@ -482,7 +482,7 @@ pub fn record_step(
     if let Some(form) = form {
         let registered =
             MirrorRecord::new(Phase::Live, to_mirror(step.instance(), side, form), form, now_ms);
-        let previous = Some(record.mirror.clone()).filter(|_| record.phase == Phase::Live);
+        let previous = (record.phase == Phase::Live).then(|| record.mirror.clone());
         let is_first = |it: &Instance| {
             record.is_first_unconfirmed && has_same_weight_and_enabled(it, &registered.mirror)
         };

@@ -50,7 +50,7 @@ impl Members {
         // A single server may know only an address behind NAT, so use the one that was given.
         let is_single = addresses.len() == 1;
         let results = parallel::map(&addresses, jobs, |address| {
-            let server = connect(old, Some(address.as_str()).filter(|_| !is_single))?;
+            let server = connect(old, (!is_single).then_some(address.as_str()))?;
             Ok::<_, HttpError>((list_connections(&server), server))
         });
 

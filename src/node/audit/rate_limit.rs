@@ -45,7 +45,7 @@ impl WindowCounter {
             let count = if (packed >> 32) as u32 == window { packed as u32 } else { 0 };
             (count < max).then(|| u64::from(window) << 32 | u64::from(count + 1))
         };
-        self.0.fetch_update(Relaxed, Relaxed, next).is_ok()
+        self.0.try_update(Relaxed, Relaxed, next).is_ok()
     }
 }
 

@@ -100,7 +100,7 @@ impl MonitoredClients {
             let count = if window == second { count } else { 0 };
             (count < LINES_PER_SECOND_MAX).then(|| u64::from(second) << 32 | u64::from(count + 1))
         };
-        let counted = self.line_window.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let counted = self.line_window.try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         if counted.is_err() {
             self.suppressed.inc();
         }

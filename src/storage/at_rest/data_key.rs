@@ -68,7 +68,7 @@ impl DataKey {
 
     /// Decrypts whole sectors. An all-zero sector was never written and is left unchanged.
     pub fn decrypt_sectors(&self, first: u64, sectors: &mut [u8]) {
-        for (number, sector) in (first..).zip(sectors.chunks_exact_mut(SECTOR_BYTES)) {
+        for (number, sector) in (first..).zip(sectors.as_chunks_mut::<SECTOR_BYTES>().0) {
             if sector.iter().any(|byte| *byte != 0) {
                 self.sectors.decrypt_sector(sector, get_tweak_default(number.into()));
             }

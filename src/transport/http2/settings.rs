@@ -31,7 +31,7 @@ pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
         return Err(Reason::FrameSize);
     }
     let mut settings = PeerSettings::default();
-    for parameter in payload.chunks_exact(PARAMETER_BYTES) {
+    for parameter in payload.as_chunks::<PARAMETER_BYTES>().0 {
         let id = u16::from_be_bytes([parameter[0], parameter[1]]);
         let bytes = [parameter[2], parameter[3], parameter[4], parameter[5]];
         let value = u32::from_be_bytes(bytes);

@@ -103,7 +103,7 @@ pub fn strip_padding<'a>(head: &Header, payload: &'a [u8]) -> Option<&'a [u8]> {
 }
 
 pub fn parse_settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
-    payload.chunks_exact(6).map(|pair| {
+    payload.as_chunks::<6>().0.iter().map(|pair| {
         let id = u16::from_be_bytes([pair[0], pair[1]]);
         (id, u32::from_be_bytes([pair[2], pair[3], pair[4], pair[5]]))
     })

@@ -151,7 +151,7 @@ impl Subscribers {
         }
         // Read the latency first: once `remaining` is zero, the next change may start.
         let latency_ns = self.ns_since_change(now_ns);
-        let counted = self.broadcast.remaining.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
+        let counted = self.broadcast.remaining.try_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };
         let first = waiting == self.broadcast.subscribers;
         if sequence >= self.first_measured {

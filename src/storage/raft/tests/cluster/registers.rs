@@ -70,7 +70,7 @@ impl Machine for RegisterMachine {
 
     fn load_record(&mut self, record: Record) -> Result<(), MachineError> {
         let value = record.value.ok_or("a removed record")?;
-        let writes = value.chunks_exact(8).map(|mut number| number.get_u64()).collect();
+        let writes = value.as_chunks().0.iter().copied().map(u64::from_be_bytes).collect();
         self.state.insert(record.key[0], writes);
         Ok(())
     }

@@ -41,7 +41,7 @@ fn pipelined_requests_keep_their_order() {
     let text = send_raw(&server, &(pairs.collect::<String>() + LAST_REQUEST));
     let bodies = response_bodies(&text);
     assert_eq!((bodies.len(), server.counters().requests), (81, 81));
-    for (number, pair) in bodies.chunks_exact(2).enumerate() {
+    for (number, pair) in bodies.as_chunks::<2>().0.iter().enumerate() {
         assert_eq!((pair[0].len(), pair[1]), (300_000, &*number.to_string()));
     }
     server.stop();
