@@ -96,9 +96,9 @@ pub fn hash_files(files: &Files) -> String {
 }
 
 /// Derives Cargo's target directory from `OUT_DIR`, which is
-/// `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/out`. Falls back to `OUT_DIR` for other layouts.
+/// `TARGET/[TRIPLE/]PROFILE/build/PACKAGE/HASH/out`. Falls back to `OUT_DIR` for other layouts.
 fn target_directory(out_dir: &Path) -> &Path {
-    let Some(build) = out_dir.ancestors().nth(2).filter(|path| path.ends_with("build")) else {
+    let Some(build) = out_dir.ancestors().nth(3).filter(|path| path.ends_with("build")) else {
         return out_dir;
     };
     let above_profile = build.ancestors().nth(2).unwrap_or(out_dir);

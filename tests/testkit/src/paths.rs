@@ -13,7 +13,9 @@ pub fn repository() -> &'static Path {
 /// The output directory of the build profile, such as `target/debug`.
 pub fn profile_dir() -> PathBuf {
     let executable = std::env::current_exe().expect("the path of the test executable");
-    executable.ancestors().nth(2).expect("an executable in <profile>/deps").to_owned()
+    let build = executable.ancestors().nth(4).filter(|path| path.ends_with("build"));
+    let profile = build.and_then(Path::parent);
+    profile.expect("an executable in <profile>/build/<package>/<hash>/out").to_owned()
 }
 
 /// `target/tmp`, or a directory of the system if that path is too long for a Unix socket below it.
