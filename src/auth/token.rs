@@ -4,7 +4,7 @@ use super::limits::{KEY_BYTES_HS384, KEY_BYTES_HS512, KEY_BYTES_MIN, TOKEN_BYTES
 use super::oidc;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use nacre_shards::auth::{Denial, Fingerprint, Identities, Subject, api_token};
 use serde::{Deserialize, Serialize};
 use sha2::{Sha256, Sha384, Sha512};

@@ -15,6 +15,7 @@ use std::io::Read;
 use std::net::{TcpStream, UdpSocket};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::process::Command;
+use std::time::Duration;
 
 const CONFIG_PATH: &str = "/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=";
 
@@ -195,4 +196,23 @@ fn local_dns_resolves_services_and_truncates_large_responses() {
         assert_contains(&dig(dns, query), expected);
     }
     assert!(agent.limit_hits("dns_response_bytes") > 0);
+}
+
+#[test]
+fn local_dns_rejects_a_query_with_two_questions() {
+    const FORMERR: u8 = 1;
+    let ((_server, home), http, dns) = (start(), free_port(), free_port());
+    let agent = home.start(&format!("--watch a --http 127.0.0.1:{http} --dns 127.0.0.1:{dns}"));
+    agent.wait_status("/ready", true);
+
+    let header = b"\x12\x34\0\0\0\x02\0\0\0\0\0\0";
+    let question = b"\x01a\x05nacos\0\0\x01\0\x01";
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(90))).unwrap();
+    socket.send_to(&[&header[..], question, question].concat(), ("127.0.0.1", dns)).unwrap();
+
+    let mut response = [0; 512];
+    socket.recv(&mut response).unwrap();
+    assert_eq!(response[..2], header[..2]);
+    assert_eq!(response[3] & 0xf, FORMERR);
 }

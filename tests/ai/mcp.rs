@@ -267,7 +267,7 @@ fn an_http_client_can_register_only_a_limited_number_of_endpoints() {
     let request = json!({
         "namespace": "nacre-ai-clients",
         "groupName": "mcp",
-        "serviceName": format!("{:x}", Sha256::digest("full nacos")),
+        "serviceName": hex::encode(Sha256::digest("full nacos")),
         "type": "batchRegisterInstance",
         "instances": entries,
     });

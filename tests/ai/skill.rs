@@ -284,7 +284,7 @@ fn discovery_serves_public_online_skills() {
     assert_eq!(skills[1]["description"], "About wk-single");
     for skill in skills.as_array().unwrap() {
         let reply = get(&format!("agent-skills/{}", skill["url"].as_str().unwrap()));
-        assert_eq!(skill["digest"], format!("sha256:{:x}", Sha256::digest(&reply.body)));
+        assert_eq!(skill["digest"], format!("sha256:{}", hex::encode(Sha256::digest(&reply.body))));
     }
     // Digests are stored at upload, so future nacre releases must build an identical archive.
     assert_eq!(

@@ -25,7 +25,7 @@ fn build_plugin() -> Directory {
     let root = repository();
     run_ok(
         Command::new("javac")
-            .args(["--release", "11", "-Xlint:all,-processing", "-cp"])
+            .args(["--release", "25", "-Xlint:all,-processing", "-cp"])
             .arg(driver_dir(SDK).join("lib/*"))
             .arg("-d")
             .arg(directory.path())

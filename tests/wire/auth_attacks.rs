@@ -5,7 +5,7 @@ use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, post, send};
 use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use nacre_client::{Client, Profile};
 use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::raw::RawConnection;

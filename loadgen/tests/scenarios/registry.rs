@@ -480,7 +480,7 @@ impl State {
             let name = context["dataId"].as_str().unwrap();
             let config = self.configs.entry(name.to_owned()).or_default();
             config.listeners.insert(id, self.streams[&id].clone());
-            if context["md5"] != format!("{:x}", Md5::digest(config.content.as_bytes())) {
+            if context["md5"] != hex::encode(Md5::digest(config.content.as_bytes())) {
                 changed.push(json!({"dataId": name, "group": "DEFAULT_GROUP", "tenant": "public"}));
             }
         }
@@ -499,7 +499,7 @@ impl State {
         if is_faulty && self.fault == RegistryFault::StaleContent && !config.previous.is_empty() {
             content = config.previous.clone();
         }
-        response["md5"] = format!("{:x}", Md5::digest(content.as_bytes())).into();
+        response["md5"] = hex::encode(Md5::digest(content.as_bytes())).into();
         if is_faulty && self.fault == RegistryFault::WrongContent {
             content.pop();
             content.push('?');

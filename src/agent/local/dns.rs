@@ -6,6 +6,7 @@ use crate::report::Limit;
 use crate::store::{self, Instance, Key};
 use simple_dns::rdata::{OPT, RData, SRV};
 use simple_dns::{CLASS, Name, OPCODE, Packet, PacketFlag, QTYPE, RCODE, ResourceRecord, TYPE};
+use simple_dns::{SimpleDnsError, header_buffer};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr};
@@ -48,14 +49,29 @@ pub async fn serve_tcp(context: Rc<Context>, mut stream: TcpStream) -> io::Resul
     }
 }
 
+/// Returns `None` for a message that gets no response.
+fn parse_query(message: &[u8]) -> Option<Packet<'_>> {
+    if header_buffer::has_flags(message, PacketFlag::RESPONSE).ok()? {
+        return None;
+    }
+
+    match Packet::parse(message) {
+        // Like a query without a question, it gets FORMERR (RFC 9619).
+        Err(SimpleDnsError::TooManyQuestions) => {
+            header_buffer::id(message).ok().map(Packet::new_query)
+        }
+        parsed => parsed.ok(),
+    }
+}
+
 fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
-    let query = Packet::parse(message).ok().filter(|it| !it.has_flags(PacketFlag::RESPONSE))?;
+    let query = parse_query(message)?;
     let mut response = Packet::new_reply(query.id());
     *response.opcode_mut() = query.opcode();
     if query.has_flags(PacketFlag::RECURSION_DESIRED) {
         response.set_flags(PacketFlag::RECURSION_DESIRED);
     }
-    let opt = OPT { opt_codes: Vec::new(), udp_packet_size: EDNS_BYTES_MAX, version: 0 };
+    let opt = OPT { opt_codes: Vec::new(), udp_packet_size: EDNS_BYTES_MAX, version: 0, flags: 0 };
     *response.opt_mut() = query.opt().and(Some(opt));
     let result = match &query.questions[..] {
         _ if query.opcode() != OPCODE::StandardQuery => Err(RCODE::NotImplemented),

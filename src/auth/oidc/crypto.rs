@@ -1,6 +1,6 @@
 //! Verifies token signatures with `ring`, which TLS already depends on.
 
-use jsonwebtoken::crypto::{CryptoProvider, JwkUtils, JwtSigner, JwtVerifier};
+use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
 use jsonwebtoken::signature::{Error, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
@@ -9,7 +9,7 @@ use ring::signature as of;
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: unsupported_signer,
     verifier_factory: create_verifier,
-    jwk_utils: JwkUtils::new_unimplemented(),
+    key_utils: KeyUtils::new_unimplemented(),
 };
 
 /// Makes `ring` the crypto provider of `jsonwebtoken`. Repeated calls have no effect.
@@ -44,9 +44,7 @@ fn create_verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn J
         Algorithm::ES384 => SignatureScheme::Curve(&of::ECDSA_P384_SHA384_FIXED),
         Algorithm::EdDSA => SignatureScheme::Curve(&of::ED25519),
         // HMAC is not supported: with a shared secret, any verifier could also sign tokens.
-        Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => {
-            return Err(ErrorKind::InvalidAlgorithm.into());
-        }
+        _ => return Err(ErrorKind::InvalidAlgorithm.into()),
     };
     Ok(Box::new(RingVerifier { algorithm: *algorithm, kind, key: key.clone() }))
 }

@@ -49,7 +49,7 @@ fn parse_signing_key(key: &Value) -> Option<ProviderKey> {
         AlgorithmParameters::EllipticCurve(point) => Some(point.curve.clone()),
         AlgorithmParameters::OctetKeyPair(point) => Some(point.curve.clone()),
         AlgorithmParameters::RSA(_) => None,
-        AlgorithmParameters::OctetKey(_) => return None,
+        _ => return None,
     };
     let decoding = DecodingKey::from_jwk(&key).ok()?;
     let algorithm = match key.common.key_algorithm {

@@ -1,7 +1,7 @@
 //! This node's values of the settings that must be equal on all members.
 
 use arc_swap::ArcSwap;
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use nacre_runtime::executor::now;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -14,7 +14,7 @@ pub use overlay::Overlay;
 pub use watch::{FileLoss, FileWatch};
 
 use nacre_runtime::file::{DIRECTORY_MODE, FILE_MODE};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use rustix::fs::{Advice, fadvise};
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -241,23 +241,23 @@ impl StoreFiles for ReadOnlyDirectory {
 pub struct PlainFile(pub File);
 
 impl StorageBackend for PlainFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.metadata()?.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read_exact_at(out, offset)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.0.read_exact_at(out, offset)?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.0.set_len(len)?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.sync_data()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write_all_at(data, offset)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.0.write_all_at(data, offset)?)
     }
 }

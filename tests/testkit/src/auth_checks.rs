@@ -9,7 +9,7 @@ use crate::server::Server;
 use crate::wait::WAIT;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
 use nacre_proto::standard::Message;

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The MD5 of a config's content, in lower-case hexadecimal.
 pub fn md5_hex(content: &str) -> String {
-    format!("{:x}", Md5::digest(content))
+    hex::encode(Md5::digest(content))
 }
 
 /// Encodes a value of a query or a form, as Java's `URLEncoder` does.

@@ -157,7 +157,7 @@ impl<'a> ConfigClients<'a> {
         cached.take_if(|content| content.revision != revision);
         let content = cached.get_or_insert_with(|| {
             let text = self.company.configs[config].content(revision);
-            Rc::new(Content { revision, md5: format!("{:x}", Md5::digest(&text)), text })
+            Rc::new(Content { revision, md5: hex::encode(Md5::digest(&text)), text })
         });
 
         (response.content == content.text && response.md5 == content.md5).then(|| content.clone())

@@ -60,7 +60,7 @@ impl ContentGenerator {
             return f(cached);
         }
         let text = self.generate(config, sequence);
-        let sum = format!("{:x}", Md5::digest(&text));
+        let sum = hex::encode(Md5::digest(&text));
         recent.truncate(RECENT_MAX - 1);
         recent.push_front(CachedContent { config, sequence, text, md5: sum });
         f(&recent[0])

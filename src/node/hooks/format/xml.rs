@@ -50,6 +50,7 @@ fn check_attributes(content: &str, at: usize, element: &BytesStart<'_>) -> Resul
     let Some(error) = element.attributes().find_map(Result::err) else { return Ok(()) };
     // Offsets are relative to the byte after the `<`.
     let (offset, reason) = match error {
+        AttrError::ExpectedName(offset) => (offset, "missing attribute name"),
         AttrError::ExpectedEq(offset) => (offset, "expected `=` after the attribute name"),
         AttrError::ExpectedValue(offset) => (offset, "missing attribute value"),
         AttrError::UnquotedValue(offset) => (offset, "attribute value must be quoted"),

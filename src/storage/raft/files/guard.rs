@@ -2,7 +2,7 @@
 
 use crate::raft::counters::{Count, Counters};
 use nacre_runtime::executor::now;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -55,22 +55,22 @@ impl GuardedFile {
 }
 
 impl StorageBackend for GuardedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.inner.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.inner.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.check_writable()?;
         self.inner.set_len(len)?;
         (self.length_gauge)(&self.counters).set(len);
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.check_writable()?;
         let start = now();
         let result = self.inner.sync_data();
@@ -81,13 +81,13 @@ impl StorageBackend for GuardedFile {
         result
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.check_writable()?;
         self.counters.written_bytes.add(data.len() as u64);
         self.inner.write(offset, data)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.inner.close()
     }
 }

@@ -1,6 +1,6 @@
 //! Reads a file and keeps writes to it in memory, so that the file itself never changes.
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io;
@@ -60,13 +60,13 @@ fn poisoned_lock_error<T>(_: T) -> io::Error {
 }
 
 impl StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.len.load(Ordering::Acquire))
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if offset.saturating_add(out.len() as u64) > self.len()? {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
@@ -81,7 +81,7 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         self.len.store(len, Ordering::Release);
 
@@ -94,11 +94,11 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut written = self.written.lock().map_err(poisoned_lock_error)?;
         let mut done = 0;
         for (start, within, bytes) in split_into_blocks(offset, data.len()) {

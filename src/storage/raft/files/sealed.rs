@@ -4,7 +4,7 @@ use super::exchange::exchange_store;
 use super::{DIRECTORY_MODE, Directory, FileWatch, StoreFiles};
 use crate::at_rest::{DataKey, DataKeyStore, SECTOR_BYTES};
 use nacre_runtime::file::write_atomic;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -97,17 +97,17 @@ impl EncryptedFile {
 }
 
 impl StorageBackend for EncryptedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if out.is_empty() {
             return Ok(());
         }
         let end = offset.saturating_add(out.len() as u64);
         if end > self.file.len()? {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let (first, last) = (offset / SECTOR, end.div_ceil(SECTOR));
         let start = (offset % SECTOR) as usize;
@@ -122,22 +122,22 @@ impl StorageBackend for EncryptedFile {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         if !len.is_multiple_of(SECTOR) {
             let message = format!(
                 "invalid length of an encrypted file: {len} bytes is not a multiple of the sector \
                  size"
             );
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, message).into());
         }
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         if data.is_empty() {
             return Ok(());
         }
@@ -157,7 +157,7 @@ impl StorageBackend for EncryptedFile {
         self.file.write(first * SECTOR, &sectors)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 }
@@ -249,7 +249,7 @@ fn copy_file(from: &dyn StorageBackend, to: &dyn StorageBackend) -> io::Result<(
         to.write(at, &buffer[..count])?;
         at += count as u64;
     }
-    to.sync_data()
+    Ok(to.sync_data()?)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 #![allow(clippy::disallowed_types)]
 
 use super::StoreFiles;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -320,19 +320,22 @@ impl SimFileHandle {
 }
 
 impl StorageBackend for SimFileHandle {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.file.lock().unwrap().current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let file = self.file.lock().unwrap();
         let at = offset as usize;
-        let data = file.current.get(at..at + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let data = file
+            .current
+            .get(at..at + out.len())
+            .ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(data);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let grows = len > self.len()?;
         self.inject_write_faults(if grows { len } else { 0 })?;
         let mut file = self.file.lock().unwrap();
@@ -341,7 +344,7 @@ impl StorageBackend for SimFileHandle {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.files.count_mutating_call()?;
         let faults = self.files.with_faults(|faults| {
             let current = faults.clone();
@@ -356,7 +359,7 @@ impl StorageBackend for SimFileHandle {
         let fails = faults.sync.or((faults.syncs_left == Some(0)).then_some(io::ErrorKind::Other));
         if let Some(kind) = fails {
             file.fail_sync(&mut SeededRng(faults.calls));
-            return Err(kind.into());
+            return Err(io::Error::from(kind).into());
         }
         if !faults.skips_fsync {
             file.complete_sync();
@@ -364,7 +367,7 @@ impl StorageBackend for SimFileHandle {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let end = offset + data.len() as u64;
         self.inject_write_faults(if end > self.len()? { end } else { 0 })?;
         let mut file = self.file.lock().unwrap();

@@ -10,7 +10,7 @@
 use super::PlainFile;
 use crate::raft::NodeKind;
 use crate::raft::store::state_file;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -168,7 +168,7 @@ impl WatchedFile {
         let found = &mut [0; SAMPLE_BYTES][..last.sample.len()];
         let differs = match self.file.read(last.offset, found) {
             Ok(()) => *found != *last.sample,
-            Err(error) => error.kind() == ErrorKind::UnexpectedEof,
+            Err(error) => io::Error::from(error).kind() == ErrorKind::UnexpectedEof,
         };
         self.is_overwritten.fetch_or(differs, Ordering::AcqRel);
     }
@@ -200,15 +200,15 @@ impl WatchedHandle {
 }
 
 impl StorageBackend for WatchedHandle {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.intact_file()?.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.intact_file()?.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut last = self.begin_change();
         let kept = len.saturating_sub(last.offset).min(SAMPLE_BYTES as u64);
         last.sample.truncate(kept as usize);
@@ -216,13 +216,13 @@ impl StorageBackend for WatchedHandle {
         self.intact_file()?.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let synced = self.intact_file()?.sync_data();
         lock(&self.file.last_write).is_synced = synced.is_ok();
         synced
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut last = self.begin_change();
         last.is_synced = false;
         last.sample.clear();

@@ -15,7 +15,10 @@ use crate::raft::error::StoreError;
 use crate::raft::files::{Overlay, StoreFiles};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use nacre_runtime::process::memory;
-use redb::{Builder, Database, ReadTransaction, ReadableDatabase, RepairSession, StorageBackend};
+use redb::{
+    BackendError, Builder, Database, ReadTransaction, ReadableDatabase, RepairSession,
+    StorageBackend,
+};
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -150,23 +153,23 @@ impl ClosableOverlay {
 }
 
 impl StorageBackend for ClosableOverlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.overlay_if_open()?.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.overlay_if_open()?.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.overlay_if_open()?.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.overlay_if_open()?.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.overlay_if_open()?.write(offset, data)
     }
 }

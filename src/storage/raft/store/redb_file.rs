@@ -11,8 +11,8 @@ use crate::raft::files::{GuardedFile, StoreFiles, sync_and_drop_cache};
 use crate::raft::limits::STORE_CACHE_BYTES;
 use bytes::Bytes;
 use redb::{
-    Builder, Database, ReadTransaction, ReadableDatabase, ReadableTable, StorageBackend,
-    TableDefinition, WriteTransaction,
+    Builder, CompactionMode, Database, ReadTransaction, ReadableDatabase, ReadableTable,
+    StorageBackend, TableDefinition, WriteTransaction,
 };
 use std::sync::Arc;
 
@@ -67,6 +67,12 @@ impl From<DecodeError> for FileError {
 impl From<std::io::Error> for FileError {
     fn from(error: std::io::Error) -> Self {
         FileError::Redb(redb::Error::Io(error))
+    }
+}
+
+impl From<redb::BackendError> for FileError {
+    fn from(error: redb::BackendError) -> Self {
+        std::io::Error::from(error).into()
     }
 }
 
@@ -166,7 +172,7 @@ impl RedbFile {
             .files()
             .open(self.name)
             .map_err(|error| self.first_error.classify_io("open", &error))?;
-        if file.len().map_err(|error| self.first_error.classify_io("open", &error))? == 0 {
+        if file.len().map_err(|error| self.first_error.classify_io("open", &error.into()))? == 0 {
             // Fail here, because redb would create a new database in an empty file.
             return Err(self.record_error("open", FileError::Invalid(EMPTY_FILE_ERROR.to_owned())));
         }
@@ -271,7 +277,7 @@ impl RedbFile {
     /// transaction, so a crash loses nothing. No other transaction may be open.
     pub fn compact(&mut self) -> Result<(), StoreError> {
         let compacted = match &mut self.db {
-            Some(database) => database.compact().map_err(redb::Error::from),
+            Some(database) => database.compact(CompactionMode::Balanced).map_err(redb::Error::from),
             None => Err(redb::Error::DatabaseClosed),
         };
         compacted.map(drop).map_err(|error| self.record_error("compact", FileError::Redb(error)))

@@ -346,8 +346,8 @@ fn read_record_chunk(
         } else {
             ((from, Unbounded), None)
         };
-    let second = second.map(|range| table.range::<&[u8]>(range)).transpose()?;
-    for row in table.range::<&[u8]>(first)?.chain(second.into_iter().flatten()) {
+    let second = second.map(|range| table.range(range)).transpose()?;
+    for row in table.range(first)?.chain(second.into_iter().flatten()) {
         let (key, stored) = row?;
         let (key, stored) = (key.value(), stored.value());
         if chunk.len() > CHUNK_BYTES {

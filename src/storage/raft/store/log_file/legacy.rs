@@ -8,7 +8,7 @@ use crate::raft::store::StoreContext;
 use crate::raft::store::redb_file::{Identity, META, RedbFile, read_meta};
 use crate::raft::types::{LogId, Vote};
 use openraft::LogIdOptionExt;
-use redb::TableDefinition;
+use redb::{ReadableTable, TableDefinition};
 
 /// The table of Raft log entries, keyed by entry index and part number.
 pub const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
