@@ -18,7 +18,9 @@ export const MermaidDiagram = defineComponent({
       const { default: mermaid } = await import("mermaid");
       const theme = isDark.value ? "dark" : "neutral";
       const sequence = { mirrorActors: false, width: 100, actorMargin: 20, diagramMarginX: 0 };
-      mermaid.initialize({ startOnLoad: false, theme, sequence });
+      // A wide diagram is scaled down to the page, so wider nodes would mean smaller text.
+      const flowchart = { minNodeWidth: 0 };
+      mermaid.initialize({ theme, sequence, flowchart });
       svg.value = (await mermaid.render(`diagram-${drawings++}`, props.source)).svg;
     }
 
