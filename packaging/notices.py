@@ -23,9 +23,6 @@ ACCEPTED = {
 # Crates whose manifest names a licence file instead of an SPDX expression.
 LICENCES = {"webpki": "ISC"}
 
-# Directories of the npm package preact that have a manifest of their own. Its licence covers them.
-PREACT_PARTS = {"jsx-runtime", "preact-hooks"}
-
 NOTICE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 MUSL_NOTICE = Path("/usr/share/doc/musl/copyright")
 
@@ -61,7 +58,7 @@ def console_packages() -> list[dict[str, str]]:
     if not path.exists():
         sys.exit(f"notices.py: {path} is missing: build the server with Node.js installed")
     packages: list[dict[str, str]] = json.loads(path.read_text(encoding="utf-8"))
-    return [package for package in packages if package["name"] not in PREACT_PARTS]
+    return packages
 
 
 def is_accepted(expression: str) -> bool:
