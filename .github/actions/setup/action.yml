@@ -1,22 +1,30 @@
 name: Set up
-description: Installs the languages and micromamba, which .ci/run expects. The job's image has Rust and Python.
+description: Installs the languages and micromamba, which .ci/run expects. The job's image has Rust.
 runs:
   using: composite
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version: stable
+        go-version: "1.27"
         cache: false
     - uses: actions/setup-java@v4
       with:
         distribution: temurin
-        java-version: "17"
+        java-version: "25"
     - uses: actions/setup-node@v4
       with:
-        node-version: "22"
+        node-version: "26"
+    - uses: actions/setup-python@v5
+      with:
+        python-version-file: .python-version
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    # The tests' C programs are C23, which Debian 12's compiler does not support.
+    - run: |
+        micromamba create -y -q -p /opt/gcc -c conda-forge gcc=16 sysroot_linux-64=2.28
+        ln -s /opt/gcc/bin/cc /usr/local/bin/cc
+      shell: bash
     # In a container, the checkout belongs to another user.
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       shell: bash
