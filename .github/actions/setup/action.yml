@@ -22,8 +22,8 @@ runs:
         init-shell: none
     # The tests' C programs are C23, which Debian 12's compiler does not support.
     - run: |
-        micromamba create -y -q -p /opt/gcc -c conda-forge gcc=16 sysroot_linux-64=2.28
-        ln -s /opt/gcc/bin/cc /usr/local/bin/cc
+        micromamba create -y -q -p /opt/gcc -c conda-forge gcc=16 sysroot_linux-64=2.34
+        ln -s /opt/gcc/bin/cc /opt/gcc/bin/gcc /usr/local/bin
       shell: bash
     # In a container, the checkout belongs to another user.
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
