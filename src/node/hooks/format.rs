@@ -184,6 +184,7 @@ mod tests {
             ("xml", "<a>\n <é></a></é>", 2, 5, "expected `</é>`"),
             ("xml", "<a>\n  <b>\n", 2, 3, "not closed"),
             ("xml", "<a>\n<b c='1' c='2'/></a>", 2, 10, "duplicate attribute"),
+            ("xml", "<a ='1'/>", 1, 4, "missing attribute name"),
             ("xml", "<a/>\n x", 2, 2, "outside"),
             ("properties", "a=1\nb=é\\u00e9\\u12\n", 2, 10, "hexadecimal"),
             ("properties", "a=1\n\n a=2\n", 3, 2, "first defined in line 1"),

@@ -4,6 +4,7 @@ use super::Problem;
 use quick_xml::Reader;
 use quick_xml::events::attributes::AttrError;
 use quick_xml::events::{BytesStart, Event};
+use std::error::Error;
 
 /// Checks that `content` is well-formed XML. External entities are never loaded.
 pub fn check(content: &str) -> Result<(), Problem> {
@@ -15,7 +16,11 @@ pub fn check(content: &str) -> Result<(), Problem> {
         let at = byte(reader.buffer_position());
         let fail = |at: usize, reason: String| Err(Problem::at_offset(content, at, reason));
         match reader.read_event() {
-            Err(error) => return fail(byte(reader.error_position()), error.to_string()),
+            Err(error) => {
+                // The error itself names only the kind of problem.
+                let reason = error.source().unwrap_or(&error).to_string();
+                return fail(byte(reader.error_position()), reason);
+            }
             Ok(Event::Eof) => {
                 return match open.last() {
                     Some(at) => fail(*at, "this element is not closed".to_owned()),
