@@ -4,6 +4,7 @@
 import ctypes
 import json
 import logging
+import multiprocessing
 import os
 import signal
 import sys
@@ -22,6 +23,8 @@ POLL_SECONDS = 1
 
 
 # The SDK listens to configs in separate processes. They must end with this one, however it ends.
+# The default fork server would be their parent instead, and would run this script again.
+multiprocessing.set_start_method("fork")
 PR_SET_PDEATHSIG = 1
 LIBC = ctypes.CDLL(None)
 os.register_at_fork(after_in_child=lambda: LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
