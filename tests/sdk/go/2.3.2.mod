@@ -1,6 +1,6 @@
 module nacre/judge
 
-go 1.24
+go 1.27
 
 require github.com/nacos-group/nacos-sdk-go/v2 v2.3.2
 

@@ -1,6 +1,6 @@
 module nacre/tools/ghz
 
-go 1.24
+go 1.27
 
 tool github.com/bojand/ghz/cmd/ghz
 

@@ -1,6 +1,6 @@
 module nacre/tools/h2spec
 
-go 1.24
+go 1.27
 
 tool github.com/summerwind/h2spec/cmd/h2spec
 

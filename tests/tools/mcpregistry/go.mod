@@ -1,8 +1,8 @@
 module nacre/tools/mcpregistry
 
-go 1.26.3
+go 1.27
 
 require (
-	github.com/danielgtaylor/huma/v2 v2.38.0
-	github.com/modelcontextprotocol/registry v1.8.0
+	github.com/danielgtaylor/huma/v2 v2.42.0
+	github.com/modelcontextprotocol/registry v1.8.59
 )
