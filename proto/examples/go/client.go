@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -62,7 +62,7 @@ func show(instances []*naming.Instance) {
 	for _, each := range instances {
 		addresses = append(addresses, fmt.Sprintf("%s:%d", each.Ip, each.Port))
 	}
-	sort.Strings(addresses)
+	slices.Sort(addresses)
 	fmt.Println("instances:", strings.Join(addresses, " "))
 }
 
