@@ -14,7 +14,7 @@
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-interop-testing</artifactId>
-      <version>1.76.0</version>
+      <version>1.79.0</version>
     </dependency>
   </dependencies>
 </project>
