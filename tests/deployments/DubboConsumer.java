@@ -6,6 +6,9 @@ import org.apache.dubbo.config.bootstrap.DubboBootstrap;
 /** Calls the provider of tests/tools/dubbo, without retries. The argument is the registry's URL. */
 public class DubboConsumer {
     public static void main(String[] args) {
+        // On Java 25, Dubbo 3.3.4 fails when it probes for a JSON library that is missing.
+        System.setProperty("dubbo.json-framework.prefer", "fastjson2");
+
         ApplicationConfig application = new ApplicationConfig("greeter-consumer");
         application.setQosEnable(false);
 

@@ -8,6 +8,9 @@ import org.apache.dubbo.rpc.service.GenericService;
 /** Arguments: the registry's URL, the application's name, its port, and its interfaces. */
 public class DubboProvider {
     public static void main(String[] args) {
+        // On Java 25, Dubbo 3.3.4 fails when it probes for a JSON library that is missing.
+        System.setProperty("dubbo.json-framework.prefer", "fastjson2");
+
         ApplicationConfig application = new ApplicationConfig(args[1]);
         application.setQosEnable(false);
         DubboBootstrap dubbo = DubboBootstrap.getInstance().application(application);

@@ -13,6 +13,9 @@ import org.apache.dubbo.config.bootstrap.DubboBootstrap;
  */
 public class Application {
     public static void main(String[] args) throws InterruptedException {
+        // On Java 25, Dubbo 3.3.4 fails when it probes for a JSON library that is missing.
+        System.setProperty("dubbo.json-framework.prefer", "fastjson2");
+
         ApplicationConfig application = new ApplicationConfig("greeter-" + args[1]);
         application.setQosEnable(false);
         DubboBootstrap dubbo = DubboBootstrap.getInstance().application(application);
