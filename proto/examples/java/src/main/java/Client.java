@@ -30,7 +30,7 @@ public class Client {
     var request = HoldInstanceRequest.newBuilder().setService(service).setInstance(instance).build();
     while (true) {
       try {
-        registry.holdInstance(request).forEachRemaining(held -> System.out.println("registered"));
+        registry.holdInstance(request).forEachRemaining(_ -> System.out.println("registered"));
       } catch (StatusRuntimeException error) {
         System.out.println("not registered: " + error.getStatus().getCode());
       }
@@ -78,7 +78,7 @@ public class Client {
     var client = new Client(arguments[0], arguments[1]);
     int port = Integer.parseInt(arguments[3]);
     var instance = Instance.newBuilder().setIp(arguments[2]).setPort(port).build();
-    new Thread(() -> client.hold(instance)).start();
+    Thread.startVirtualThread(() -> client.hold(instance));
     client.follow(Client::show);
   }
 }
