@@ -1,7 +1,7 @@
 //! Blocking HTTP/1.1 requests.
 
 use super::TrustRoots;
-use super::proxy::{ForwardConnector, HttpProxy};
+use super::proxy::HttpProxy;
 use nacre_runtime::executor::{now, resolve_blocking};
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -94,8 +94,7 @@ fn new_agent(
         .timeout_per_read(Some(io_timeout))
         .timeout_per_write(Some(io_timeout));
     let connector =
-        ().chain(ForwardConnector)
-            .chain(ConnectProxyConnector::default())
+        ().chain(ConnectProxyConnector::default())
             .chain(TcpConnector::default())
             .chain(DeadlineConnector(exchange_timeout))
             .chain(RustlsConnector::default());
