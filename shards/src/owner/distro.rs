@@ -308,10 +308,7 @@ pub(super) fn apply_peer_items(
                     continue;
                 }
 
-                // A repair repeats what the sender had then, and does not show a new registration.
-                let known = cx.services.service(&service);
-                let known = known.and_then(|it| it.publishers.get_with_version(client));
-                let is_repeated = known.is_some_and(|(known_version, _)| known_version == version);
+                let is_repeated = is_known_version(cx, &service, client, version);
 
                 // This fails only if the service is persistent on this node; the publication is
                 // then not listed.
@@ -327,6 +324,12 @@ pub(super) fn apply_peer_items(
     if !full.is_empty() {
         remove_absent_publications(cx, retention, peer, &full);
     }
+}
+
+/// A repair repeats what the sender had then, and does not show a new registration.
+fn is_known_version(cx: &Context<'_>, key: &ServiceKey, client: ClientKey, version: u32) -> bool {
+    let known = cx.services.service(key).and_then(|it| it.publishers.get_with_version(client));
+    known.is_some_and(|(known_version, _)| known_version == version)
 }
 
 fn remove_absent_publications(
