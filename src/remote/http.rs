@@ -406,7 +406,8 @@ impl HttpClient {
         let address = format!("{}{path}", self.base);
         let token = token.map(|token| format!("Bearer {token}"));
         let authorized = token.as_deref().map(|token| ("Authorization", token));
-        let headers = headers.iter().copied().chain(authorized);
+        // As bytes, because a value may have characters outside of ASCII.
+        let headers = headers.iter().copied().chain(authorized).map(|(k, v)| (k, v.as_bytes()));
         let sent = match method {
             Method::Post => {
                 let request = headers.fold(self.agent.post(&address), |r, (k, v)| r.header(k, v));

@@ -255,6 +255,16 @@ fn short_poll_returns_changes_in_headers() {
 }
 
 #[test]
+fn short_poll_names_a_config_outside_of_ascii() {
+    let server = Server::start_with(&["-D", "nacos.core.param.check.enabled=false"]);
+    publish_ok(&server, "订单", "one");
+    let records = poll_record("%E8%AE%A2%E5%8D%95", "0", "%02public");
+
+    let response = poll_once(&server, &records, "Client-Version: 1.4.8\r\n");
+    assert_eq!(response.headers["probe-modify-response"].as_bytes(), "订单:G;".as_bytes());
+}
+
+#[test]
 fn http_and_grpc_share_the_same_configs() {
     let server = shared_server();
     let client = config_client(&server);

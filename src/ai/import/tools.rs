@@ -54,7 +54,7 @@ impl McpSession<'_> {
         let mut request =
             self.client.new_http_agent()?.get(&self.url).header("accept", "text/event-stream");
         for (name, value) in &self.headers {
-            request = request.header(*name, value);
+            request = request.header(*name, value.as_bytes());
         }
         let mut events = EventStream::new(self.client.reader(request.call()?)?);
         let endpoint = events.next_event_data("endpoint")?;
@@ -108,7 +108,8 @@ impl McpSession<'_> {
         let has_session = self.headers.iter().any(|(name, _)| *name == SESSION_ID_HEADER);
         if has_session && let Ok(agent) = self.client.new_http_agent() {
             let request = agent.delete(&self.url);
-            let _ = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v)).call();
+            let _ =
+                self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v.as_bytes())).call();
         }
     }
 
@@ -116,7 +117,7 @@ impl McpSession<'_> {
         let request =
             self.client.new_http_agent()?.post(&self.url).content_type("application/json");
         let request = request.header("accept", "application/json, text/event-stream");
-        let request = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v));
+        let request = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v.as_bytes()));
         Ok(request.send(message.to_string())?)
     }
 

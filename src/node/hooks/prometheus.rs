@@ -115,7 +115,7 @@ impl Prometheus {
         let agent = http::single_use_agent(self.address.trust(), TIMEOUT, TIMEOUT);
         let mut request = agent.post(self.address.url());
         if let Some(authorization) = &self.authorization {
-            request = request.header("authorization", authorization);
+            request = request.header("authorization", authorization.as_bytes());
         }
 
         let failed = |error| unavailable(RequestError::new(error, TIMEOUT, TIMEOUT));

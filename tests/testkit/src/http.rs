@@ -217,7 +217,7 @@ impl Request {
     pub fn try_send(&self) -> Result<Response, Error> {
         let mut request = http::Request::builder().method(&*self.method).uri(&self.url);
         for (name, value) in &self.headers {
-            request = request.header(name, value);
+            request = request.header(name, value.as_bytes());
         }
         if self.body.len() > EAGER_BYTES_MAX {
             request = request.header("expect", "100-continue");

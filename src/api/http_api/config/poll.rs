@@ -219,7 +219,7 @@ fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
     let old: String = old.map(|name| format!("{}:{};", name.data_id, name.group)).collect();
     let new = encode_changed_configs(changed);
     for (name, value) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
-        if let Ok(value) = HeaderValue::from_str(&value) {
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             reply.headers_mut().insert(HeaderName::from_static(name), value);
         }
     }

@@ -101,7 +101,7 @@ impl<'a> WebhookClient<'a> {
     fn send(&self, request: &Request) -> Result<(u16, Vec<u8>), http::Error> {
         let mut post = self.agent.post(&request.url);
         for (name, value) in &request.headers {
-            post = post.header(*name, value);
+            post = post.header(*name, value.as_bytes());
         }
         let response = post.header("connection", "close").send(request.body.as_bytes())?;
         let status = response.status().as_u16();
