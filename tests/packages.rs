@@ -267,7 +267,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     }
 
     let notices = shell("cat THIRD-PARTY-NOTICES");
-    for expected in ["\nrustls 0.", "\nlibmimalloc-sys 3.", "Microsoft Corporation, Daan Leijen"] {
+    for expected in ["\nrustls 0.", "\nlibmimalloc-sys 0.", "Microsoft Corporation, Daan Leijen"] {
         assert!(notices.contains(expected), "the notices lack {expected:?}");
     }
     assert!(!notices.contains("\nproptest "), "a test dependency is listed");

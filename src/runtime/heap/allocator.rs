@@ -3,12 +3,16 @@
 //! `RLIMIT_DATA` and `RLIMIT_AS` count mapped memory, which mimalloc maps in advance and keeps
 //! after a free. Under such a limit, premapping is off and each large block has its own mapping.
 
-use libmimalloc_sys::{mi_option_arena_reserve, mi_option_set};
+use libmimalloc_sys::{mi_option_set, mi_option_t};
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 use std::alloc::{GlobalAlloc, Layout};
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+/// The numbers of `mi_option_eager_commit` and `mi_option_arena_reserve`, which the binding lacks.
+const EAGER_COMMIT: mi_option_t = 3;
+const ARENA_RESERVE: mi_option_t = 23;
 
 /// Allocations of at least this size get their own memory mapping.
 const LARGE_BYTES: usize = 128 << 10;
@@ -26,8 +30,11 @@ static BEFORE_MAIN: extern "C" fn() = configure_for_rlimit;
 extern "C" fn configure_for_rlimit() {
     if [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some()) {
         HAS_RLIMIT.store(true, Relaxed);
-        // SAFETY: no other thread runs yet.
-        unsafe { mi_option_set(mi_option_arena_reserve, 0) };
+        // SAFETY: both options exist, and no other thread runs yet.
+        unsafe {
+            mi_option_set(EAGER_COMMIT, 0);
+            mi_option_set(ARENA_RESERVE, 0);
+        }
     }
 }
 

@@ -3,21 +3,13 @@
 //! A page stays resident while it has one live block. If configs shared pages with connections and
 //! instances, each publish would keep another page resident after the clients have left.
 
-use libmimalloc_sys::{
-    mi_heap_get_theap, mi_heap_new, mi_heap_t, mi_theap_collect, mi_theap_set_default, mi_theap_t,
-};
+use libmimalloc_sys::{mi_heap_collect, mi_heap_new, mi_heap_set_default, mi_heap_t};
 use std::cell::Cell;
 use std::ptr::NonNull;
-use std::sync::LazyLock;
-use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
-
-/// The heap of all threads. It is never deleted, and is null if there was no memory for it.
-// SAFETY: the call has no arguments.
-static HEAP: LazyLock<AtomicPtr<mi_heap_t>> = LazyLock::new(|| unsafe { mi_heap_new() }.into());
 
 thread_local! {
-    /// This thread's pages of [`HEAP`]. When it exits, other threads take them over.
-    static THREAD_HEAP: Cell<Option<NonNull<mi_theap_t>>> = const { Cell::new(None) };
+    /// Created at its first use. The allocator deletes it when the thread exits.
+    static HEAP: Cell<Option<NonNull<mi_heap_t>>> = const { Cell::new(None) };
 }
 
 /// Runs `work`, whose allocations do not share pages with the thread's other allocations. Any
@@ -29,46 +21,40 @@ pub fn long_lived<T>(work: impl FnOnce() -> T) -> T {
 
 /// Returns the free pages of this thread's long-lived data to the system.
 pub(crate) fn release_free_pages() {
-    if let Some(heap) = THREAD_HEAP.get() {
+    if let Some(heap) = HEAP.get() {
         // SAFETY: the heap belongs to this thread; only pages without live blocks are released.
-        unsafe { mi_theap_collect(heap.as_ptr(), true) };
+        unsafe { mi_heap_collect(heap.as_ptr(), true) };
     }
-}
-
-fn create_thread_heap() -> Option<NonNull<mi_theap_t>> {
-    let shared = NonNull::new(HEAP.load(Relaxed))?;
-
-    // SAFETY: the heap is never deleted, and any thread may use it.
-    NonNull::new(unsafe { mi_heap_get_theap(shared.as_ptr()) })
 }
 
 /// The thread allocates from [`HEAP`] until this is dropped.
 struct Selection {
-    previous: *mut mi_theap_t,
+    previous: *mut mi_heap_t,
 }
 
 impl Selection {
     /// Returns `None` if there is no memory for the heap.
     fn new() -> Option<Self> {
-        let heap = THREAD_HEAP.get().or_else(create_thread_heap)?;
-        THREAD_HEAP.set(Some(heap));
+        // SAFETY: the call has no arguments, and returns null on failure.
+        let heap = HEAP.get().or_else(|| NonNull::new(unsafe { mi_heap_new() }))?;
+        HEAP.set(Some(heap));
 
         // SAFETY: the heap belongs to this thread.
-        Some(Self { previous: unsafe { mi_theap_set_default(heap.as_ptr()) } })
+        Some(Self { previous: unsafe { mi_heap_set_default(heap.as_ptr()) } })
     }
 }
 
 impl Drop for Selection {
     fn drop(&mut self) {
         // SAFETY: the previous heap belongs to this thread, because a selection is not `Send`.
-        unsafe { mi_theap_set_default(self.previous) };
+        unsafe { mi_heap_set_default(self.previous) };
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use libmimalloc_sys::{mi_free, mi_malloc};
+    use libmimalloc_sys::{mi_free, mi_malloc, mi_realloc};
     use std::collections::BTreeSet;
     use std::ffi::c_void;
     use std::{panic, thread};
@@ -101,6 +87,16 @@ mod tests {
 
         assert_eq!(page_of(inner), page_of(outer));
         assert_ne!(page_of(outer), page_of(allocate()));
+    }
+
+    #[test]
+    fn block_grows_outside_of_the_call_that_allocated_it() {
+        // SAFETY: each block is live, and is not used again.
+        let grow = |block: usize| unsafe { mi_realloc(block as *mut c_void, 4_096) };
+        let (inside, outside) = (long_lived(allocate), allocate());
+
+        assert!(!grow(inside).is_null());
+        assert!(!long_lived(|| grow(outside)).is_null());
     }
 
     #[test]
