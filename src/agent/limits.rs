@@ -35,4 +35,7 @@ pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of a YAML config, because the parser is recursive.
 pub const YAML_DEPTH_MAX: usize = 32;
 
+/// Maximum number of scalars, lists and maps in a YAML config.
+pub const YAML_NODES_MAX: usize = 250_000;
+
 pub const LOG_LINES_MAX: usize = 256;

@@ -1,6 +1,6 @@
 //! Parses YAML into a tree with source positions, so that scalars keep their original text.
 
-use crate::limits::YAML_DEPTH_MAX;
+use crate::limits::{YAML_DEPTH_MAX, YAML_NODES_MAX};
 use serde::de::{self, Deserialize, DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::{Error, NonFiniteFloatPolicy, Spanned};
 use std::fmt;
@@ -18,6 +18,7 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: YAML_DEPTH_MAX,
+            max_nodes: YAML_NODES_MAX,
             enforce_alias_anchor_ratio: false,
         },
         strict_booleans: true,
@@ -107,5 +108,18 @@ impl<'de> Visitor<'de> for NodeVisitor {
             entries.push(entry);
         }
         Ok(Node::Map(entries))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn document_with_too_many_nodes_is_rejected() {
+        let parse_list = |scalars: usize| parse::<Vec<u8>>(&"- 1\n".repeat(scalars));
+
+        assert!(parse_list(YAML_NODES_MAX - 1).is_ok());
+        assert!(parse_list(YAML_NODES_MAX).unwrap_err().reason.contains("too large"));
     }
 }
