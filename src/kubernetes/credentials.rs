@@ -100,7 +100,7 @@ impl ClientCache {
         }
         let token = token.as_deref().map(str::trim);
         if token.is_some_and(|token| HeaderValue::from_str(token).is_err()) {
-            return Err(ApiError::other("invalid token: it contains control characters"));
+            return Err(ApiError::other("invalid token: expected printable ASCII"));
         }
         user.token = token.map(|token| token.to_owned().into());
         Ok(())
