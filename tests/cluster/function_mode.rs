@@ -9,6 +9,10 @@ use serde_json::Value;
 /// Enough instances that every cluster member is responsible for health-checking some of them.
 const INSTANCES: usize = 24;
 
+/// Its instances send no heartbeats, and must not expire while the others are being registered.
+const LASTING_SERVICE: &str = "serviceName=beating&metadata=\
+    preserved.heart.beat.timeout%3D900000,preserved.ip.delete.timeout%3D900000";
+
 fn restart_in_mode(nodes: &mut Nodes, node: usize, mode: &str) {
     let server = &mut nodes.nodes[node];
     server.terminate();
@@ -42,7 +46,7 @@ fn member_with_a_disabled_module_still_stores_data_and_runs_probes() {
     let ports: Vec<Port> = (0..INSTANCES).map(|_| Port::closed()).collect();
     for port in &ports {
         let address = format!("/v1/ns/instance?ip=127.0.0.1&port={}", port.number());
-        for service in ["serviceName=probed&ephemeral=false", "serviceName=beating"] {
+        for service in ["serviceName=probed&ephemeral=false", LASTING_SERVICE] {
             let target = format!("{address}&{service}");
             until("a registration", || try_request(&nodes, naming, "POST", &target).is_some());
         }
