@@ -28,7 +28,7 @@ module.exports = {
 
       await click("Add rule");
       assert.ok(
-        await dialog.locator("option[value=ConfigQuery]").isDisabled(),
+        await dialog.getByRole("option", { name: "ConfigQuery", exact: true }).isDisabled(),
         "adding cannot replace a rule",
       );
       await click("Cancel");
