@@ -6,8 +6,8 @@ use arc_swap::ArcSwapOption;
 use nacre_messages::reasons::{Reason, ReasonCode};
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::api_token;
-use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
-use nacre_transport::outbound::{Endpoint, TrustRoots};
+use nacre_transport::outbound::http::{self, Agent, Body, RequestError, Response};
+use nacre_transport::outbound::{Endpoint, HttpProxy, ProxyEnvironment, TrustRoots};
 use rustls::{CertificateError::UnknownIssuer, InvalidMessage::InvalidContentType};
 use serde_json::Value;
 use std::fmt;
@@ -205,7 +205,7 @@ impl HttpClient {
     ) -> Self {
         let ClientLimits { connections, timeout } = limits;
         let config = http::base_config(trust)
-            .proxy(Proxy::try_from_env())
+            .middleware(ProxyEnvironment::read())
             .timeout_connect(Some(CONNECT_TIMEOUT))
             .timeout_global(Some(timeout))
             .max_idle_connections(connections)
@@ -438,9 +438,13 @@ impl HttpClient {
     fn transport_error(&self, error: http::Error) -> HttpError {
         let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
         let error = RequestError::new(error, CONNECT_TIMEOUT, total_timeout);
+        let proxy = self.proxy_authority();
         let hint = match &error {
             RequestError::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                "; check that the server is running, and that the address is correct"
+                match proxy {
+                    Some(_) => "; check that the proxy is running, or list the server in NO_PROXY",
+                    None => "; check that the server is running, and that the address is correct",
+                }
             }
             RequestError::Malformed(_) => {
                 "; check that this is the HTTP port, not the gRPC port, and whether it uses TLS"
@@ -453,7 +457,15 @@ impl HttpClient {
         };
         let exceeded =
             matches!(error, RequestError::Timeout { .. }).then_some(RequestLimit::Timeout);
-        HttpError { exceeded, ..HttpError::no_response(format!("{}: {error}{hint}", self.base)) }
+        let route = proxy.map(|it| format!(" through the proxy {it}")).unwrap_or_default();
+        let text = format!("{}{route}: {error}{hint}", self.base);
+        HttpError { exceeded, ..HttpError::no_response(text) }
+    }
+
+    /// The host and port of the proxy that this client's requests use.
+    fn proxy_authority(&self) -> Option<String> {
+        let url = self.base.parse().ok()?;
+        ProxyEnvironment::read().proxy_for(&url).map(HttpProxy::authority)
     }
 
     fn read_body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {

@@ -3,8 +3,8 @@
 use crate::cli::support::{Cli, assert_contains};
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::server::{Directory, Server, free_port};
-use nacre_testkit::wait::until;
-use std::io::{Read, Write};
+use nacre_testkit::wait::{until, until_some};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 
 const PASSWORD: &str = "correct-horse-battery";
@@ -77,6 +77,31 @@ fn errors_explain_proxy_error_pages_and_non_tls_ports() {
         stream.write_all(page.as_bytes()).unwrap();
         assert_contains(&command.assert_exits(2).stderr, message);
     }
+}
+
+#[test]
+fn proxy_variables_apply_by_scheme_and_not_to_loopback() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = listener.local_addr().unwrap().to_string();
+    let stopped = format!("127.0.0.1:{}", free_port());
+
+    let server = Server::start();
+    let local = Cli::new(&server.address());
+    for variable in ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"] {
+        local.env(variable, &stopped).ok("config list");
+    }
+
+    // Only a proxy would resolve this name.
+    let remote = Cli::new("nacre.invalid");
+    let cli = remote.env("http_proxy", &proxy).env("HTTPS_PROXY", &stopped);
+    let _command = cli.spawn("config list", "");
+    listener.set_nonblocking(true).unwrap();
+    let (stream, _) = until_some("a connection to the proxy", || listener.accept().ok());
+    let line = BufReader::new(stream).lines().next().unwrap().unwrap();
+    assert_contains(&line, " http://nacre.invalid:8848/nacos/");
+
+    let message = format!("through the proxy {stopped}: Connection refused");
+    remote.env("HTTP_PROXY", &stopped).fails(2, "config list", &message);
 }
 
 #[test]

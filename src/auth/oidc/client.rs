@@ -13,7 +13,8 @@ use base64::engine::general_purpose::STANDARD;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::panic::isolate;
 use nacre_shards::auth::Denial;
-use nacre_transport::outbound::http::{self, Agent, Body, Proxy, RequestError, Response};
+use nacre_transport::outbound::ProxyEnvironment;
+use nacre_transport::outbound::http::{self, Agent, Body, RequestError, Response};
 use serde_json::Value;
 use std::fmt;
 use std::sync::Arc;
@@ -60,7 +61,7 @@ impl OidcClient {
     pub fn new(oidc: Arc<OidcProvider>, tokens: Arc<TokenKeys>, epoch: Epoch) -> Self {
         let timeout = Some(Duration::from_millis(PROVIDER_TIMEOUT_MS));
         let config = http::base_config(oidc.settings.trust.as_ref())
-            .proxy(Proxy::try_from_env())
+            .middleware(ProxyEnvironment::read())
             .timeout_global(timeout);
         let agent = config.build().new_agent();
         let clock = Clock::new(epoch);

@@ -21,7 +21,7 @@ use ureq::unversioned::transport::{
 
 pub use super::request_error::RequestError;
 pub use ureq::http::Response;
-pub use ureq::{Agent, Body, Error, Proxy};
+pub use ureq::{Agent, Body, Error};
 
 /// Capacity of [`ResolvedSocketAddrs`].
 const ADDRESSES_MAX: usize = 16;

@@ -1,0 +1,161 @@
+//! Selects the proxy of a request from `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`.
+
+use super::HttpProxy;
+use ipnet::IpNet;
+use std::net::IpAddr;
+use ureq::http::{Request, Response, Uri};
+use ureq::middleware::{Middleware, MiddlewareNext};
+use ureq::{Body, Error, Proxy, ProxyProtocol, RequestExt, SendBody};
+
+/// The proxy variables of the process. As a client's middleware, it selects each request's proxy.
+#[derive(Debug)]
+pub struct ProxyEnvironment {
+    http: Option<HttpProxy>,
+    https: Option<HttpProxy>,
+    /// The entries of `NO_PROXY`, in lower case.
+    exemptions: Vec<String>,
+}
+
+impl ProxyEnvironment {
+    /// Reads each variable in upper case, or else in lower case. A variable is ignored unless it
+    /// names an HTTP or HTTPS proxy.
+    pub fn read() -> Self {
+        Self::from_variables(&|name| std::env::var(name).ok())
+    }
+
+    fn from_variables(lookup: &dyn Fn(&str) -> Option<String>) -> Self {
+        let variable = |name: &str| {
+            let spellings = [name, &name.to_lowercase()];
+            spellings.into_iter().filter_map(lookup).find(|value| !value.is_empty())
+        };
+        let proxy = |name: &str| variable(name).as_deref().and_then(parse_proxy);
+        let no_proxy = variable("NO_PROXY").unwrap_or_default().to_ascii_lowercase();
+
+        Self {
+            http: proxy("HTTP_PROXY").or_else(|| proxy("ALL_PROXY")),
+            https: proxy("HTTPS_PROXY").or_else(|| proxy("ALL_PROXY")),
+            exemptions: no_proxy.split(',').map(|entry| entry.trim().to_owned()).collect(),
+        }
+    }
+
+    /// Returns `None` if a request for `url` is sent directly, as any to a loopback address is.
+    pub fn proxy_for(&self, url: &Uri) -> Option<&HttpProxy> {
+        let proxy = match url.scheme_str()? {
+            "https" => self.https.as_ref()?,
+            _ => self.http.as_ref()?,
+        };
+
+        let host = bare_host(url.host()?).to_ascii_lowercase();
+        let is_exempt = self.exemptions.iter().any(|entry| covers(entry, &host));
+        (!is_exempt && !is_loopback(&host)).then_some(proxy)
+    }
+}
+
+impl Middleware for ProxyEnvironment {
+    fn handle(
+        &self,
+        request: Request<SendBody<'_>>,
+        next: MiddlewareNext<'_>,
+    ) -> Result<Response<Body>, Error> {
+        let Some(HttpProxy(proxy)) = self.proxy_for(request.uri()) else {
+            return next.handle(request);
+        };
+
+        let config = request.middleware_config().expect("a middleware's request has an agent");
+        next.handle(config.proxy(Some(proxy.clone())).build())
+    }
+}
+
+/// `ureq` is built without SOCKS, and would panic on such a proxy.
+fn parse_proxy(url: &str) -> Option<HttpProxy> {
+    let proxy = Proxy::new(url).ok()?;
+    let is_supported = matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
+    is_supported.then_some(HttpProxy(proxy))
+}
+
+/// Removes the brackets of an IPv6 address, and the final dot of a name.
+fn bare_host(host: &str) -> &str {
+    host.trim_matches(['[', ']']).trim_end_matches('.')
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+}
+
+/// Whether an entry of `NO_PROXY` covers `host`.
+fn covers(entry: &str, host: &str) -> bool {
+    if let Some(suffix) = entry.strip_prefix('*') {
+        return host.ends_with(suffix);
+    }
+    if let Some(prefix) = entry.strip_suffix('*') {
+        return host.starts_with(prefix);
+    }
+
+    let entry = bare_host(entry);
+    if let Ok(ip) = host.parse::<IpAddr>() {
+        return entry.parse() == Ok(ip) || entry.parse().is_ok_and(|it: IpNet| it.contains(&ip));
+    }
+
+    let subdomain = host.strip_suffix(entry.trim_start_matches('.'));
+    subdomain.is_some_and(|it| it.is_empty() || it.ends_with('.'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The host of the proxy for `url`, or `direct`.
+    fn route(variables: &[(&str, &str)], url: &str) -> String {
+        let environment = ProxyEnvironment::from_variables(&|name| {
+            variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned())
+        });
+        let proxy = environment.proxy_for(&url.parse().unwrap());
+        proxy.map_or("direct", |it| it.0.host()).to_owned()
+    }
+
+    #[test]
+    fn the_scheme_selects_the_variable() {
+        let (plain, tls, all) =
+            (("http_proxy", "plain:1"), ("HTTPS_PROXY", "http://tls"), ("ALL_PROXY", "all:1"));
+
+        for (variables, expected) in [
+            (&[][..], ["direct", "direct"]),
+            (&[plain], ["plain", "direct"]),
+            (&[tls], ["direct", "tls"]),
+            (&[all], ["all", "all"]),
+            (&[all, tls], ["all", "tls"]),
+            (&[all, tls, plain, ("HTTP_PROXY", "")], ["plain", "tls"]),
+            (&[plain, ("ALL_PROXY", "socks5://all:1080")], ["plain", "direct"]),
+        ] {
+            let routes = ["http://a.test", "https://a.test"].map(|url| route(variables, url));
+            assert_eq!(routes, expected, "{variables:?}");
+        }
+    }
+
+    #[test]
+    fn loopback_addresses_are_never_proxied() {
+        for host in ["127.0.0.1", "127.0.1.2", "LocalHost", "[::1]", "[::ffff:127.0.0.1]"] {
+            assert_eq!(route(&[("ALL_PROXY", "p")], &format!("http://{host}:8848")), "direct");
+        }
+    }
+
+    #[test]
+    fn no_proxy_has_domains_addresses_networks_and_wildcards() {
+        for (entries, exempt, proxied) in [
+            ("corp.test", "corp.test", "mycorp.test"),
+            ("a, Corp.Test", "nacre.CORP.test.", "corp.test.example"),
+            (".corp.test,", "nacre.corp.test", "mycorp.test"),
+            ("*.corp.test", "nacre.corp.test", "other.test"),
+            ("192.0.2.1,2.2", "192.0.2.1", "192.0.2.2"),
+            ("192.0.2.0/25", "192.0.2.127", "192.0.2.128"),
+            ("192.0.2.*", "192.0.2.9", "198.51.100.9"),
+            ("[2001:db8:0::1]", "[2001:db8::1]", "[2001:db8::2]"),
+            ("2001:db8::/64", "[2001:db8::1]", "[2001:db8:1::1]"),
+        ] {
+            let variables = [("HTTP_PROXY", "p"), ("no_proxy", entries)];
+            let routes = [exempt, proxied].map(|it| route(&variables, &format!("http://{it}:1")));
+            assert_eq!(routes, ["direct", "p"], "{entries}");
+        }
+        assert_eq!(route(&[("HTTP_PROXY", "p"), ("NO_PROXY", "*")], "http://a.test"), "direct");
+    }
+}
