@@ -49,6 +49,7 @@ pub struct FormatError(pub Problem);
 /// Checks that `content` is valid for its config type. Free-text and unknown types always pass.
 /// Fails if the content is malformed or the check does not finish by the deadline.
 pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(), FormatError> {
+    let content = without_byte_order_mark(content);
     let checked = match config_type.trim() {
         "json" => json::check(content),
         "yaml" => yaml::check(content, deadline),
@@ -63,6 +64,7 @@ pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(),
 /// Lists format problems to show to a config's author. Stricter than [`check`]: it also reports
 /// duplicate keys, and checks TOML, which Nacos treats as free text.
 pub fn list_problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
+    let content = without_byte_order_mark(content);
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match config_type.trim() {
         "json" => first(json::check(content).and_then(|()| json::check_duplicate_keys(content))),
@@ -73,6 +75,10 @@ pub fn list_problems(config_type: &str, content: &str, deadline: Deadline) -> Ve
         "properties" => duplicate_property_keys(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
+}
+
+fn without_byte_order_mark(content: &str) -> &str {
+    content.strip_prefix('\u{feff}').unwrap_or(content)
 }
 
 fn visit_properties(content: &str, visit: impl FnMut(properties::Property)) -> Result<(), Problem> {
@@ -198,6 +204,15 @@ mod tests {
         }
         let error = check("json", "{\n  \"a\": }").unwrap_err();
         assert!(error.ends_with("expected value at line 2 column 8"), "{error}");
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_ignored() {
+        for (config_type, text) in [("json", "{}"), ("xml", "<?xml version='1.0'?><a/>")] {
+            let content = format!("\u{feff}{text}");
+            assert_eq!(check(config_type, &content), Ok(()));
+            assert_eq!(problems(config_type, &content), []);
+        }
     }
 
     #[test]

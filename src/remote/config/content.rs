@@ -79,8 +79,7 @@ impl ContentValidator {
         if content.contains('\0') {
             return report("contains a NUL byte: the file is binary or UTF-16");
         }
-        let text = content.strip_prefix('\u{feff}').unwrap_or(content);
-        for problem in check_format(config_type, text) {
+        for problem in check_format(config_type, content) {
             report(&format!("invalid {config_type}: {problem}"));
         }
     }
