@@ -70,7 +70,9 @@ pub fn list_problems(
     let session = &Session { client: server, namespace: namespace.unwrap_or_default(), output };
     let filter = problem_filter(Some(&session.namespace), client);
     let problems = fetch_problems(&session.client, &[&filter[..], &[("strict", "true")]].concat())?;
-    if problems.total == 0 && !session.namespace.is_empty() {
+    // A problem without a resource, such as a failed login, is listed for every namespace.
+    let is_named = problems.rows.iter().any(|problem| names_namespace(problem, &session.namespace));
+    if !is_named && !session.namespace.is_empty() {
         namespace::require_known(session)?;
     }
 
@@ -88,6 +90,10 @@ pub fn list_problems(
     })?;
 
     Ok(Verdict::from_search(problems.total > 0, &problems.silent).exit_code())
+}
+
+fn names_namespace(problem: &ClientProblem, namespace: &str) -> bool {
+    problem.resource.iter().chain(&problem.requested).any(|it| it.namespace_id == namespace)
 }
 
 pub(crate) fn format_problem(problem: &ClientProblem) -> String {

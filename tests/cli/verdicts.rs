@@ -104,3 +104,14 @@ fn no_verdict_is_yes_without_evidence() {
     run_cases(&cli, SilentNode);
     assert_ne!(cli.spawn("status", "").wait_exit_code(), Some(0));
 }
+
+#[test]
+fn a_failed_login_does_not_hide_a_mistyped_namespace() {
+    let (cluster, cli, _) = start_cluster();
+    cli.ok("namespace create prod");
+    let stranger = Cli::new(&cluster.nodes[0].address()).env("NACRE_PASSWORD", "wrong");
+    stranger.fails(4, "config list --user nobody", "login as nobody");
+
+    assert_contains(&cli.exits(1, "problems -n prod").stdout, "unknown-user");
+    cli.fails(2, "problems -n prd", "namespace prd does not exist");
+}
