@@ -66,8 +66,14 @@ impl Middleware for ProxyEnvironment {
     }
 }
 
-/// `ureq` is built without SOCKS, and would panic on such a proxy.
 fn parse_proxy(url: &str) -> Option<HttpProxy> {
+    // With one of these characters, a part of the password would become the host, and be printed.
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    if address.rsplit_once('@').is_some_and(|(user, _)| user.contains(['/', '?', '#'])) {
+        return None;
+    }
+
+    // `ureq` is built without SOCKS, and would panic on such a proxy.
     let proxy = Proxy::new(url).ok()?;
     let is_supported = matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
     is_supported.then_some(HttpProxy(proxy))
@@ -129,6 +135,20 @@ mod tests {
         ] {
             let routes = ["http://a.test", "https://a.test"].map(|url| route(variables, url));
             assert_eq!(routes, expected, "{variables:?}");
+        }
+    }
+
+    #[test]
+    fn no_part_of_a_password_becomes_the_host() {
+        for (password, expected) in [
+            ("a@b", "p"),
+            ("a%23b", "p"),
+            ("a@b#1", "direct"),
+            ("12/b", "direct"),
+            ("1?", "direct"),
+        ] {
+            let proxy = format!("http://user:{password}@p:3128/");
+            assert_eq!(route(&[("HTTP_PROXY", &proxy)], "http://a.test"), expected, "{password}");
         }
     }
 
