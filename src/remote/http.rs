@@ -437,9 +437,12 @@ impl HttpClient {
 
     fn transport_error(&self, error: http::Error) -> HttpError {
         let total_timeout = self.agent.config().timeouts().global.unwrap_or_default();
-        let error = RequestError::new(error, CONNECT_TIMEOUT, total_timeout);
+        self.request_error(&RequestError::new(error, CONNECT_TIMEOUT, total_timeout))
+    }
+
+    fn request_error(&self, error: &RequestError) -> HttpError {
         let proxy = self.proxy_authority();
-        let hint = match &error {
+        let hint = match error {
             RequestError::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
                 match proxy {
                     Some(_) => "; check that the proxy is running, or list the server in NO_PROXY",
@@ -470,6 +473,10 @@ impl HttpClient {
 
     fn read_body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
         let status = response.status().as_u16();
+        if status == 407 {
+            return Err(self.request_error(&RequestError::ProxyAuthentication));
+        }
+
         let body = http::read_body(response, RESPONSE_BYTES_MAX);
         let body = body.map_err(|error| match error {
             http::Error::BodyExceedsLimit(_) => HttpError {

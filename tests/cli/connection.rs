@@ -94,11 +94,16 @@ fn proxy_variables_apply_by_scheme_and_not_to_loopback() {
     // Only a proxy would resolve this name.
     let remote = Cli::new("nacre.invalid");
     let cli = remote.env("http_proxy", &proxy).env("HTTPS_PROXY", &stopped);
-    let _command = cli.spawn("config list", "");
+    let command = cli.spawn("config list", "");
     listener.set_nonblocking(true).unwrap();
     let (stream, _) = until_some("a connection to the proxy", || listener.accept().ok());
-    let line = BufReader::new(stream).lines().next().unwrap().unwrap();
-    assert_contains(&line, " http://nacre.invalid:8848/nacos/");
+    let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+    assert_contains(&head[0], " http://nacre.invalid:8848/nacos/");
+
+    (&stream).write_all(b"HTTP/1.1 407 Login\r\ncontent-length: 0\r\n\r\n").unwrap();
+    let message = format!("through the proxy {proxy}: the proxy requires a valid user");
+    assert_contains(&command.assert_exits(2).stderr, &message);
 
     let message = format!("through the proxy {stopped}: Connection refused");
     remote.env("HTTP_PROXY", &stopped).fails(2, "config list", &message);
