@@ -18,6 +18,9 @@ pub fn check(content: &str) -> Result<(), Problem> {
 
     let mut reader = Reader::from_str(content);
     reader.config_mut().check_comments = true;
+    // `check_reference` reports it, with the remedy.
+    reader.config_mut().allow_dangling_amp = true;
+
     let byte = |position: u64| usize::try_from(position).unwrap_or_default();
     loop {
         let at = byte(reader.buffer_position());
@@ -64,6 +67,9 @@ impl Document<'_> {
             }
             Event::Text(text) if let Some(offset) = text.find("]]>") => {
                 self.fail(at + offset, "`]]>` outside a CDATA section")?;
+            }
+            Event::Text(text) if let Some(offset) = text.find('&') => {
+                self.check_reference(at + offset)?;
             }
             Event::GeneralRef(_) => self.check_reference(at)?,
             Event::Decl(declaration) => self.check_declaration(at, declaration)?,
@@ -204,6 +210,8 @@ mod tests {
         for (content, column, reason) in [
             ("<db url='h?a=1&b=2'/>", 15, "`&amp;`"),
             ("<db url='h?a&b' c=';'/>", 13, "`&amp;`"),
+            ("<a>x&y</a>", 5, "`&amp;`"),
+            ("<a>x&y&lt;</a>", 5, "`&amp;`"),
             ("<a>b & c; d</a>", 6, "`&amp;`"),
             ("<a b='&nbsp;'/>", 7, "undefined reference `&nbsp;`"),
             ("<a>&nbsp;</a>", 4, "undefined reference `&nbsp;`"),
