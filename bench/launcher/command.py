@@ -9,7 +9,6 @@ in HOME/node-0 and so on, and HOME/pid has a line with each process ID.
 
 import argparse
 import os
-import select
 import signal
 import sys
 import time
@@ -22,6 +21,7 @@ from .network import wait_until_closed
 from .node import WAIT_SECONDS, Node
 
 LOG_TAIL_CHARACTERS = 4000
+EXIT_POLL_SECONDS = 0.002
 
 
 def create_nodes(options: argparse.Namespace, arguments: list[str]) -> list[Node]:
@@ -71,14 +71,28 @@ def start(options: argparse.Namespace, arguments: list[str]) -> None:
         print(f"serving after {(time.monotonic() - started_at) * 1000:.0f} ms")
 
 
+def has_exited(pid: int) -> bool:
+    """For a process that is not our child. Some builds of Python have no `os.pidfd_open`."""
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+
+    # The main thread can be a zombie while other threads still hold the data directory's lock.
+    return "\nState:\tZ" in status and "\nThreads:\t1\n" in status
+
+
 def end_processes(home: Path, signal_number: signal.Signals) -> None:
-    for pid in (home / "pid").read_text().split():
+    for pid in map(int, (home / "pid").read_text().split()):
         # A script may have killed the node itself.
-        with suppress(ProcessLookupError), open(os.pidfd_open(int(pid)), "rb") as process:
-            signal.pidfd_send_signal(process.fileno(), signal_number)
-            exited, _, _ = select.select([process], [], [], WAIT_SECONDS)
-            if not exited:
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal_number)
+
+        deadline = time.monotonic() + WAIT_SECONDS
+        while not has_exited(pid):
+            if time.monotonic() > deadline:
                 raise RunError(f"process {pid} did not exit after {signal_number.name}")
+            time.sleep(EXIT_POLL_SECONDS)
 
 
 def stop(options: argparse.Namespace) -> None:
