@@ -127,6 +127,24 @@ fn container_image_accepts_nacos_environment_variables() {
     run_in_netns(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
+#[test]
+fn image_starts_when_the_host_has_a_library_in_another_directory() {
+    if !can_run_isolated(&["chroot", "ldd"]) {
+        return;
+    }
+    let dir = Directory::new("libraries");
+    let script = r#"mkdir elsewhere
+        cp "$(ldd "$NACRE_BIN" | grep -o '/[^ ]*/libm\.so[^ ]*')" elsewhere
+        LD_LIBRARY_PATH=$PWD/elsewhere "$0" root
+        chroot root /usr/bin/nacre -V"#;
+
+    let mut command = Command::new("bash");
+    command.args(["-eo", "pipefail", "-c", script]).arg(repo_path("packaging/rootfs"));
+    command.current_dir(dir.path()).env("NACRE_BIN", nacre_testkit::server::binary());
+
+    assert!(run_ok(&mut command).starts_with("nacre "));
+}
+
 /// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
 fn prepare_helm_tools() -> Option<PathBuf> {
     let printed = prepare("packages", &[]).inspect_err(|reason| skipped(reason)).ok()?;
