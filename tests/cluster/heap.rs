@@ -12,6 +12,9 @@ use serde_json::json;
 /// The caches of the state file and of the log, which have 4 MiB each.
 const STORE_CACHES_BYTES: f64 = (8 << 20) as f64;
 
+/// The oldest entry in the log's cache keeps the whole message in which a member caught up.
+const CATCH_UP_MESSAGE_BYTES: f64 = (4 << 20) as f64;
+
 const MESSAGES: usize = 400;
 
 /// Half of the smallest read buffer.
@@ -131,5 +134,5 @@ fn installed_snapshot_keeps_no_chunk() {
     bed[follower].start();
     bed.wait_healthy(&ALL);
 
-    wait_for_heap(&bed, follower, before + STORE_CACHES_BYTES);
+    wait_for_heap(&bed, follower, before + STORE_CACHES_BYTES + CATCH_UP_MESSAGE_BYTES);
 }
