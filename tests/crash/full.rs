@@ -106,6 +106,30 @@ fn node_that_history_has_filled_accepts_writes_once_it_is_gone() {
     assert_still_serves(&server, &published);
 }
 
+/// The log's file shrinks only from its end, so it stays large if the newest entries are there.
+/// Further versions of `rules`, written after a checkpoint, take its first slots.
+fn shrink_log(server: &Server, client: &Client, next_version: u64) {
+    const LOG_BYTES_MAX: f64 = 4.5 * (1 << 20) as f64;
+    let mut versions = next_version..;
+    let mut seen_checkpoints = 0.0;
+
+    until("the log shrinks", || {
+        if metric(server, "nacre_store_log_bytes") <= LOG_BYTES_MAX {
+            return true;
+        }
+
+        let checkpoints = metric(server, "nacre_store_checkpoints_total");
+        if checkpoints > seen_checkpoints {
+            seen_checkpoints = checkpoints;
+            // More than the 1 MiB that the log keeps.
+            for version in versions.by_ref().take(3) {
+                assert_eq!(publish_sized(client, "rules", version, 500_000), WriteResult::Done);
+            }
+        }
+        false
+    });
+}
+
 #[test]
 fn node_below_its_reserve_applies_a_lower_history_limit_and_recovers() {
     let Some(mount) = Mount::tmpfs(DISK_BYTES) else { return };
@@ -116,6 +140,7 @@ fn node_below_its_reserve_applies_a_lower_history_limit_and_recovers() {
     for version in 0..40 {
         assert_eq!(publish_sized(&client, "rules", version, 500_000), WriteResult::Done);
     }
+    shrink_log(&server, &client, 40);
     server.terminate();
 
     // The history leaves less than this reserve, and frees more than a quarter of it.
