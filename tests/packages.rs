@@ -310,6 +310,23 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     assert!(listed.contains("app.yaml"), "{listed}");
 }
 
+/// Returns the debug build, with a build ID. Some compilers do not have the linker add one.
+fn debug_build_with_id(dir: &Directory) -> PathBuf {
+    const NOTE_HEADER: &[u8] = b"\x04\0\0\0\x14\0\0\0\x03\0\0\0GNU\0";
+
+    let binary = nacre_testkit::paths::profile_dir().join("nacre");
+    if run_ok(Command::new("readelf").arg("--notes").arg(&binary)).contains("Build ID: ") {
+        return binary;
+    }
+
+    fs::write(dir.path().join("note"), [NOTE_HEADER, &[0xab; 20]].concat()).expect("written");
+    let mut objcopy = Command::new("objcopy");
+    objcopy.args(["--add-section", ".note.gnu.build-id=note"]).arg(&binary).arg("nacre");
+    run_ok(objcopy.current_dir(dir.path()));
+
+    dir.path().join("nacre")
+}
+
 /// Packages the debug build, which has symbols, as the scripts' own `dist` build has.
 #[test]
 fn packaged_binaries_are_stripped_and_their_symbols_are_separate() {
@@ -317,7 +334,7 @@ fn packaged_binaries_are_stripped_and_their_symbols_are_separate() {
         return;
     }
     let dir = Directory::new("symbols");
-    let unstripped = nacre_testkit::paths::profile_dir().join("nacre");
+    let unstripped = debug_build_with_id(&dir);
     let checksums = package_binary("release", &unstripped, &dir);
     let release = checksums.parent().expect("a directory");
     let shell = |script: &str| {
