@@ -343,6 +343,32 @@ mod tests {
     }
 
     #[test]
+    fn socket_connects_again_after_a_failed_bind() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = RawSocketAddr::from(listener.local_addr().unwrap());
+        let mut engine = Engine::new(1).unwrap();
+        let mut connect_from = |source| {
+            engine.connect(0, address, source);
+
+            let mut outcome = None;
+            let started = clock::now();
+            while outcome.is_none() {
+                assert!(started.elapsed() < STALL_TIMEOUT, "the connect never ended");
+                engine.wait(Duration::from_millis(10)).unwrap();
+                engine.drain_events(|_, event| outcome = Some(format!("{event:?}")));
+            }
+            outcome.unwrap()
+        };
+
+        let failure = connect_from(Some(address));
+        assert!(failure.contains("AddrInUse"), "{failure}");
+        assert_eq!(connect_from(None), "Connected");
+    }
+
+    #[test]
     fn peers_are_disconnected_when_close_all_returns() {
         if !nacre_prerequisites::has_io_uring() {
             return;

@@ -168,8 +168,9 @@ impl Ring {
     }
 
     /// Queues a socket setup operation, linked to the next entry. It yields a CQE only on failure.
+    /// The link is hard, because the kernel would otherwise omit the connect's completion then.
     fn queue_linked_setup(&mut self, at: u32, entry: Entry) {
-        self.queue(at, Operation::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
+        self.queue(at, Operation::Prepare, entry.flags(Flags::IO_HARDLINK | Flags::SKIP_SUCCESS));
     }
 
     pub(super) fn send(&mut self, at: u32, bytes: Vec<u8>) {
@@ -377,12 +378,7 @@ impl Ring {
                     on_event(at, SocketEvent::Connected);
                 }
             }
-            // A failed setup step cancels the steps linked after it; ignore those cancellations.
-            job if job == Operation::Prepare as u64
-                && current
-                && result < 0
-                && result != -libc::ECANCELED =>
-            {
+            job if job == Operation::Prepare as u64 && current && result < 0 => {
                 self.report_lost(at, Some(result), on_event);
             }
             _ => {}
