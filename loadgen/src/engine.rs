@@ -229,7 +229,7 @@ fn create_completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
 mod tests {
     use super::*;
     use std::io::{Read, Write};
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
 
     /// A wait this long counts as a stall; connecting normally takes far less time.
     const STALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -255,7 +255,7 @@ mod tests {
         engine
     }
 
-    /// A connect is five linked operations. The kernel runs only some per system call and gives no
+    /// A connect is five operations. The kernel runs only some per system call and gives no
     /// wake-up for the rest, so the engine must not sleep while any are pending.
     #[test]
     fn connects_on_several_rings_do_not_stall() {
@@ -340,6 +340,30 @@ mod tests {
         engine.wait(Duration::ZERO).unwrap();
         engine.drain_events(|_, event| panic!("{event:?}"));
         assert!(!engine.has_unread_input());
+    }
+
+    /// The kernel would otherwise repeat the SYN for two minutes, at ever longer intervals.
+    #[test]
+    fn close_ends_a_connect_at_each_of_its_steps() {
+        if !nacre_prerequisites::has_io_uring() {
+            return;
+        }
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        // SAFETY: no pointers; the descriptor is open.
+        assert_eq!(unsafe { libc::listen(listener.as_raw_fd(), 0) }, 0);
+        let address = listener.local_addr().unwrap();
+        let _fills_the_backlog = TcpStream::connect(address).unwrap();
+
+        for iterations in 0..10 {
+            let mut engine = Engine::with_ring_size(64, 128).unwrap();
+            (0..128).for_each(|socket| engine.connect(socket, address.into(), None));
+            for _ in 0..iterations {
+                engine.wait(Duration::ZERO).unwrap();
+                engine.drain_events(|_, event| panic!("{event:?}"));
+            }
+
+            engine.close_all_and_wait(STALL_TIMEOUT).unwrap();
+        }
     }
 
     #[test]

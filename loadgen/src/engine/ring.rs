@@ -25,6 +25,8 @@ static SOCKOPT_ON: i32 = 1;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Prepare = 1,
+    /// The last step of a socket's setup. The connect is submitted when it has completed.
+    FinishSetup,
     Connect,
     Receive,
     Send,
@@ -139,38 +141,36 @@ impl Ring {
             return;
         };
         slot.connect_pending = false;
-        let (to, (to_raw, to_len)) = (addresses.0, addresses.0.as_raw_parts());
-        let from_raw = addresses.1.as_ref().map(RawSocketAddr::as_raw_parts);
+
         let target = DestinationSlot::try_from_slot_target(at).expect("slots are few");
-        let socket =
-            opcode::Socket::new(to.family(), libc::SOCK_STREAM, 0).file_index(Some(target)).build();
-        self.queue_linked_setup(at, socket);
-        self.queue_socket_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
-        if let Some((from_raw, from_len)) = from_raw {
+        let socket = opcode::Socket::new(addresses.0.family(), libc::SOCK_STREAM, 0);
+        let source = addresses.1.as_ref().map(RawSocketAddr::as_raw_parts);
+
+        self.queue_linked_setup(at, socket.file_index(Some(target)).build());
+        if let Some((address, length)) = source {
             // Defer the port choice to the connect, so that only the (source, destination) pair
             // must be unique, not the source alone.
-            self.queue_socket_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
-            self.queue_linked_setup(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
+            let no_port = enable_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
+            self.queue_linked_setup(at, no_port);
+            self.queue_linked_setup(at, opcode::Bind::new(Fixed(at), address, length).build());
         }
-        let connect = opcode::Connect::new(Fixed(at), to_raw, to_len).build();
-        self.queue(at, Operation::Connect, connect);
-    }
-
-    fn queue_socket_option(&mut self, at: u32, level: i32, name: i32) {
-        let option = opcode::SetSockOpt::new(
-            Fixed(at),
-            level as u32,
-            name as u32,
-            (&raw const SOCKOPT_ON).cast(),
-            size_of::<i32>() as u32,
-        );
-        self.queue_linked_setup(at, option.build());
+        let no_delay = enable_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
+        self.queue(at, Operation::FinishSetup, no_delay);
     }
 
     /// Queues a socket setup operation, linked to the next entry. It yields a CQE only on failure.
-    /// The link is hard, because the kernel would otherwise omit the connect's completion then.
+    /// The link is hard, because the kernel would otherwise omit the last step's completion then.
     fn queue_linked_setup(&mut self, at: u32, entry: Entry) {
         self.queue(at, Operation::Prepare, entry.flags(Flags::IO_HARDLINK | Flags::SKIP_SUCCESS));
+    }
+
+    /// The connect is not linked to the setup, because a cancellation does not find an operation
+    /// that still waits for its predecessor.
+    fn queue_connect(&mut self, at: u32) {
+        let addresses = self.slots[at as usize].addresses.as_ref().expect("a connect is wanted");
+        let (address, length) = addresses.0.as_raw_parts();
+        let connect = opcode::Connect::new(Fixed(at), address, length).build();
+        self.queue(at, Operation::Connect, connect);
     }
 
     pub(super) fn send(&mut self, at: u32, bytes: Vec<u8>) {
@@ -202,8 +202,7 @@ impl Ring {
             return;
         }
         if slot.addresses.is_some() {
-            // The steps before the connect may not have run yet. If one failed on a closed slot,
-            // the kernel would omit the connect's completion. So the close follows that.
+            // The socket may not exist yet, so the close follows the setup or the connect.
             slot.closes_after_connect = true;
             let connect = user_data(at, slot.generation, Operation::Connect);
             let cancel = opcode::AsyncCancel::new(connect).build();
@@ -363,13 +362,16 @@ impl Ring {
         if job != Operation::Prepare as u64 && !cqueue::more(entry.flags()) {
             slot.in_flight = slot.in_flight.saturating_sub(1);
         }
-        if job == Operation::Connect as u64 && std::mem::take(&mut slot.closes_after_connect) {
+        let is_connecting =
+            job == Operation::FinishSetup as u64 || job == Operation::Connect as u64;
+        if is_connecting && std::mem::take(&mut slot.closes_after_connect) {
             return self.queue(at, Operation::Close, opcode::Close::new(Fixed(at)).build());
         }
         match job {
             job if job == Operation::Receive as u64 => self.on_received(entry, current, on_event),
             job if job == Operation::Send as u64 => self.on_sent(at, result, current, on_event),
-            job if job == Operation::Connect as u64 && current => {
+            job if job == Operation::FinishSetup as u64 && result >= 0 => self.queue_connect(at),
+            _ if is_connecting && current => {
                 slot.addresses = None;
                 if result < 0 {
                     self.report_lost(at, Some(result), on_event);
@@ -451,6 +453,12 @@ impl Ring {
         self.close(at);
         on_event(at, SocketEvent::Lost(result.map(|code| io::Error::from_raw_os_error(-code))));
     }
+}
+
+fn enable_option(at: u32, level: i32, name: i32) -> Entry {
+    let value = (&raw const SOCKOPT_ON).cast();
+    let length = size_of::<i32>() as u32;
+    opcode::SetSockOpt::new(Fixed(at), level as u32, name as u32, value, length).build()
 }
 
 fn user_data(at: u32, generation: u16, operation: Operation) -> u64 {
