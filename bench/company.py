@@ -37,7 +37,7 @@ def started_fleet(server: Server, arguments: list[str], out: Path) -> Load:
 
 
 @contextmanager
-def during(load: Load, out: Path) -> Iterator[Figures]:
+def during(load: Load, out: Path, may_be_late: bool = False) -> Iterator[Figures]:
     """Runs the block within a load. Then waits for the load's end, and fills in its figures."""
     figures: Figures = {}
     with load as generator:
@@ -47,7 +47,7 @@ def during(load: Load, out: Path) -> Iterator[Figures]:
             raise RunError("the load ended during the measurement; see generator.log")
         generator.wait(RUN_SECONDS_MAX)
 
-    figures.update(read_result(out))
+    figures.update(read_result(out, may_be_late))
 
 
 @contextmanager

@@ -355,8 +355,11 @@ def build_java_subscriber() -> None:
     subprocess.run(["javac", "-cp", "*", "-d", ".", source], cwd=JAVA_SUBSCRIBER, check=True)
 
 
-def read_result(out: Path) -> Figures:
-    """The figures of the generator's result file in `out`."""
+def read_result(out: Path, may_be_late: bool = False) -> Figures:
+    """The figures of the generator's result file in `out`.
+
+    Late keepalives fail the run, unless the server `may_be_late`. The caller then reports them.
+    """
     file = next(out.glob("*.hlog"), None)
     if file is None:
         log = (out / "generator.log").read_text()
@@ -366,7 +369,7 @@ def read_result(out: Path) -> Figures:
         raise RunError("; ".join(result["faults"])[:300])
     if result["figures"].get("requests_per_s") == 0:
         raise RunError("no request completed during the measurement")
-    if result["figures"].get("keepalive_ns_p99", 0) > KEEPALIVE_NS_MAX:
+    if not may_be_late and result["figures"].get("keepalive_ns_p99", 0) > KEEPALIVE_NS_MAX:
         raise RunError("the server fell behind: the p99 of its keepalives exceeds 3 s")
     return dict(result["figures"])
 

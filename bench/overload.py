@@ -259,7 +259,8 @@ def node_loss(server: Server, arguments: list[str], out: Path) -> Figures:
 def rolling_restart(server: Server, arguments: list[str], out: Path) -> Figures:
     """Restarts each node as soon as the previous one is ready."""
     # The generator cannot follow the CPU time of processes that are replaced.
-    with during(started_fleet(replace(server, nodes=[]), arguments, out), out) as figures:
+    fleet = started_fleet(replace(server, nodes=[]), arguments, out)
+    with during(fleet, out, may_be_late=True) as figures:
         for node in server.nodes:
             node.stop()
             start_nodes(node)
@@ -292,6 +293,7 @@ def overload_tables(scale: float) -> dict[str, Table]:
         rows = [
             Row(f"{label}: incomplete lists", "incomplete_lists"),
             Row("… clients that are not back", "absent_clients"),
+            Row("… keepalive, p99, ms", "keepalive_ns_p99", 1e6),
         ]
         return workload(arguments, rolling_restart, rows, nodes=3)
 
