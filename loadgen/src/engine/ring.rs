@@ -428,7 +428,7 @@ impl Ring {
         let Some(len) = slot.sending.as_ref().map(Vec::len) else { return };
         if result > 0 {
             slot.sent += result as u32;
-            if (slot.sent as usize) < len && slot.open {
+            if (slot.sent as usize) < len && slot.open && current {
                 return self.queue_send(at);
             }
         }
