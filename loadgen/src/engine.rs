@@ -96,7 +96,7 @@ impl Engine {
         self.rings[ring].send(slot, bytes);
     }
 
-    /// Closes a socket (FIN). Only a late [`SocketEvent::Lost`] may still follow for it.
+    /// Closes a socket (FIN). Only a late [`SocketEvent::Sent`] may still follow for it.
     pub fn close(&mut self, socket: u32) {
         let (ring, slot) = self.ring_and_slot(socket);
         self.rings[ring].close(slot);
@@ -342,7 +342,7 @@ mod tests {
         assert!(!engine.has_unread_input());
     }
 
-    /// The kernel would otherwise repeat the SYN for two minutes, at ever longer intervals.
+    /// A connect that is not cancelled repeats its SYN for two minutes, at ever longer intervals.
     #[test]
     fn close_ends_a_connect_at_each_of_its_steps() {
         if !nacre_prerequisites::has_io_uring() {

@@ -159,7 +159,7 @@ impl Ring {
     }
 
     /// Queues a socket setup operation, linked to the next entry. It yields a CQE only on failure.
-    /// The link is hard, because the kernel would otherwise omit the last step's completion then.
+    /// With a soft link, a failure would suppress the completion of the last step.
     fn queue_linked_setup(&mut self, at: u32, entry: Entry) {
         self.queue(at, Operation::Prepare, entry.flags(Flags::IO_HARDLINK | Flags::SKIP_SUCCESS));
     }
@@ -167,7 +167,8 @@ impl Ring {
     /// The connect is not linked to the setup, because a cancellation does not find an operation
     /// that still waits for its predecessor.
     fn queue_connect(&mut self, at: u32) {
-        let addresses = self.slots[at as usize].addresses.as_ref().expect("a connect is wanted");
+        let addresses = self.slots[at as usize].addresses.as_ref();
+        let addresses = addresses.expect("a slot keeps its addresses until its connect completes");
         let (address, length) = addresses.0.as_raw_parts();
         let connect = opcode::Connect::new(Fixed(at), address, length).build();
         self.queue(at, Operation::Connect, connect);
