@@ -358,7 +358,7 @@ def build_java_subscriber() -> None:
 def read_result(out: Path, may_be_late: bool = False) -> Figures:
     """The figures of the generator's result file in `out`.
 
-    Late keepalives fail the run, unless the server `may_be_late`. The caller then reports them.
+    Late keepalives fail the run, unless `may_be_late` is set. The caller then reports them.
     """
     file = next(out.glob("*.hlog"), None)
     if file is None:
