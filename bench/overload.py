@@ -288,11 +288,12 @@ def overload_tables(scale: float) -> dict[str, Table]:
 
     def restarts(share: float, hold_s: int) -> Workload:
         arguments = f"company --scale={share * scale:g} --threads=1 --allow-disconnects"
-        arguments += f" --warmup=0s --hold={hold_s}s"
+        arguments += f" --retry-unavailable --warmup=0s --hold={hold_s}s"
         label = f"a rolling restart under {share:.0%} of the company"
         rows = [
             Row(f"{label}: incomplete lists", "incomplete_lists"),
             Row("… clients that are not back", "absent_clients"),
+            Row("… requests that were repeated after 503", "retried_requests"),
             Row("… keepalive, p99, ms", "keepalive_ns_p99", 1e6),
         ]
         return workload(arguments, rolling_restart, rows, nodes=3)
