@@ -288,7 +288,8 @@ def overload_tables(scale: float) -> dict[str, Table]:
 
     def restarts(share: float, hold_s: int) -> Workload:
         arguments = f"company --scale={share * scale:g} --threads=1 --allow-disconnects"
-        arguments += f" --retry-unavailable --warmup=0s --hold={hold_s}s"
+        arguments += f" --retry-unavailable --patience={RETURN_SECONDS_MAX}s"
+        arguments += f" --warmup=0s --hold={hold_s}s"
         label = f"a rolling restart under {share:.0%} of the company"
         rows = [
             Row(f"{label}: incomplete lists", "incomplete_lists"),
