@@ -24,6 +24,9 @@ IDLE_SECONDS = 10
 ROUND_SECONDS = 5
 # Before each measurement, an operation runs for this time, to fill pools and caches.
 WARMUP_SECONDS = 1
+# The store writes a checkpoint within this time after a write. One that belongs to the preparation
+# would otherwise fall into some measurements, and add up to 4 % to them.
+CHECKPOINT_SECONDS = 5
 BATCH = 64
 REPLICAS = 10
 SCOPE = {"namespace": "public", "groupName": "DEFAULT_GROUP"}
@@ -131,7 +134,7 @@ class Operations:
 
     def company_processes(self) -> None:
         providers = company_process.start_fleet(self.server)
-        time.sleep(WARMUP_SECONDS)
+        time.sleep(CHECKPOINT_SECONDS)
         instances = metric("nacre_instances")
         processes: list[list[SteppedClient]] = []
 
@@ -153,6 +156,8 @@ class Operations:
 
     def heartbeats(self) -> None:
         credentials = prepare(self.server)
+        time.sleep(CHECKPOINT_SECONDS)
+
         method, route, expected = HTTP_REQUESTS["heartbeat"]
         path = f"/nacos/v1{route}&{urlencode(credentials)}".removesuffix("&")
 
