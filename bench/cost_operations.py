@@ -24,9 +24,7 @@ IDLE_SECONDS = 10
 ROUND_SECONDS = 5
 # Before each measurement, an operation runs for this time, to fill pools and caches.
 WARMUP_SECONDS = 1
-# The store writes a checkpoint within this time after a write. One that belongs to the preparation
-# would otherwise fall into some measurements, and add up to 4 % to them.
-CHECKPOINT_SECONDS = 5
+CHECKPOINT_TIMEOUT_SECONDS = 60
 BATCH = 64
 REPLICAS = 10
 SCOPE = {"namespace": "public", "groupName": "DEFAULT_GROUP"}
@@ -65,6 +63,14 @@ class Operations:
                 client = SteppedClient(self.server, nodes[number % len(nodes)], module, token)
                 clients.append(stack.enter_context(closing(client)))
             yield clients
+
+    def wait_for_checkpoint(self) -> None:
+        """Keeps the checkpoint of earlier writes out of the next measurement."""
+        deadline = time.monotonic() + CHECKPOINT_TIMEOUT_SECONDS
+        while any(node.metric("nacre_raft_checkpoint_lag_entries") for node in self.server.nodes):
+            if time.monotonic() > deadline:
+                raise RunError(f"no checkpoint within {CHECKPOINT_TIMEOUT_SECONDS} s")
+            time.sleep(0.25)
 
     def idle(self) -> None:
         nodes = len(self.server.nodes)
@@ -134,7 +140,9 @@ class Operations:
 
     def company_processes(self) -> None:
         providers = company_process.start_fleet(self.server)
-        time.sleep(CHECKPOINT_SECONDS)
+        time.sleep(WARMUP_SECONDS)
+        self.wait_for_checkpoint()
+
         instances = metric("nacre_instances")
         processes: list[list[SteppedClient]] = []
 
@@ -156,7 +164,7 @@ class Operations:
 
     def heartbeats(self) -> None:
         credentials = prepare(self.server)
-        time.sleep(CHECKPOINT_SECONDS)
+        self.wait_for_checkpoint()
 
         method, route, expected = HTTP_REQUESTS["heartbeat"]
         path = f"/nacos/v1{route}&{urlencode(credentials)}".removesuffix("&")
