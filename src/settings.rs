@@ -58,6 +58,7 @@ pub use auth::AuthSettings;
 pub use cluster::{AddressServer, ClusterSettings, read_secret_file};
 pub use consistency::ConsistencySettings;
 pub use database::DatabaseSettings;
+pub use members::decode_member_list;
 pub use memory::MemorySettings;
 pub use tls::TlsSettings;
 pub use xds::XdsSettings;

@@ -8,7 +8,7 @@
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
 //! * [`list`]: lists in user input.
-//! * [`properties`]: the syntax of Java properties files.
+//! * [`charset`]: decodes text files; [`properties`]: the syntax of Java properties files.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's standard health and reflection services; [`xds`]: the xDS messages.
 //! * [`services`]: the messages of external authorization and key management services.
@@ -19,6 +19,7 @@
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 #![forbid(unsafe_code)]
 
+pub mod charset;
 pub mod client;
 pub mod code;
 pub mod config;

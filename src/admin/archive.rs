@@ -9,7 +9,7 @@
 mod metadata;
 mod path;
 
-use nacre_api::http_api::encoding;
+use nacre_proto::charset;
 use nacre_runtime::heap;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -390,7 +390,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
 
 /// Decodes the text of a zip entry. Plain UTF-8 is not copied.
 fn decode_entry_text(bytes: Vec<u8>) -> Result<String, String> {
-    match encoding::decode_text(&bytes).map_err(|error| error.to_string())? {
+    match charset::decode(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         text => return Ok(text.into_owned()),
     }

@@ -12,7 +12,7 @@ use crate::record::{Record, Scope, Version};
 use crate::store::{ConfigFile, Key};
 use crate::{Context, Error, Response, Result, Route, search};
 use front_matter::FrontMatterError;
-use nacre_api::http_api::extension;
+use nacre_proto::charset;
 use serde_json::{Map, Value, json};
 
 const GROUP_PREFIX: &str = "skill_";
@@ -107,7 +107,7 @@ impl ResourceType for Skill {
 /// Reads the version from `_meta.json`, which some skill marketplaces add.
 fn version_from_meta_json(files: &Files) -> Option<String> {
     let file = files.get("_meta.json").filter(|file| file.bytes.len() <= META_BYTES_MAX)?;
-    let meta: Value = serde_json::from_slice(&extension::decode_bom(&file.bytes)).ok()?;
+    let meta: Value = serde_json::from_str(&charset::decode(&file.bytes).ok()?).ok()?;
     match meta.get("version")? {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),

@@ -13,7 +13,6 @@ pub mod consul;
 pub mod describe;
 pub mod document;
 mod domains;
-pub mod encoding;
 pub mod extension;
 pub mod identity;
 pub mod input;
@@ -317,7 +316,7 @@ impl Api {
         };
         let content_type = header_str(head, header::CONTENT_TYPE).unwrap_or_default();
         let mut files = Vec::new();
-        let body = encoding::decode_body_bom(buffered.bytes());
+        let body = request::body_to_utf8(buffered.bytes());
         let form = match collect_parameters(head, route, content_type, &body, &mut files).await {
             Ok(form) => form,
             Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),

@@ -4,6 +4,7 @@
 
 use crate::cli::prompt;
 use clap::{Args, Subcommand};
+use nacre_proto::charset;
 use nacre_remote::Error;
 use nacre_remote::args::ConnectionArgs;
 use nacre_remote::output::{Output, note, table};
@@ -135,16 +136,16 @@ impl ContextFile {
             return Err(file_error(&path, "other users have access to it; run chmod 600 on it"));
         }
 
-        let text = fs::read_to_string(&path).map_err(|error| file_error(&path, error))?;
+        let bytes = fs::read(&path).map_err(|error| file_error(&path, error))?;
+        let text = charset::decode(&bytes).map_err(|error| file_error(&path, error))?;
         Self::parse(&text).map_err(|cause| file_error(&path, cause))
     }
 
     fn parse(text: &str) -> Result<Self, String> {
         // serde's own message may quote a password.
-        let file: Self =
-            serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|it| {
-                format!("invalid content at line {}, column {}", it.line(), it.column())
-            })?;
+        let file: Self = serde_json::from_str(text).map_err(|it| {
+            format!("invalid content at line {}, column {}", it.line(), it.column())
+        })?;
         match file.format {
             FORMAT => Ok(file),
             other => Err(format!("format {other} needs a later release of nacre")),

@@ -8,7 +8,7 @@ use std::fmt::Write;
 const SOURCES: &str = "
 In the environment, write a key as it is or in upper case with underscores for dots and dashes:
 nacos.server.main.port is NACOS_SERVER_MAIN_PORT. Values may contain ${NAME:default}.
-Files are UTF-8 or UTF-16; other lines are decoded as ISO-8859-1, with a warning.
+Files are UTF-8, or UTF-16 with a byte order mark. Comments may be in any encoding.
 Every ignored setting is logged at startup and listed by nacre check-config. A near miss of a key
 for authentication, TLS, external authorization or encryption aborts startup.
 ";

@@ -4,7 +4,7 @@ use crate::cli::command::{Command, Tool};
 use crate::settings::partial::{Overrides, PartialSettings};
 use crate::settings::source::SettingError;
 use crate::settings::text::read_bounded;
-use crate::settings::{self, Settings, Sources, image, keys, text, unread};
+use crate::settings::{self, Settings, Sources, decode_member_list, image, keys, unread};
 use crate::startup::data::DataDirError;
 use crate::startup::{address_server, host, late_dns};
 use nacre_node::kms::Kms;
@@ -176,8 +176,8 @@ fn read_cluster_confs(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)
     for directory in directories {
         let path = directory.join(MEMBERS_FILE);
         match read_bounded(&path) {
-            Ok(bytes) => match text::decode(&bytes) {
-                Ok(text) => files.push((path, text.text)),
+            Ok(bytes) => match decode_member_list(&bytes) {
+                Ok(text) => files.push((path, text)),
                 Err(reason) => {
                     let text = format!("{}: {reason}", path.display());
                     return Err(FatalError::new(exit::SETTINGS, text));

@@ -19,6 +19,7 @@ use nacre_migrate::side::PUBLIC;
 use nacre_migrate::source::{ConfigFile, Source};
 use nacre_migrate::state::StateError;
 use nacre_migrate::{directory, dump};
+use nacre_proto::charset;
 use nacre_proto::list;
 use nacre_remote::output::note;
 use nacre_remote::risk::OnRisk;
@@ -341,7 +342,9 @@ fn read_configs(
 }
 
 fn read_hashes(path: &Path) -> Result<PasswordHashes, Error> {
-    let hashes = PasswordHashes::parse(&String::from_utf8_lossy(&read_file(path)?));
+    let bytes = read_file(path)?;
+    let text = charset::decode(&bytes).map_err(|error| error.to_string());
+    let hashes = text.and_then(|text| PasswordHashes::parse(&text));
     hashes.map_err(|reason| Error::cannot_run(format!("{}: {reason}", path.display())))
 }
 

@@ -1,6 +1,7 @@
 //! Reads a password from the terminal without echo, from standard input or from a file.
 
 use crate::settings::text;
+use nacre_proto::charset;
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 use std::path::Path;
@@ -36,7 +37,7 @@ pub fn prompt_existing_password(account: &str) -> io::Result<String> {
 pub fn read_text_file(path: &Path) -> Result<String, String> {
     let named = |reason: String| format!("{}: {reason}", path.display());
     let bytes = text::read_bounded(path).map_err(|error| named(error.to_string()))?;
-    Ok(text::decode(&bytes).map_err(named)?.text)
+    charset::decode(&bytes).map(String::from).map_err(|error| named(error.to_string()))
 }
 
 /// Reads the single line of a password or token file.

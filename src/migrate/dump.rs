@@ -13,6 +13,7 @@ mod tables;
 mod tests;
 
 use crate::source::ConfigFile;
+use nacre_proto::charset::{self, TextError};
 use script::Script;
 use statement::Target;
 use std::borrow::Cow;
@@ -33,6 +34,8 @@ pub enum DumpError {
     Binary,
     #[error("line {0}: the SQL is not UTF-8; convert the file, for example with iconv -f GBK")]
     Encoding(usize),
+    #[error(transparent)]
+    Text(TextError),
     #[error("line {0}: the SQL statement does not end; the dump may be truncated")]
     Truncated(usize),
     #[error(
@@ -89,17 +92,15 @@ fn read_tables(text: &[u8], dialect: Dialect, wanted: Option<&str>) -> Result<Ta
 
 /// Removes a byte order mark. PowerShell redirects the output of a dump tool as UTF-16.
 fn decode(bytes: &[u8]) -> Result<Cow<'_, [u8]>, DumpError> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.as_chunks().0.iter().copied().map(unit);
-        let text: Result<String, _> = char::decode_utf16(units).collect();
-        text.map(|it| Cow::Owned(it.into_bytes())).map_err(|_| DumpError::Encoding(1))
-    };
+    if matches!(bytes, [0x1f, 0x8b, ..] | [b'P', b'G', b'D', b'M', b'P', ..]) {
+        return Err(DumpError::Binary);
+    }
 
-    match bytes {
-        [0x1f, 0x8b, ..] | [b'P', b'G', b'D', b'M', b'P', ..] => Err(DumpError::Binary),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => Ok(Cow::Borrowed(rest)),
+    match charset::to_utf8(bytes) {
+        // Only the start must be text, because other tables may have binary columns.
+        Ok(text) if !text.iter().take(4).any(|byte| *byte == 0) => Ok(text),
+        Ok(_) => Err(DumpError::Text(TextError::Nul { line: 1 })),
+        Err(error) => Err(DumpError::Text(error)),
     }
 }
 

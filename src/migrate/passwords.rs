@@ -31,8 +31,7 @@ impl PasswordHashes {
     /// Fails if a line has no tab, or if no line has a bcrypt hash. The error quotes nothing.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut hashes = BTreeMap::new();
-        let lines = text.trim_start_matches('\u{feff}').lines();
-        for (number, line) in (1..).zip(lines).filter(|(_, line)| !line.trim().is_empty()) {
+        for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
             let Some((name, hash)) = line.split_once('\t') else {
                 return Err(format!("line {number}: expected a user name, a tab and a hash"));
             };
@@ -146,7 +145,7 @@ mod tests {
 
     #[test]
     fn hash_file_keeps_only_hashes_that_are_real_passwords() {
-        let text = format!("\u{feff}a b\t{HASH}\r\n\nLDAP_c\t{HASH}\nd\t!placeholder\n");
+        let text = format!("a b\t{HASH}\r\n\nLDAP_c\t{HASH}\nd\t!placeholder\n");
         let PasswordHashes(hashes) = PasswordHashes::parse(&text).unwrap();
         assert_eq!(hashes, [("a b".to_owned(), HASH.to_owned())].into());
     }

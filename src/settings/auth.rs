@@ -223,11 +223,8 @@ pub(super) fn read_trust_roots(reader: &mut Reader<'_>, key: &Key) -> Option<Tru
     let trust = match file.as_str() {
         "" => TrustRoots::system().map_err(|error| error.to_string()),
         path => match read_bounded(Path::new(path)) {
-            Ok(bytes) => {
-                let text = text::decode(&bytes).map(|text| text.text.into_bytes());
-                TrustRoots::from_file_content(&text.unwrap_or(bytes))
-                    .map_err(|error| error.to_string())
-            }
+            Ok(bytes) => TrustRoots::from_file_content(&text::pem_to_utf8(bytes))
+                .map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         },
     };

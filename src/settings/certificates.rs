@@ -233,6 +233,6 @@ fn load(path: &Path) -> Result<Vec<u8>, String> {
     match bytes.first() {
         Some(&DER_FIRST_BYTE) => Ok(bytes),
         // Keep undecodable bytes: a Java key store is rejected later, with a specific error.
-        _ => Ok(text::decode(&bytes).map_or(bytes, |read| read.text.into_bytes())),
+        _ => Ok(text::pem_to_utf8(bytes)),
     }
 }

@@ -5,10 +5,11 @@ use super::own_address::find_own_address;
 use super::{Reader, Settings, Sources, members};
 use crate::settings::keys;
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError};
-use crate::settings::text::{self, read_bounded};
+use crate::settings::text::read_bounded;
 use nacre_node::cluster::Secret;
 use nacre_node::cluster::bootstrap::Policy;
 use nacre_node::cluster::limits::{MEMBERS_MAX, PORT_OFFSET};
+use nacre_proto::charset;
 use nacre_storage::raft::timing::Timing;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -236,7 +237,7 @@ pub(super) fn unused_member_lists(
 
 pub fn read_secret_file(path: &Path) -> Result<String, String> {
     let bytes = read_bounded(path).map_err(|error| error.to_string())?;
-    text::decode(&bytes).map(|read| read.text).map_err(|reason| reason.to_string())
+    charset::decode(&bytes).map(String::from).map_err(|reason| reason.to_string())
 }
 
 fn read_secret_file_path(reader: &mut Reader<'_>) -> Option<PathBuf> {

@@ -7,7 +7,6 @@ use super::keys::{self, Key, KeyLookup};
 use super::source::{Origin, SettingError, SettingLayers};
 use super::{AuthSettings, Reader, Settings, Sources, image, members, text};
 use nacre_auth::token;
-use nacre_proto::properties;
 use nacre_sql::target::{DatabaseTarget, Password, Platform};
 use nacre_storage::raft;
 use std::path::Path;
@@ -158,9 +157,9 @@ impl Comparison<'_> {
 
     fn read_extra_file(&mut self, path: &Path) -> Result<(), String> {
         let bytes = text::read_bounded(path).map_err(|error| error.to_string())?;
-        let decoded = text::decode(&bytes)?;
+        let (_, entries) = text::parse_properties(&bytes)?;
 
-        for line in properties::parse(&decoded.text).map_err(|error| error.to_string())? {
+        for line in entries {
             let origin = Origin::File { path: path.to_owned(), line: line.first_line };
             self.theirs.add_override(&line.key, &line.value, origin);
         }

@@ -47,7 +47,6 @@ pub(super) fn collect_warnings(
         .filter(|(_, names)| !names.is_empty())
         .map(|(cause, names)| format!("{cause} {}", format_list(names)))
         .collect();
-    warnings.extend(non_utf8_warning(reader, sources));
     warnings
         .extend(settings.inventory.ignored.iter().filter_map(overridden_or_unread_file_warning));
     warnings.extend(standalone_warning(reader, settings));
@@ -123,17 +122,6 @@ fn java_option_keys(sources: &Sources) -> Vec<String> {
         }
     }
     names
-}
-
-fn non_utf8_warning(reader: &Reader<'_>, sources: &Sources) -> Option<String> {
-    let lines: Vec<_> = reader.layers.latin1_lines.iter().map(usize::to_string).collect();
-    let (path, _) = sources.file.as_ref().filter(|_| !lines.is_empty())?;
-    Some(format!(
-        "{}: not UTF-8, decoded as ISO-8859-1 as in Java; if the file uses another encoding, \
-         such as GBK, convert it to UTF-8: line {}",
-        path.display(),
-        format_list(lines)
-    ))
 }
 
 /// Warns if the settings request a cluster but the node runs standalone, so that a wrong member

@@ -1,6 +1,7 @@
 //! Parses member lists: `nacos.member.list`, `cluster.conf` and the address server's response.
 
 use super::text::{escape_invisible, is_invisible};
+use nacre_proto::charset::{LossyText, TextError};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
@@ -11,6 +12,13 @@ const DEFAULT_PORT: u16 = 8_848;
     "invalid member '{0}'; allowed: HOST or HOST:PORT, separated by commas, spaces or line breaks"
 )]
 pub struct MemberError(String);
+
+/// Decodes a list, whose comments may be in any encoding.
+pub fn decode_member_list(bytes: &[u8]) -> Result<String, TextError> {
+    let file = LossyText::decode(bytes)?;
+    file.check(|_, start| start.contains('#'))?;
+    Ok(file.text.into_owned())
+}
 
 /// The members as `host:port`. Entries are `host[:port][?metadata]`, and `#` starts a comment.
 ///
@@ -60,6 +68,15 @@ mod tests {
             assert_eq!(parse(&list).as_ref(), Ok(&expected), "{separator:?}");
             assert_eq!(parse(&format!("\"{list}\"\n")).as_ref(), Ok(&expected), "{separator:?}");
         }
+    }
+
+    #[test]
+    fn only_comments_may_be_in_another_encoding() {
+        let list = decode_member_list(b"# \xC5\xE4\r\na:1 # caf\xE9\r\n").unwrap();
+        assert_eq!(parse(&list), Ok(["a:1".to_owned()].into()));
+
+        let error = decode_member_list(b"# \xC5\xE4\r\na:1\xA3\xACb:1").unwrap_err();
+        assert_eq!(error, TextError::Invalid { line: 2, encoding: "UTF-8" });
     }
 
     #[test]

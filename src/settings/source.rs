@@ -3,7 +3,6 @@
 use crate::settings::keys::{self, Key, KeyLookup, ValueType};
 use crate::settings::text::{self, escape_invisible, is_invisible};
 use crate::settings::{image, placeholder};
-use nacre_proto::properties;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -130,8 +129,6 @@ pub struct SettingLayers {
     unsupported: BTreeMap<&'static str, (ValueType, RawValue)>,
     /// Invalid values of keys that are accepted but have no effect yet, as `name=value`.
     pub invalid_unused: BTreeSet<String>,
-    /// Lines of the file that were read as ISO-8859-1 and contain an entry.
-    pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continuation_lines: Vec<usize>,
     /// The line numbers of entries whose value continues on one of `continuation_lines`.
@@ -140,9 +137,8 @@ pub struct SettingLayers {
 
 impl SettingLayers {
     pub fn add_file(&mut self, path: &Path, bytes: &[u8]) -> Result<(), String> {
-        let text = text::decode(bytes)?;
-        let lines = properties::parse(&text.text).map_err(|bad| bad.to_string())?;
-        let normalized = text.text.replace("\r\n", "\n");
+        let (text, lines) = text::parse_properties(bytes)?;
+        let normalized = text.replace("\r\n", "\n");
         let physical: Vec<_> = normalized.split(['\n', '\r']).collect();
         for line in lines {
             let is_entry = |number: &usize| {
@@ -152,10 +148,6 @@ impl SettingLayers {
             for number in (line.first_line + 1..=line.last_line).filter(is_entry) {
                 self.continuation_lines.push(number);
                 self.joined_lines.push(line.first_line);
-            }
-            if !matches!(keys::lookup(&line.key), KeyLookup::Tolerated(_)) {
-                let own = |number: &&usize| (line.first_line..=line.last_line).contains(*number);
-                self.latin1_lines.extend(text.latin1_lines.iter().filter(own));
             }
             let origin = Origin::File { path: path.to_owned(), line: line.first_line };
             self.add_assignment(FILE_LAYER, &line.key, line.value, origin);

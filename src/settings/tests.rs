@@ -386,29 +386,27 @@ fn accepts_nacos_3_3_key_names() {
 }
 
 #[test]
-fn settings_files_in_encodings_other_than_utf8_are_read() {
+fn settings_files_are_utf8_or_utf16_except_for_comments() {
     let read = |bytes: Vec<u8>| {
         let file = Some(("app.properties".into(), bytes));
         Settings::read(&Sources { file, cpus: vec![0], ..Sources::default() })
     };
-    let text = "# 说明\nnacos.core.auth.enabled=true\nserver.port=1234\n";
+    let text = "\nnacos.core.auth.enabled=true\nserver.port=1234\n";
     let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for bytes in [utf16.clone(), [b"\xFF\xFE".to_vec(), utf16].concat()] {
+    for bytes in
+        [[b"\xFF\xFE", &*utf16].concat(), [b"# \xCB\xB5\xC3\xF7", text.as_bytes()].concat()]
+    {
         let settings = read(bytes).unwrap();
         assert!(settings.auth.clients && settings.http[0].port() == 1234);
         assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
     }
-    // Non-UTF-8 bytes are ignored in a comment, but cause a warning in a value.
+
     let gbk = b"# \xCB\xB5\xC3\xF7\nnacos.core.auth.ldap.basedc=ou=\xD1\xD0\nserver.port=1\n";
-    let settings = read(gbk.to_vec()).unwrap();
-    let warning = &settings.warnings[0];
-    assert!(warning.contains("GBK") && warning.ends_with("line 2"), "{warning}");
-    let errors = read(b"server.port=1\n\0\0".to_vec()).unwrap_err();
-    assert!(
-        errors[0].to_string().contains("line 2: the file contains a NUL byte"),
-        "{}",
-        errors[0]
-    );
+    let errors = read(gbk.to_vec()).unwrap_err();
+    assert!(errors[0].to_string().contains("app.properties: line 2 is not UTF-8"), "{}", errors[0]);
+
+    let errors = read(utf16).unwrap_err();
+    assert!(errors[0].to_string().contains("UTF-16 without a byte order mark"), "{}", errors[0]);
 }
 
 #[test]

@@ -1,126 +1,30 @@
-//! Decodes the text of a file written by an operator, in whatever encoding the editor used.
-//!
-//! UTF-8, UTF-16 and UTF-32 are recognized. Lines in any other encoding (ISO-8859-1, GBK and many
-//! more cannot be distinguished) are read as ISO-8859-1, as Java and Spring read properties files.
-//! They are reported, so that the operator learns why a value differs from what was typed.
+//! Reads the text files that operators write.
 
-use nacre_proto::properties::FILE_BYTES_MAX;
+use nacre_proto::charset::LossyText;
+use nacre_proto::properties::{self, FILE_BYTES_MAX, Property};
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct DecodedText {
-    pub text: String,
-    /// Lines that were read as ISO-8859-1, counted from 1.
-    pub latin1_lines: Vec<usize>,
-}
+/// Returns the text and the entries of a properties file, whose comments may be in any encoding.
+pub fn parse_properties(bytes: &[u8]) -> Result<(Cow<'_, str>, Vec<Property>), String> {
+    let file = LossyText::decode(bytes).map_err(|error| error.to_string())?;
+    let entries = properties::parse(&file.text).map_err(|error| error.to_string())?;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Encoding {
-    Utf8,
-    Utf16,
-    Utf32,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ByteOrder {
-    Little,
-    Big,
-}
-
-const CONTAINS_NUL: &str =
-    "the file contains a NUL byte: it is corrupt or binary; save it as UTF-8";
-const INVALID_UTF16: &str = "invalid UTF-16; save the file as UTF-8";
-const INVALID_UTF32: &str = "invalid UTF-32; save the file as UTF-8";
-
-pub fn decode(bytes: &[u8]) -> Result<DecodedText, String> {
-    let (encoding, order, mark) = detect_encoding(bytes);
-    let bytes = &bytes[mark..];
-    let text = match encoding {
-        Encoding::Utf8 => decode_lines(bytes),
-        Encoding::Utf16 => from_unicode(decode_utf16(bytes, order).ok_or(INVALID_UTF16)?),
-        Encoding::Utf32 => from_unicode(decode_utf32(bytes, order).ok_or(INVALID_UTF32)?),
+    // A line that starts with `#` is not a comment if it continues an entry.
+    let is_comment = |line, _: &str| {
+        let next = entries.partition_point(|entry| entry.last_line < line);
+        entries.get(next).is_none_or(|entry| entry.first_line > line)
     };
-    match text.text.find('\0') {
-        Some(at) => Err(format!(
-            "line {}: {CONTAINS_NUL}",
-            count_line_ends(&text.text.as_bytes()[..at]) + 1
-        )),
-        None => Ok(text),
-    }
+    file.check(is_comment).map_err(|error| error.to_string())?;
+    Ok((file.text, entries))
 }
 
-/// Detects the encoding from the byte order mark, or else from the zero bytes next to the first
-/// character, which is always ASCII. Also returns the length of the mark.
-fn detect_encoding(bytes: &[u8]) -> (Encoding, ByteOrder, usize) {
-    use ByteOrder::{Big, Little};
-    use Encoding::{Utf8, Utf16, Utf32};
-    match bytes {
-        [0xEF, 0xBB, 0xBF, ..] => (Utf8, Little, 3),
-        [0xFF, 0xFE, 0, 0, ..] => (Utf32, Little, 4),
-        [0, 0, 0xFE, 0xFF, ..] => (Utf32, Big, 4),
-        [0xFF, 0xFE, ..] => (Utf16, Little, 2),
-        [0xFE, 0xFF, ..] => (Utf16, Big, 2),
-        [1..=0xFF, 0, 0, 0, ..] => (Utf32, Little, 0),
-        [0, 0, 0, 1..=0xFF, ..] => (Utf32, Big, 0),
-        [1..=0xFF, 0, ..] => (Utf16, Little, 0),
-        [0, 1..=0xFF, ..] => (Utf16, Big, 0),
-        _ => (Utf8, Little, 0),
-    }
-}
-
-fn from_unicode(text: String) -> DecodedText {
-    DecodedText { text, latin1_lines: Vec::new() }
-}
-
-fn decode_utf16(bytes: &[u8], order: ByteOrder) -> Option<String> {
-    let (units, []) = bytes.as_chunks::<2>() else { return None };
-    let unit = |bytes: &[u8; 2]| match order {
-        ByteOrder::Little => u16::from_le_bytes(*bytes),
-        ByteOrder::Big => u16::from_be_bytes(*bytes),
-    };
-    char::decode_utf16(units.iter().map(unit)).collect::<Result<_, _>>().ok()
-}
-
-fn decode_utf32(bytes: &[u8], order: ByteOrder) -> Option<String> {
-    let (units, []) = bytes.as_chunks::<4>() else { return None };
-    let character = |bytes: &[u8; 4]| match order {
-        ByteOrder::Little => char::from_u32(u32::from_le_bytes(*bytes)),
-        ByteOrder::Big => char::from_u32(u32::from_be_bytes(*bytes)),
-    };
-    units.iter().map(character).collect()
-}
-
-/// Decodes invalid UTF-8 line by line, so that one comment in GBK does not affect other lines.
-fn decode_lines(bytes: &[u8]) -> DecodedText {
-    if let Ok(text) = std::str::from_utf8(bytes) {
-        return from_unicode(text.to_owned());
-    }
-    let mut read = DecodedText::default();
-    let mut number = 1;
-    for line in bytes.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
-        match std::str::from_utf8(line) {
-            Ok(line) => read.text.push_str(line),
-            Err(_) => {
-                read.text.extend(line.iter().map(|byte| char::from(*byte)));
-                read.latin1_lines.push(number);
-            }
-        }
-        // The LF of a CRLF is split off separately, but does not start a new line.
-        let is_second = line == b"\n" && read.text.ends_with("\r\n");
-        number += usize::from(!is_second);
-    }
-    read
-}
-
-fn count_line_ends(bytes: &[u8]) -> usize {
-    let is_end = |at: &usize| match bytes[*at] {
-        b'\n' => true,
-        b'\r' => bytes.get(at + 1) != Some(&b'\n'),
-        _ => false,
-    };
-    (0..bytes.len()).filter(is_end).count()
+/// Converts a PEM file, which may have any text between its blocks. A binary file is unchanged.
+pub fn pem_to_utf8(bytes: Vec<u8>) -> Vec<u8> {
+    let text = LossyText::decode(&bytes).map(|file| file.text.into_owned());
+    text.map_or(bytes, String::into_bytes)
 }
 
 /// Whether a character is invisible. Editors and web pages add such characters to copied text.
@@ -158,63 +62,35 @@ pub fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
 mod tests {
     use super::*;
 
-    fn utf16_bytes(text: &str, order: ByteOrder) -> Vec<u8> {
-        let unit = |unit: u16| match order {
-            ByteOrder::Little => unit.to_le_bytes(),
-            ByteOrder::Big => unit.to_be_bytes(),
-        };
-        text.encode_utf16().flat_map(unit).collect()
-    }
-
-    fn utf32_bytes(text: &str, order: ByteOrder) -> Vec<u8> {
-        let unit = |character: char| match order {
-            ByteOrder::Little => (character as u32).to_le_bytes(),
-            ByteOrder::Big => (character as u32).to_be_bytes(),
-        };
-        text.chars().flat_map(unit).collect()
-    }
-
     #[test]
-    fn unicode_encodings_are_detected() {
-        let text = "# 配置\r\na=é😀\n";
-        for mark in ["", "\u{FEFF}"] {
-            let marked = format!("{mark}{text}");
-            for bytes in [
-                marked.clone().into_bytes(),
-                utf16_bytes(&marked, ByteOrder::Little),
-                utf16_bytes(&marked, ByteOrder::Big),
-                utf32_bytes(&marked, ByteOrder::Little),
-                utf32_bytes(&marked, ByteOrder::Big),
-            ] {
-                assert_eq!(decode(&bytes), Ok(from_unicode(text.to_owned())), "{bytes:x?}");
+    fn comments_may_be_in_any_encoding() {
+        // GBK, ISO-8859-1, and a character of GBK whose second byte is a backslash.
+        let comments = [b"# \xC5\xE4\xD6\xC3".as_slice(), b"  ! caf\xE9", b"# \xD5\\"];
+        for end in ["\n", "\r\n", "\r"] {
+            for comment in comments {
+                let lines = [comment, "a=é\u{FFFD}\\".as_bytes(), b"  1", comment, b"b=2", comment];
+                let bytes = lines.join(end.as_bytes());
+
+                let (_, entries) = parse_properties(&bytes).unwrap();
+                let pairs = Vec::from_iter(entries.iter().map(|it| (&*it.key, &*it.value)));
+                assert_eq!(pairs, [("a", "é\u{FFFD}1"), ("b", "2")], "{bytes:x?}");
             }
         }
-        assert_eq!(decode(b""), Ok(DecodedText::default()));
     }
 
     #[test]
-    fn non_utf8_lines_are_decoded_separately() {
-        // "配置" in GBK, "é" in ISO-8859-1, "é" in UTF-8.
+    fn entries_must_be_decodable() {
         for end in ["\n", "\r\n", "\r"] {
-            let file = [b"# \xC5\xE4\xD6\xC3".as_slice(), b"a=\xE9", "b=é".as_bytes(), b"c=\xE9"];
-            let read = decode(&file.join(end.as_bytes())).unwrap();
-            assert_eq!(read.text, ["# ÅäÖÃ", "a=é", "b=é", "c=é"].join(end));
-            assert_eq!(read.latin1_lines, [1, 2, 4], "{end:?}");
-        }
-        assert_eq!(decode(b"a\n\r\n\xE9").unwrap().latin1_lines, [3]);
-    }
-
-    #[test]
-    fn binary_content_is_rejected() {
-        for (bytes, part) in [
-            (b"a=1\r\nb=\0\0\0".as_slice(), "line 2: the file contains a NUL byte"),
-            (b"\xFF\xFEa\0=", "invalid UTF-16"),
-            (b"\xFF\xFE\x00\xD8a\0", "invalid UTF-16"),
-            (b"a\0\0\0=\0", "invalid UTF-32"),
-            (b"\0\0", "line 1: the file contains a NUL byte"),
-        ] {
-            let reason = decode(bytes).unwrap_err();
-            assert!(reason.contains(part), "{bytes:x?}: {reason}");
+            for (lines, line) in [
+                ([b"# \xE9".as_slice(), b"a=\xE9", b"b=1"], 2),
+                ([b"a=1", b"b=2", b"\xE9=3"], 3),
+                ([b"a=1 # \xE9", b"", b""], 1),
+                ([b"a=1\\", b"# \xE9", b"b=1"], 2),
+                ([b"a=\xD5\\", b"b=1", b""], 1),
+            ] {
+                let error = parse_properties(&lines.join(end.as_bytes())).unwrap_err();
+                assert_eq!(error, format!("line {line} is not UTF-8: save it as UTF-8"));
+            }
         }
     }
 

@@ -3,10 +3,13 @@
 use super::Reader;
 use crate::settings::keys::{self, Key, notifications};
 use crate::settings::source::{NOT_SHOWN, Origin};
+use crate::settings::text::read_bounded;
 use nacre_node::hooks::webhook::{
     ChatService, EventFilter, Format, NUMBERS, Settings, SigningSecret, Template, WebhookAddress,
 };
+use nacre_proto::charset;
 use nacre_transport::outbound::HttpProxy;
+use std::path::Path;
 
 const PLUGIN_KEYS: [Key; 6] = [
     keys::WEBHOOK_URL,
@@ -131,7 +134,11 @@ fn read_template(
     let (path, origin) = reader.text(key);
     let text = match path.trim() {
         "" => Ok(chat?.default_template().to_owned()),
-        path => std::fs::read_to_string(path).map_err(|error| format!("cannot read it: {error}")),
+        path => read_bounded(Path::new(path))
+            .map_err(|error| format!("cannot read it: {error}"))
+            .and_then(|bytes| {
+                charset::decode(&bytes).map(String::from).map_err(|it| it.to_string())
+            }),
     };
 
     let template = text.and_then(|text| Template::parse(&text));

@@ -1,6 +1,6 @@
 //! Fetches the member list from an address server: `ip:port` lines over HTTP, as in Nacos.
 
-use crate::settings::{AddressServer, text};
+use crate::settings::{AddressServer, decode_member_list};
 use nacre_transport::outbound::http::{self, RequestError};
 use nacre_transport::outbound::{Endpoint, UrlError};
 use std::path::Path;
@@ -73,7 +73,8 @@ fn fetch(server: &AddressServer) -> Result<String, FetchError> {
     }
     let body = http::read_body(response, RESPONSE_BYTES_MAX);
     let body = body.map_err(to_request_error).map_err(FetchError::Body)?;
-    let list = text::decode(&body).map_err(|error| FetchError::Encoding(error.to_string()))?.text;
+    let list =
+        decode_member_list(&body).map_err(|error| FetchError::Encoding(error.to_string()))?;
     if list.trim().is_empty() { Err(FetchError::Empty) } else { Ok(list) }
 }
 

@@ -1,6 +1,7 @@
 //! Reads local input files.
 
 use crate::limits::INPUT_FILE_BYTES_MAX;
+use nacre_proto::charset::{self, TextError};
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -16,14 +17,13 @@ pub fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     Ok(bytes)
 }
 
-/// Reads a UTF-8 file and strips its byte order mark.
 pub fn read_text(path: &Path) -> Result<String, String> {
-    let text = String::from_utf8(read_bytes(path)?).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = valid.split(|byte| *byte == b'\n').count();
-        format!("{}:{line}: invalid UTF-8; save the file as UTF-8", path.display())
-    })?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    charset::decode(&read_bytes(path)?).map(String::from).map_err(|error| match error {
+        TextError::Invalid { line, encoding } => {
+            format!("{}:{line}: invalid {encoding}; save the file as UTF-8", path.display())
+        }
+        TextError::Nul { .. } => format!("{}: {error}", path.display()),
+    })
 }
 
 pub fn read_secret(path: &Path) -> Result<String, String> {

@@ -8,7 +8,7 @@ use crate::record::Version;
 use crate::{Error, Result};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use nacre_api::http_api::extension;
+use nacre_proto::charset;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -123,8 +123,8 @@ impl Bundle {
 }
 
 fn decode_text(path: &str, bytes: &[u8]) -> Result<String> {
-    let text = extension::decode_text(bytes)
-        .map_err(|error| Error::invalid(format!("{path}: {error}")))?;
+    let text =
+        charset::decode(bytes).map_err(|error| Error::invalid(format!("{path}: {error}")))?;
     Ok(text.into_owned())
 }
 

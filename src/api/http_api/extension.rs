@@ -1,7 +1,6 @@
 //! Lets other crates add routes at startup: those of the operators, and of the AI registry. They
 //! get the same checks as this crate's routes.
 
-pub use super::encoding::{decode_bom, decode_text};
 pub use super::input::Input;
 pub use super::request::decodable_encodings;
 pub use super::response::{error_envelope, ok_envelope};

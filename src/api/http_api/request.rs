@@ -2,11 +2,14 @@
 
 use super::route::Route;
 use super::{CallError, request_budget};
+use bytes::Bytes;
 use http::request::Parts;
+use nacre_proto::charset;
 use nacre_runtime::heap;
 use nacre_shards::health::policy::Network;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header;
+use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 pub(super) const X_FORWARDED_FOR: header::HeaderName =
@@ -130,4 +133,14 @@ pub(super) fn client_ip(peer: IpAddr, head: &Parts, trusted: &[Network]) -> IpAd
     // If all entries are trusted, the client is within the proxies' network.
     let client = addresses.reduce(|hop, next| if hop.is_some_and(is_trusted) { next } else { hop });
     client.flatten().unwrap_or(UNKNOWN_CLIENT)
+}
+
+/// Removes the byte order mark of a body, and converts UTF-16. An undecodable body is unchanged, so
+/// that its parser rejects it.
+pub(super) fn body_to_utf8(body: &Bytes) -> Bytes {
+    match charset::to_utf8(body) {
+        Ok(Cow::Borrowed(rest)) => body.slice_ref(rest),
+        Ok(Cow::Owned(text)) => text.into(),
+        Err(_) => body.clone(),
+    }
 }

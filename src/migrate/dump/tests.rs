@@ -1,6 +1,7 @@
 use super::DumpError;
 use super::statement::{TOKENS_MAX, Target};
 use crate::source::ConfigFile;
+use nacre_proto::charset::TextError;
 use nacre_shards::config::md5::Md5;
 
 const DUMPS: [&str; 2] = [include_str!("mysql.sql"), include_str!("postgresql.sql")];
@@ -64,6 +65,12 @@ fn a_damaged_dump_is_refused_as_a_whole() {
     for (bytes, error) in [
         (b"a: 1".to_vec(), DumpError::NoConfigs),
         (b"PGDMP".to_vec(), DumpError::Binary),
+        (b"-\0-\0\n\0".to_vec(), DumpError::Text(TextError::Nul { line: 1 })),
+        (b"\xff\xfe\0\0-\0\0\0".to_vec(), DumpError::Text(TextError::Nul { line: 1 })),
+        (
+            b"\xff\xfe\n\0\x00\xd8".to_vec(),
+            DumpError::Text(TextError::Invalid { line: 2, encoding: "UTF-16LE" }),
+        ),
         (b"SET sql_mode = 'NO_BACKSLASH_ESCAPES'".to_vec(), DumpError::Escapes(1)),
         (b"\nCOPY config_info FROM stdin;\n1".to_vec(), DumpError::Truncated(2)),
         (insert(b"('a', 'G', 'x"), DumpError::Truncated(1)),

@@ -2,6 +2,7 @@
 //! reloaded at run time, and written when a rule is changed through the HTTP API.
 
 use super::{Point, RateLimitRule, RateLimits};
+use nacre_proto::charset;
 use nacre_runtime::executor::now;
 use nacre_runtime::file::write_atomic;
 use serde::de::{DeserializeOwned, Error as _};
@@ -242,12 +243,12 @@ fn read_rule_file(path: &Path) -> io::Result<String> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(String::new()),
         Err(error) => return Err(error),
     };
-    let mut text = String::new();
-    file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > FILE_BYTES_MAX {
+    let mut bytes = Vec::new();
+    file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(io::Error::other(format!("the file exceeds {FILE_BYTES_MAX} bytes")));
     }
-    Ok(text.trim().to_owned())
+    Ok(charset::decode(&bytes).map_err(io::Error::other)?.trim().to_owned())
 }
 
 fn parse_point_rule(text: &str) -> Result<Option<RateLimitRule>, RuleError> {

@@ -4,8 +4,9 @@ use super::{
 };
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
-use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, encoding, response};
+use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, response};
 use nacre_node::reactor::proposal::needs_upgrade;
+use nacre_proto::charset;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
@@ -68,7 +69,7 @@ pub fn parse_publish(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>,
 
 fn content_from_request(input: &Input<'_>) -> Result<String, HandlerError> {
     if let (None, Some(file)) = (input.get("content"), input.file("content")) {
-        let text = encoding::decode_text(&file.content);
+        let text = charset::decode(&file.content);
         let text = text.map_err(|error| CallError::invalid(format!("file 'content': {error}")))?;
         return Ok(text.into_owned());
     }

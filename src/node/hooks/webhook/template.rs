@@ -44,7 +44,7 @@ pub struct Template(Value);
 impl Template {
     /// Fails if `text` is no JSON object, or names an unknown field.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let document = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+        let document = serde_json::from_str(text);
         let mut document: Value = document.map_err(|error| format!("invalid JSON: {error}"))?;
         if !document.is_object() {
             return Err("expected a JSON object".to_owned());
@@ -233,6 +233,6 @@ mod tests {
         ] {
             assert!(Template::parse(text).unwrap_err().contains(cause), "{text}");
         }
-        assert!(Template::parse("\u{feff}{\"a\": \"${url}\"}\r\n").is_ok());
+        assert!(Template::parse("{\"a\": \"${url}\"}\r\n").is_ok());
     }
 }
