@@ -2,7 +2,7 @@
 //! fields that typed clients parse are validated, because one bad document would break their lists.
 
 use crate::{Context, Error, Result, work};
-use chrono::{DateTime, SecondsFormat};
+use jiff::Timestamp;
 use serde_json::Value;
 
 /// The expected type of a JSON field. Null counts as absent.
@@ -137,10 +137,9 @@ pub fn check_version(version: &str) -> Result<()> {
 
 /// Formats milliseconds since the epoch as `2025-01-31T12:00:00Z`.
 pub fn format_date(ms: u64) -> String {
-    let time = DateTime::from_timestamp_millis(ms as i64).unwrap_or_default();
-    time.to_rfc3339_opts(SecondsFormat::Secs, true)
+    format!("{:.0}", Timestamp::from_millisecond(ms as i64).unwrap_or_default())
 }
 
 pub fn parse_date(value: &Value) -> Option<u64> {
-    DateTime::parse_from_rfc3339(value.as_str()?).ok()?.timestamp_millis().try_into().ok()
+    value.as_str()?.parse::<Timestamp>().ok()?.as_millisecond().try_into().ok()
 }

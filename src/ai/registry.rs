@@ -10,7 +10,7 @@ use crate::lifecycle::Repository;
 use crate::mcp::{self, Mcp};
 use crate::record::{Record, Scope, Version};
 use crate::{Context, Error, Response, Result, Route, work};
-use chrono::DateTime;
+use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -103,10 +103,10 @@ fn versions_newest_first(record: &Record) -> Vec<&Version> {
 
 fn updated_since_ms(cx: &Context) -> Result<Option<i64>> {
     // The `+` of an offset arrives as a space if the client has not encoded it.
-    let parse = |text: &str| DateTime::parse_from_rfc3339(&text.replace(' ', "+"));
+    let parse = |text: &str| text.replace(' ', "+").parse();
     let time = cx.param("updated_since").map(parse).transpose();
     let time = time.map_err(|_| Error::invalid("`updated_since` must be an RFC 3339 time"))?;
-    Ok(time.map(|time| time.timestamp_millis()))
+    Ok(time.map(Timestamp::as_millisecond))
 }
 
 async fn list_servers(cx: &Context, api: Api) -> Result<Response> {

@@ -1,7 +1,8 @@
 //! Standard output and standard error. Everything is escaped, except redirected config content.
 
 use crate::error::Error;
-use chrono::{Local, TimeZone};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 use nacre_messages::resource_status::ResourceStatus;
 use nacre_runtime::escape;
 use nacre_terminal::colour::{self, Tone};
@@ -116,11 +117,15 @@ pub fn format_time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }
 
+pub(crate) fn local_time(unix_ms: u64) -> ZonedDateTime {
+    let time = Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default();
+    time.to_zoned_datetime(TimeZone::system())
+}
+
 /// The time for a table, in UTC. It has its zone if `--since` would otherwise take it for another
 /// time, because that flag assumes the local zone.
 pub fn time_cell(unix_ms: u64) -> String {
-    let local = Local.timestamp_millis_opt(unix_ms as i64).single();
-    let is_local_utc = local.is_some_and(|time| time.offset().local_minus_utc() == 0);
+    let is_local_utc = local_time(unix_ms).offset().is_zero();
 
     format_time(unix_ms) + if is_local_utc { "" } else { "Z" }
 }

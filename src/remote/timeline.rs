@@ -7,9 +7,8 @@ mod text;
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::output::{Output, note};
+use crate::output::{Output, local_time, note};
 use crate::release::Feature;
-use chrono::{DateTime, Local, TimeZone};
 use clap::{ArgGroup, Args};
 use nacre_messages::timeline::{ClockOffset, TimelineEvent, TimelinePage, TimelineRequest};
 use nacre_messages::to_json;
@@ -83,10 +82,6 @@ impl TimelineArgs {
     }
 }
 
-pub(crate) fn local_time(unix_ms: u64) -> DateTime<Local> {
-    Local.timestamp_millis_opt(unix_ms as i64).single().unwrap_or_default()
-}
-
 /// Fetches one page over HTTP, with the permissions of the client's user.
 pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<TimelinePage, Error> {
     let values = [
@@ -115,7 +110,7 @@ pub fn print_events(
     output: Output,
     fetch: &dyn Fn(&TimelineRequest) -> Result<TimelinePage, Error>,
 ) -> Result<u8, Error> {
-    let is_today = local_time(request.since).date_naive() == local_time(wall_ms()).date_naive();
+    let is_today = local_time(request.since).date() == local_time(wall_ms()).date();
     let time_format = if is_today { "%T" } else { "%F %T" };
     let with_namespace = request.namespaces.len() != 1;
     let mut silent = BTreeSet::new();
@@ -126,7 +121,7 @@ pub fn print_events(
         let page = fetch(&request)?;
         for row in &page.rows {
             output.print(&to_json(row), || {
-                let time = local_time(row.time).format(time_format);
+                let time = local_time(row.time).strftime(time_format);
                 match nacre_terminal::is_terminal() {
                     true => format_rows(vec![vec![time.to_string(), to_cell(row, with_namespace)]]),
                     false => {
@@ -185,7 +180,7 @@ pub(crate) fn to_cell(row: &TimelineEvent, with_namespace: bool) -> String {
 /// States the period with its time zone, because the server's log is in UTC.
 fn summarize(request: &TimelineRequest, count: usize, recorded_since: u64) -> String {
     let events = crate::output::pluralize(count, "event");
-    let start = local_time(request.since.max(recorded_since)).format("%F %T %:z");
+    let start = local_time(request.since.max(recorded_since)).strftime("%F %T %:z");
     match request.since < recorded_since {
         true => format!("{events}; the timeline begins at {start}"),
         false => format!("{events} since {start}"),

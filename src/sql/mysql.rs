@@ -60,7 +60,7 @@ impl MySql {
         for statement in SESSION_SETUP {
             conn.query_drop(statement).map_err(classify_error)?;
         }
-        let (zone, translations) = (target.zone, HashMap::new());
+        let (zone, translations) = (target.zone.clone(), HashMap::new());
         let mut session = Self { conn, translations, packet_bytes: 0, zone, offset_s: None };
         session.packet_bytes =
             session.query_one_row("SELECT @@max_allowed_packet")?.next_number() as usize;
@@ -70,10 +70,10 @@ impl MySql {
     /// The seconds by which the URL's time zone is ahead of the server's. Call it before any
     /// statement, while the session is still in the server's zone.
     pub fn zone_lead_seconds(&mut self) -> Result<i32, SqlError> {
-        let Some(zone) = self.zone else { return Ok(0) };
+        let Some(offset_s) = self.zone.as_ref().map(JdbcZone::offset_s) else { return Ok(0) };
         let own =
             self.query_one_row("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.next_text();
-        Ok(own.parse().map_or(0, |own: i32| zone.offset_s() - own))
+        Ok(own.parse().map_or(0, |own: i32| offset_s - own))
     }
 
     fn query_one_row(&mut self, query: &str) -> Result<Row, SqlError> {
@@ -84,7 +84,7 @@ impl MySql {
     /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
     /// no time zone tables; the offset changes with daylight saving time.
     fn apply_time_zone(&mut self) -> Result<(), SqlError> {
-        let offset_s = self.zone.map(JdbcZone::offset_s);
+        let offset_s = self.zone.as_ref().map(JdbcZone::offset_s);
         if let Some(seconds) = offset_s.filter(|_| offset_s != self.offset_s) {
             let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
             let set = format!("SET time_zone = '{sign}{:02}:{:02}'", minutes / 60, minutes % 60);

@@ -3,8 +3,8 @@
 //! Nacos polls for rows with `gmt_modified >= ?`, and Connector/J formats that time in the zone of
 //! `serverTimezone`, whatever the database's own zone is.
 
-use chrono::{DateTime, Local, Offset, TimeZone, Utc};
-use chrono_tz::Tz;
+use jiff::Timestamp;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// Java's three-letter ids that are not in the time zone database.
 const SHORT_IDS: [(&str, &str); 11] = [
@@ -22,10 +22,10 @@ const SHORT_IDS: [(&str, &str); 11] = [
 ];
 
 /// A value of `serverTimezone` or `connectionTimeZone`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JdbcZone {
     Local,
-    Named(Tz),
+    Named(TimeZone),
     Fixed { offset_s: i32 },
 }
 
@@ -38,9 +38,11 @@ impl JdbcZone {
             _ => {}
         }
         let name = SHORT_IDS.iter().find(|(id, _)| *id == text).map_or(text, |(_, name)| name);
-        let mut zones = chrono_tz::TZ_VARIANTS.iter();
-        if let Some(zone) = zones.find(|zone| zone.name().eq_ignore_ascii_case(name)) {
-            return Some(Self::Named(*zone));
+        // The built-in database gives all members the same zones, whatever their hosts have.
+        if let Ok(zone) = TimeZoneDatabase::bundled().get(name)
+            && !zone.is_unknown()
+        {
+            return Some(Self::Named(zone));
         }
         let prefixes = ["GMT", "UTC", "UT", ""];
         let offset = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix))?;
@@ -59,16 +61,15 @@ impl JdbcZone {
         (hours <= 14 && minutes < 60).then_some(Self::Fixed { offset_s })
     }
 
-    pub fn offset_s(self) -> i32 {
-        self.offset_s_at(Utc::now())
+    pub fn offset_s(&self) -> i32 {
+        self.offset_s_at(Timestamp::now())
     }
 
-    fn offset_s_at(self, time: DateTime<Utc>) -> i32 {
-        let time = time.naive_utc();
+    fn offset_s_at(&self, time: Timestamp) -> i32 {
         match self {
-            Self::Local => Local.offset_from_utc_datetime(&time).local_minus_utc(),
-            Self::Named(zone) => zone.offset_from_utc_datetime(&time).fix().local_minus_utc(),
-            Self::Fixed { offset_s } => offset_s,
+            Self::Local => TimeZone::system().to_offset(time).seconds(),
+            Self::Named(zone) => zone.to_offset(time).seconds(),
+            Self::Fixed { offset_s } => *offset_s,
         }
     }
 }
@@ -78,13 +79,22 @@ mod tests {
     use super::*;
 
     fn offset_minutes(text: &str, month: u32) -> Option<i32> {
-        let time = Utc.with_ymd_and_hms(2025, month, 1, 0, 0, 0).unwrap();
+        let time = format!("2025-{month:02}-01T00:00Z").parse().unwrap();
         JdbcZone::parse(text).map(|zone| zone.offset_s_at(time) / 60)
     }
 
     #[test]
     fn zones_are_parsed_as_in_java() {
-        for text in ["Asia/Shanghai", "PRC", "CTT", "GMT+8", "GMT+08:00", "UTC+0800", "+8:00"] {
+        for text in [
+            "Asia/Shanghai",
+            "asia/shanghai",
+            "PRC",
+            "CTT",
+            "GMT+8",
+            "GMT+08:00",
+            "UTC+0800",
+            "+8:00",
+        ] {
             assert_eq!(offset_minutes(text, 1), Some(480), "{text}");
         }
         assert_eq!(

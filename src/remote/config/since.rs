@@ -7,10 +7,10 @@ use crate::client::{Session, parse_response};
 use crate::error::{Error, format_list};
 use crate::http::{Method, Pair};
 use crate::namespace::warn_if_unknown;
+use crate::output::local_time;
 use crate::output::{note, pluralize};
 use crate::release::Feature;
 use crate::risk::OnRisk;
-use crate::timeline::local_time;
 use crate::timeline::period::{self, TimeSpec};
 use crate::write;
 use nacre_messages::changes::Change;
@@ -63,7 +63,7 @@ pub fn run(
 fn check_is_not_later_today(since: TimeSpec, since_ms: u64, now_ms: u64) -> Result<(), Error> {
     const HALF_DAY_MS: u64 = 12 * 3_600_000;
 
-    let is_yesterday = local_time(since_ms).date_naive() != local_time(now_ms).date_naive();
+    let is_yesterday = local_time(since_ms).date() != local_time(now_ms).date();
     let is_time_of_day = matches!(since, TimeSpec::At { date: None, .. });
     if is_time_of_day && is_yesterday && now_ms - since_ms > HALF_DAY_MS {
         let yesterday = format_local(since_ms);
@@ -75,7 +75,7 @@ fn check_is_not_later_today(since: TimeSpec, since_ms: u64, now_ms: u64) -> Resu
 }
 
 fn format_local(unix_ms: u64) -> String {
-    local_time(unix_ms).format("%F %T %:z").to_string()
+    local_time(unix_ms).strftime("%F %T %:z").to_string()
 }
 
 fn key_of(item: &RollbackItem) -> Key {
@@ -177,7 +177,7 @@ impl Rollback<'_> {
 
     /// The option with which a later run selects the same time. A duration would move on.
     fn since_option(&self) -> String {
-        format!("--since {}", local_time(self.since_ms).format("%FT%T%.f%:z"))
+        format!("--since {}", local_time(self.since_ms).strftime("%FT%T%.f%:z"))
     }
 
     fn submit(&mut self) -> Result<(), Error> {

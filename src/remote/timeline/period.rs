@@ -1,12 +1,15 @@
 //! The times of `--since` and `--until`.
 
 use crate::duration::parse_duration_seconds;
-use chrono::{DateTime, FixedOffset, NaiveDate, NaiveTime, TimeZone};
+use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
+use jiff::{Timestamp, ZonedDateTime};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeSpec {
     Ago { seconds: u32 },
-    At { date: Option<NaiveDate>, time: NaiveTime, zone: Option<FixedOffset> },
+    At { date: Option<Date>, time: Time, zone: Option<Offset> },
 }
 
 impl TimeSpec {
@@ -18,66 +21,76 @@ impl TimeSpec {
     }
 
     /// The Unix times that this can mean, in order. Without a date, those are around `near_ms`.
-    fn candidates<Z: TimeZone>(self, now: &DateTime<Z>, near_ms: i64) -> Vec<i64> {
+    fn candidates(self, now: &ZonedDateTime, near_ms: i64) -> Vec<i64> {
         let (date, time, zone) = match self {
             Self::Ago { seconds } => {
-                return vec![now.timestamp_millis() - i64::from(seconds) * 1_000];
+                return vec![now.timestamp().as_millisecond() - i64::from(seconds) * 1_000];
             }
             Self::At { date, time, zone } => (date, time, zone),
         };
+        let zone = zone.map_or_else(|| now.time_zone().clone(), TimeZone::fixed);
 
-        let near = (-2..=2)
-            .filter_map(|days| DateTime::from_timestamp_millis(near_ms + days * 86_400_000));
-        let dates =
-            date.map_or_else(|| near.map(|it| it.date_naive()).collect(), |date| vec![date]);
-        let to_unix_ms = |date: NaiveDate| match (zone, date.and_time(time)) {
-            (Some(zone), at) => Some(zone.from_local_datetime(&at).earliest()?.timestamp_millis()),
-            (None, at) => {
-                Some(now.timezone().from_local_datetime(&at).earliest()?.timestamp_millis())
-            }
+        let near = (-2..=2).filter_map(|days| to_utc(near_ms + days * 86_400_000));
+        let dates = date.map_or_else(|| near.map(|it| it.date()).collect(), |date| vec![date]);
+        let to_unix_ms = |date: Date| {
+            let at = zone.to_ambiguous_timestamp(date.to_datetime(time));
+            let is_skipped = matches!(at.offset(), AmbiguousOffset::Gap { .. });
+            at.earlier().ok().filter(|_| !is_skipped).map(Timestamp::as_millisecond)
         };
         dates.into_iter().filter_map(to_unix_ms).collect()
     }
 
     /// The latest meaning that is not in the future, or else the only one.
-    fn most_recent<Z: TimeZone>(self, now: &DateTime<Z>) -> Option<i64> {
-        let all = self.candidates(now, now.timestamp_millis());
-        all.iter().rfind(|time| **time <= now.timestamp_millis()).or(all.first()).copied()
+    fn most_recent(self, now: &ZonedDateTime) -> Option<i64> {
+        let now_ms = now.timestamp().as_millisecond();
+        let all = self.candidates(now, now_ms);
+        all.iter().rfind(|time| **time <= now_ms).or(all.first()).copied()
     }
+}
+
+fn to_utc(unix_ms: i64) -> Option<DateTime> {
+    Timestamp::from_millisecond(unix_ms).ok().map(|time| Offset::UTC.to_datetime(time))
 }
 
 /// Parses a time from the output of `--json`. A shorter number is more likely a duration.
 fn parse_unix_ms(text: &str) -> Option<TimeSpec> {
     const DIGITS: usize = 13;
 
-    let at = DateTime::from_timestamp_millis(text.parse().ok().filter(|_| text.len() == DIGITS)?)?;
-    let zone = FixedOffset::east_opt(0);
-    Some(TimeSpec::At { date: Some(at.date_naive()), time: at.time(), zone })
+    let at = to_utc(text.parse().ok().filter(|_| text.len() == DIGITS)?)?;
+    Some(TimeSpec::At { date: Some(at.date()), time: at.time(), zone: Some(Offset::UTC) })
 }
 
 fn parse_time(text: &str) -> Option<TimeSpec> {
-    let (date, rest) = match NaiveDate::parse_and_remainder(text, "%F") {
-        Ok((date, "")) => (Some(date), "00:00"),
-        Ok((date, rest)) => (Some(date), rest.strip_prefix(['T', ' '])?),
-        Err(_) => (None, text),
+    let (date, rest) = match parse_prefix("%F", text) {
+        Some((date, "")) => (Some(date.to_date().ok()?), "00:00"),
+        Some((date, rest)) => (Some(date.to_date().ok()?), rest.strip_prefix(['T', ' '])?),
+        None => (None, text),
     };
-    let parse = |format| NaiveTime::parse_and_remainder(rest, format).ok();
-    let (time, rest) = parse("%T%.f").or_else(|| parse("%R"))?;
+    let (time, rest) = parse_prefix("%T%.f", rest).or_else(|| parse_prefix("%R", rest))?;
 
     let zone = match rest.trim() {
         "" => None,
-        "Z" | "UTC" => FixedOffset::east_opt(0),
-        offset => Some(offset.parse().ok()?),
+        "Z" | "UTC" => Some(Offset::UTC),
+        offset => {
+            let parse = |format| BrokenDownTime::parse(format, offset).ok()?.offset();
+            Some(parse("%:z").or_else(|| parse("%z"))?)
+        }
     };
-    Some(TimeSpec::At { date, time, zone })
+    Some(TimeSpec::At { date, time: time.to_time().ok()?, zone })
+}
+
+/// Returns the parsed fields, and the rest of the text.
+fn parse_prefix<'a>(format: &str, text: &'a str) -> Option<(BrokenDownTime, &'a str)> {
+    let (fields, length) = BrokenDownTime::parse_prefix(format, text).ok()?;
+    Some((fields, text.get(length..)?))
 }
 
 /// Returns the period in Unix milliseconds. A time of day is its most recent occurrence, but as
 /// the end of a period with a fixed start it is the first one after that start.
-pub fn resolve<Z: TimeZone>(
+pub fn resolve(
     since: Option<TimeSpec>,
     until: Option<TimeSpec>,
-    now: &DateTime<Z>,
+    now: &ZonedDateTime,
 ) -> Result<(u64, Option<u64>), String> {
     let start = since.map_or(Some(0), |since| since.most_recent(now));
     let start = start.ok_or("--since: the clocks skipped this time; add a zone")?.max(0);
@@ -98,7 +111,7 @@ mod tests {
 
     #[test]
     fn times_are_local_and_recent() {
-        let at = |time| DateTime::parse_from_rfc3339(&format!("2026-05-{time}:00+08:00")).unwrap();
+        let at = |time| format!("2026-05-{time}[+08:00]").parse::<ZonedDateTime>().unwrap();
         let period = |since, until| {
             resolve(TimeSpec::parse(since).ok(), TimeSpec::parse(until).ok(), &at("17T03:10"))
         };
@@ -110,15 +123,25 @@ mod tests {
             ("19:00Z", "5m", ["17T03:00", "17T03:05"]),
             ("2d1h", "02:00", ["15T02:10", "17T02:00"]),
             ("2026-05-10", "2026-05-10T03:00:00.000+02:00", ["10T00:00", "10T09:00"]),
+            ("2026-5-10 3:00 +0800", "3:30", ["10T03:00", "10T03:30"]),
             ("2026-05-10 03:00", "03:30", ["10T03:00", "10T03:30"]),
         ] {
-            let [start, end] = expected.map(|time| at(time).timestamp_millis() as u64);
+            let [start, end] = expected.map(|time| at(time).timestamp().as_millisecond() as u64);
             assert_eq!(period(since, until), Ok((start, Some(end))), "{since}");
         }
 
         assert!(period("1h", "2h").is_err());
-        for invalid in ["", "2", "25:00", "03:00 soon", "2026-13-01"] {
+        for invalid in ["", "2", "25:00", "03:00 soon", "2026-13-01", "2026-02-30"] {
             assert!(TimeSpec::parse(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn a_repeated_time_is_the_earlier_one_and_a_skipped_time_is_an_error() {
+        let now: ZonedDateTime = "2026-12-01T00:00[Europe/Berlin]".parse().unwrap();
+        let start = |since| resolve(TimeSpec::parse(since).ok(), None, &now);
+
+        assert_eq!(start("2026-10-25 02:30"), start("2026-10-25 00:30Z"));
+        assert!(start("2026-03-29 02:30").unwrap_err().contains("skipped"));
     }
 }

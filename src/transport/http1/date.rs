@@ -1,54 +1,31 @@
 //! Date formats: HTTP (RFC 9110 5.6.7), ISO 8601 and plain text.
 
-use chrono::{DateTime, Datelike, Days, NaiveDate};
+use jiff::civil::DateTime;
+use std::time::{Duration, UNIX_EPOCH};
 
-const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
-const MONTHS: [&str; 12] =
-    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+/// The last millisecond of the year 9999. Later times saturate, because years have four digits.
+const UNIX_MS_MAX: u64 = 253_402_300_799_999;
 
 /// Unix milliseconds as an HTTP date: `Sat, 21 Nov 2026 12:44:16 GMT`.
 pub fn http_date(unix_ms: u64) -> String {
-    let seconds = unix_ms / 1_000;
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil_from_days(days);
-    format!(
-        "{}, {day:02} {} {year:04} {:02}:{:02}:{:02} GMT",
-        DAYS[(days % 7) as usize],
-        MONTHS[month as usize - 1],
-        rest / 3_600,
-        rest / 60 % 60,
-        rest % 60
-    )
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(unix_ms.min(UNIX_MS_MAX)))
 }
 
 /// Unix milliseconds as ISO 8601 with a zone: `2026-11-21T12:44:16.831+00:00`.
 pub fn iso_date(unix_ms: u64) -> String {
-    let (date, time) = format_date_and_time(unix_ms);
-    format!("{date}T{time}+00:00")
+    format!("{:.3}+00:00", utc(unix_ms))
 }
 
 /// Unix milliseconds as a human-readable UTC time: `2026-11-21 12:44:16.831`.
 pub fn plain_date(unix_ms: u64) -> String {
-    let (date, time) = format_date_and_time(unix_ms);
-    format!("{date} {time}")
+    utc(unix_ms).strftime("%F %T%.3f").to_string()
 }
 
-fn format_date_and_time(unix_ms: u64) -> (String, String) {
-    let seconds = unix_ms / 1_000;
-    let (year, month, day) = civil_from_days(seconds / 86_400);
-    let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
-    let milliseconds = unix_ms % 1_000;
-    (
-        format!("{year:04}-{month:02}-{day:02}"),
-        format!("{hour:02}:{minute:02}:{second:02}.{milliseconds:03}"),
-    )
-}
+/// Unix milliseconds as a date and time in UTC.
+pub fn utc(unix_ms: u64) -> DateTime {
+    const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 
-/// Year, month and day from days since 1970. Saturates at the last day that chrono supports.
-fn civil_from_days(days: u64) -> (i32, u32, u32) {
-    let date = DateTime::UNIX_EPOCH.date_naive().checked_add_days(Days::new(days));
-    let date = date.unwrap_or(NaiveDate::MAX);
-    (date.year(), date.month(), date.day())
+    EPOCH.saturating_add(Duration::from_millis(unix_ms))
 }
 
 #[cfg(test)]
@@ -57,7 +34,8 @@ mod tests {
 
     #[test]
     fn the_largest_timestamp_saturates() {
-        assert!(iso_date(u64::MAX).contains("-12-31T"));
+        assert_eq!(iso_date(u64::MAX), "9999-12-31T23:59:59.999+00:00");
+        assert_eq!(http_date(u64::MAX), "Fri, 31 Dec 9999 23:59:59 GMT");
     }
 
     #[test]

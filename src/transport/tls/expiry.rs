@@ -1,7 +1,7 @@
 //! Reads the dates of certificates, and decides how early their expiry needs a warning.
 
 use super::{ClientAuth, ServerOptions};
-use chrono::DateTime;
+use crate::http1::date;
 use rustls::pki_types::CertificateDer;
 use x509_parser::certificate::X509Certificate;
 
@@ -74,7 +74,7 @@ pub enum DateError {
 
 /// Formats seconds since the Unix epoch, such as `2030-01-31 12:00:00 UTC`.
 pub fn format_date(unix_s: u64) -> String {
-    DateTime::from_timestamp(unix_s as i64, 0).unwrap_or_default().to_string()
+    date::utc(unix_s.saturating_mul(1_000)).strftime("%F %T UTC").to_string()
 }
 
 /// The dates of a port's certificates.
