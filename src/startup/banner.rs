@@ -33,7 +33,8 @@ pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port
         && policy.has_local_users()
         && !shared.tables.identities().load().has_administrator()
     {
-        let data = shell_quote(&data.to_string_lossy());
+        let data = data.to_string_lossy();
+        let data = shlex::try_quote(&data).unwrap_or_default();
         authentication.push(format!("create the administrator: nacre user admin --data {data}"));
     }
     if settings.auth.clients && !settings.auth.observes {
@@ -182,12 +183,5 @@ fn connectable_address(address: &SocketAddr) -> SocketAddr {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, address.port()).into(),
         _ => *address,
-    }
-}
-
-fn shell_quote(text: &str) -> String {
-    match text.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }

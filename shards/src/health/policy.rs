@@ -1,6 +1,7 @@
 //! Decides which addresses health checks may probe. A client can register any address, so probes
 //! must not reach endpoints that are private to this host. Nacos has no such protection.
 
+use ipnet::IpNet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Unspecified, link-local, cloud metadata, multicast and broadcast addresses are never probed.
@@ -20,44 +21,30 @@ const FORBIDDEN_NETWORKS: &[Network] = &[
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Network {
-    address: IpAddr,
-    prefix_len: u8,
-}
+pub struct Network(IpNet);
 
 impl Network {
-    const fn v4([a, b, c, d]: [u8; 4], bits: u8) -> Self {
-        Self { address: IpAddr::V4(Ipv4Addr::new(a, b, c, d)), prefix_len: bits }
+    const fn v4(octets: [u8; 4], bits: u8) -> Self {
+        Self(IpNet::new_assert(IpAddr::V4(Ipv4Addr::from_octets(octets)), bits))
     }
 
-    const fn v6([a, b, c, d, e, f, g, h]: [u16; 8], bits: u8) -> Self {
-        Self { address: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), prefix_len: bits }
+    const fn v6(segments: [u16; 8], bits: u8) -> Self {
+        Self(IpNet::new_assert(IpAddr::V6(Ipv6Addr::from_segments(segments)), bits))
     }
 
+    /// Parses a network or a single address. Replicated commands contain such texts, so the
+    /// grammar is fixed here instead of following the library's.
     pub fn parse(text: &str) -> Option<Self> {
-        let (address, bits) = match text.trim().split_once('/') {
-            Some((address, bits)) => (address, Some(bits)),
-            None => (text.trim(), None),
+        let network = match text.trim().split_once('/') {
+            Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok()?,
+            None => text.trim().parse::<IpAddr>().ok()?.into(),
         };
-        let address: IpAddr = address.parse().ok()?;
-        let bits_max = if address.is_ipv4() { 32 } else { 128 };
-        let bits = bits.map_or(Some(bits_max), |bits| bits.parse().ok())?;
-        (bits <= bits_max).then_some(Self { address, prefix_len: bits })
+        Some(Self(network))
     }
 
     /// Returns true if `ip` is in the range; false if it is of the other IP version.
     pub fn contains(&self, ip: IpAddr) -> bool {
-        match (self.address, ip) {
-            (IpAddr::V4(network), IpAddr::V4(ip)) => {
-                let differing = network.to_bits() ^ ip.to_bits();
-                differing.checked_shr(32 - u32::from(self.prefix_len)).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(network), IpAddr::V6(ip)) => {
-                let differing = network.to_bits() ^ ip.to_bits();
-                differing.checked_shr(128 - u32::from(self.prefix_len)).unwrap_or(0) == 0
-            }
-            _ => false,
-        }
+        self.0.contains(&ip)
     }
 }
 
@@ -163,6 +150,7 @@ mod tests {
     fn networks_are_parsed_and_matched_by_prefix() {
         assert!(parse_network("10.0.0.0/8").contains("10.255.0.1".parse().unwrap()));
         assert!(!parse_network("10.0.0.0/8").contains("11.0.0.1".parse().unwrap()));
+        assert!(parse_network("10.9.9.9/8").contains("10.0.0.1".parse().unwrap()));
         assert!(parse_network("0.0.0.0/0").contains("9.9.9.9".parse().unwrap()));
         assert!(parse_network("::/0").contains("::9".parse().unwrap()));
         assert!(!parse_network("::/0").contains("9.9.9.9".parse().unwrap()));

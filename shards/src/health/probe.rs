@@ -1,5 +1,6 @@
 //! How an instance is probed (`naming.md` 10).
 
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use std::fmt;
 use std::sync::Arc;
 
@@ -117,18 +118,12 @@ impl HttpProbe {
 
 /// Percent-encodes `path` as an HTTP request target. Rejects spaces and control characters.
 fn request_target(path: &str) -> Result<Box<str>, ProbeError> {
-    let mut out = String::with_capacity(path.len() + 1);
-    if !path.starts_with('/') {
-        out.push('/');
+    if path.contains(|it: char| it == ' ' || it.is_ascii_control()) {
+        return Err(ProbeError::InvalidPath(path.into()));
     }
-    for byte in path.bytes() {
-        match byte {
-            b'!'..=b'~' => out.push(char::from(byte)),
-            0x80.. => out.push_str(&format!("%{byte:02X}")),
-            _ => return Err(ProbeError::InvalidPath(path.into())),
-        }
-    }
-    Ok(out.into())
+
+    let slash = if path.starts_with('/') { "" } else { "/" };
+    Ok(format!("{slash}{}", utf8_percent_encode(path, CONTROLS)).into())
 }
 
 fn is_http_token(name: &str) -> bool {

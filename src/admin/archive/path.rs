@@ -4,8 +4,7 @@
 //! `..` is a valid group, and rows of an external database may have any name. Such names are
 //! percent-encoded; `%` itself is not valid in a name.
 
-use percent_encoding::percent_decode_str;
-use std::fmt::Write;
+use percent_encoding::{percent_decode_str, percent_encode_byte};
 
 pub fn encode_path(group: &str, data_id: &str) -> String {
     format!("{}/{}", encode_component(group), encode_component(data_id))
@@ -24,7 +23,7 @@ fn encode_component(name: &str) -> String {
     for character in name.chars() {
         let is_unsafe = matches!(character, '/' | '\\') || character.is_ascii_control();
         match is_unsafe || is_relative || is_drive && character == ':' {
-            true => _ = write!(encoded, "%{:02X}", u32::from(character)),
+            true => encoded.push_str(percent_encode_byte(character as u8)),
             false => encoded.push(character),
         }
     }
