@@ -110,6 +110,19 @@ fn proxy_variables_apply_by_scheme_and_not_to_loopback() {
 }
 
 #[test]
+fn no_proxy_with_a_port_exempts_only_that_port() {
+    let stopped = format!("127.0.0.1:{}", free_port());
+    let cli = Cli::new("nacre.invalid:8848").env("HTTP_PROXY", &stopped);
+
+    let direct = cli.env("NO_PROXY", "nacre.invalid:8848").spawn("config list", "");
+    let error = direct.assert_exits(2).stderr;
+    assert!(error.contains("nacre.invalid") && !error.contains("through the proxy"), "{error}");
+
+    let message = format!("through the proxy {stopped}");
+    cli.env("NO_PROXY", "nacre.invalid:8849").fails(2, "config list", &message);
+}
+
+#[test]
 fn a_watch_logs_in_again_when_its_token_expires() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=5"];
     let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());

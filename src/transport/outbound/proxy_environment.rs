@@ -1,7 +1,7 @@
 //! Selects the proxy of a request from `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`.
 
 use super::HttpProxy;
-use ipnet::IpNet;
+use hyper_util::client::proxy::matcher::Matcher;
 use std::net::IpAddr;
 use ureq::http::{Request, Response, Uri};
 use ureq::middleware::{Middleware, MiddlewareNext};
@@ -12,8 +12,16 @@ use ureq::{Body, Error, Proxy, ProxyProtocol, RequestExt, SendBody};
 pub struct ProxyEnvironment {
     http: Option<HttpProxy>,
     https: Option<HttpProxy>,
-    /// The entries of `NO_PROXY`, in lower case.
-    exemptions: Vec<String>,
+    exemptions: Vec<Exemption>,
+}
+
+/// An entry of `NO_PROXY`.
+#[derive(Debug)]
+struct Exemption {
+    /// A domain, an address, a network or a pattern, in lower case.
+    hosts: String,
+    /// `None` stands for all ports.
+    port: Option<u16>,
 }
 
 impl ProxyEnvironment {
@@ -34,20 +42,42 @@ impl ProxyEnvironment {
         Self {
             http: proxy("HTTP_PROXY").or_else(|| proxy("ALL_PROXY")),
             https: proxy("HTTPS_PROXY").or_else(|| proxy("ALL_PROXY")),
-            exemptions: no_proxy.split(',').map(|entry| entry.trim().to_owned()).collect(),
+            exemptions: no_proxy.split(',').map(Exemption::parse).collect(),
         }
     }
 
     /// Returns `None` if a request for `url` is sent directly, as any to a loopback address is.
     pub fn proxy_for(&self, url: &Uri) -> Option<&HttpProxy> {
-        let proxy = match url.scheme_str()? {
-            "https" => self.https.as_ref()?,
-            _ => self.http.as_ref()?,
+        let (proxy, default_port) = match url.scheme_str()? {
+            "https" => (self.https.as_ref()?, 443),
+            _ => (self.http.as_ref()?, 80),
         };
 
         let host = bare_host(url.host()?).to_ascii_lowercase();
-        let is_exempt = self.exemptions.iter().any(|entry| covers(entry, &host));
-        (!is_exempt && !is_loopback(&host)).then_some(proxy)
+        let port = url.port_u16().unwrap_or(default_port);
+        let entries = self.exemptions.iter().filter(|it| it.port.is_none_or(|only| only == port));
+        let entries = Vec::from_iter(entries.map(|it| it.hosts.as_str()));
+
+        // The matcher only decides on exemptions. It would split a password at its first `@`.
+        let matcher = Matcher::builder().all("proxy").no(entries.join(","));
+        let is_direct = is_loopback(&host)
+            || entries.iter().any(|entry| matches_wildcard(entry, &host))
+            || matcher.build_lossy().intercept(url).is_none();
+        (!is_direct).then_some(proxy)
+    }
+}
+
+impl Exemption {
+    /// As in Go, an IPv6 address needs brackets before a port.
+    fn parse(entry: &str) -> Self {
+        let entry = entry.trim();
+        let with_port = entry.rsplit_once(':').and_then(|(hosts, port)| {
+            let is_complete = hosts.ends_with(']') || !hosts.contains(':');
+            Some((hosts, port.parse().ok().filter(|_| is_complete)?))
+        });
+
+        let (hosts, port) = with_port.map_or((entry, None), |(hosts, port)| (hosts, Some(port)));
+        Self { hosts: hosts.trim_matches(['[', ']']).to_owned(), port }
     }
 }
 
@@ -88,22 +118,10 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
 }
 
-/// Whether an entry of `NO_PROXY` covers `host`.
-fn covers(entry: &str, host: &str) -> bool {
-    if let Some(suffix) = entry.strip_prefix('*') {
-        return host.ends_with(suffix);
-    }
-    if let Some(prefix) = entry.strip_suffix('*') {
-        return host.starts_with(prefix);
-    }
-
-    let entry = bare_host(entry);
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return entry.parse() == Ok(ip) || entry.parse().is_ok_and(|it: IpNet| it.contains(&ip));
-    }
-
-    let subdomain = host.strip_suffix(entry.trim_start_matches('.'));
-    subdomain.is_some_and(|it| it.is_empty() || it.ends_with('.'))
+/// The matcher knows no patterns that start or end with `*`.
+fn matches_wildcard(entry: &str, host: &str) -> bool {
+    entry.strip_prefix('*').is_some_and(|suffix| host.ends_with(suffix))
+        || entry.strip_suffix('*').is_some_and(|prefix| host.starts_with(prefix))
 }
 
 #[cfg(test)]
@@ -177,5 +195,22 @@ mod tests {
             assert_eq!(routes, ["direct", "p"], "{entries}");
         }
         assert_eq!(route(&[("HTTP_PROXY", "p"), ("NO_PROXY", "*")], "http://a.test"), "direct");
+    }
+
+    #[test]
+    fn an_entry_with_a_port_matches_only_that_port() {
+        for (entries, exempt, proxied) in [
+            ("corp.test:8848", "http://nacre.corp.test:8848", "http://nacre.corp.test:8849"),
+            ("corp.test:80", "http://corp.test", "https://corp.test"),
+            ("corp.test:443", "https://corp.test", "http://corp.test"),
+            ("*.corp.test:1", "http://a.corp.test:1", "http://a.corp.test:2"),
+            ("192.0.2.1:1", "http://192.0.2.1:1", "http://192.0.2.1:2"),
+            ("[2001:db8::1]:1", "http://[2001:db8::1]:1", "http://[2001:db8::1]:2"),
+            ("2001:db8::1:1", "http://[2001:db8::1:1]:2", "http://[2001:db8::1]:1"),
+        ] {
+            let variables = [("ALL_PROXY", "p"), ("NO_PROXY", entries)];
+            let routes = [exempt, proxied].map(|url| route(&variables, url));
+            assert_eq!(routes, ["direct", "p"], "{entries}");
+        }
     }
 }
