@@ -142,18 +142,8 @@ fn parse_node(addr: &str) -> Result<SocketAddr, String> {
 
 /// Parses a duration such as `5s`, `250ms`, `1.5s` or `2m`.
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let digits = text.len() - text.trim_start_matches(is_number).len();
-    let (number, unit) = text.split_at(digits);
-    let number: f64 = number.parse().map_err(|_| format!("{text}: want a number and a unit"))?;
-    let seconds = match unit {
-        "us" => number / 1e6,
-        "ms" => number / 1e3,
-        "s" | "" => number,
-        "m" => number * 60.0,
-        _ => return Err(format!("{text}: unit is us, ms, s or m")),
-    };
-    Duration::try_from_secs_f64(seconds).map_err(|error| format!("{text}: {error}"))
+    let duration = nacre_proto::duration::parse_or_seconds(text).filter(|it| *it < Duration::MAX);
+    duration.ok_or_else(|| format!("{text}: expected a number and a unit such as us, ms, s or m"))
 }
 
 impl Arguments {
@@ -267,7 +257,7 @@ mod tests {
         assert_eq!(parse_duration("1.5s"), Ok(Duration::from_millis(1_500)));
         assert_eq!(parse_duration("67us"), Ok(Duration::from_micros(67)));
         assert_eq!(parse_duration("2m"), Ok(Duration::from_secs(120)));
-        for bad in ["", "s", "5h", "-1s", "1.2.3s"] {
+        for bad in ["", "s", "5x", "-1s", "1.2.3s"] {
             assert!(parse_duration(bad).is_err(), "{bad}");
         }
         let target = parse_target("a=127.0.0.1:8848").unwrap_or_else(|error| panic!("{error}"));

@@ -7,7 +7,7 @@
 //! * [`open_api`], [`health`]: JSON inside HTTP parameters; [`long_poll`]: request and response
 //!   bodies of long polls.
 //! * [`text`]: the value types of requests, read as leniently as Jackson reads them.
-//! * [`list`]: lists in user input.
+//! * [`list`], [`duration`]: lists and durations in user input.
 //! * [`charset`]: decodes text files; [`properties`]: the syntax of Java properties files.
 //! * [`json`]: writes strings, integers and doubles as Nacos does.
 //! * [`standard`]: gRPC's standard health and reflection services; [`xds`]: the xDS messages.
@@ -23,6 +23,7 @@ pub mod charset;
 pub mod client;
 pub mod code;
 pub mod config;
+pub mod duration;
 mod fault;
 pub mod fields;
 mod form;

@@ -1,6 +1,7 @@
 //! The types of setting values. Flags and the settings file share their syntax and error messages.
 
 use crate::store::Key;
+use nacre_proto::duration;
 use nacre_transport::outbound::Endpoint;
 use rustix::process::Signal;
 use serde::de::{self, Deserialize, Deserializer, SeqAccess, Visitor};
@@ -52,16 +53,7 @@ impl<T: FromStr<Err = &'static str>> Visitor<'_> for FromStrVisitor<T> {
 pub struct Delay(pub Duration);
 
 parsed!(Delay, "a duration up to 24h, such as 0, 500ms, 10s or 2m", |text| {
-    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" | "" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return None,
-    };
-    let duration = Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(unit_ms)?);
-    (duration <= DURATION_MAX).then_some(Self(duration))
+    duration::parse_or_seconds(text).filter(|it| *it <= DURATION_MAX).map(Self)
 });
 
 /// A positive duration.
@@ -69,7 +61,7 @@ parsed!(Delay, "a duration up to 24h, such as 0, 500ms, 10s or 2m", |text| {
 pub struct NonZeroDuration(pub Duration);
 
 parsed!(NonZeroDuration, "a duration from 1ms to 24h, such as 500ms, 10s or 2m", |text| {
-    text.parse::<Delay>().ok().filter(|delay| !delay.0.is_zero()).map(|delay| Self(delay.0))
+    text.parse::<Delay>().ok().filter(|delay| delay.0.as_millis() > 0).map(|delay| Self(delay.0))
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,22 +4,13 @@
 //! violation could then not be told from missing data.
 
 use super::limits::CONDITION_BYTES_MAX;
+use nacre_proto::duration;
 use std::net::Ipv6Addr;
 
 /// The variable that stands for the addresses of the selected clients.
 const ADDRESSES: &str = "$addresses";
 
 const SET_OPERATORS: [&str; 3] = ["and", "or", "unless"];
-
-const DURATION_UNITS: [(&str, u64); 7] = [
-    ("ms", 1),
-    ("s", 1_000),
-    ("m", 60_000),
-    ("h", 3_600_000),
-    ("d", 86_400_000),
-    ("w", 7 * 86_400_000),
-    ("y", 365 * 86_400_000),
-];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Condition<'a> {
@@ -76,7 +67,7 @@ impl<'a> Condition<'a> {
     /// The longest range of a selector or a subquery, in seconds.
     pub fn range_seconds(&self) -> u64 {
         let ranges = self.query.split('[').skip(1).filter_map(|rest| rest.split([']', ':']).next());
-        ranges.filter_map(|range| parse_duration_ms(range.trim())).max().unwrap_or(0) / 1_000
+        ranges.filter_map(|range| range_ms(range.trim())).max().unwrap_or(0) / 1_000
     }
 
     pub fn holds_for(&self, value: f64) -> bool {
@@ -91,16 +82,14 @@ impl<'a> Condition<'a> {
     }
 }
 
-/// Parses a duration of PromQL, such as `1h30m`.
-fn parse_duration_ms(mut text: &str) -> Option<u64> {
-    let mut total_ms = 0u64;
-    while !text.is_empty() {
-        let (number, rest) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
-        let (unit, unit_ms) = DURATION_UNITS.iter().find(|(unit, _)| rest.starts_with(unit))?;
-        total_ms = total_ms.saturating_add(unit_ms.saturating_mul(number.parse().ok()?));
-        text = &rest[unit.len()..];
+/// The length of a range such as `1h30m`. PromQL has no signs, fractions or microseconds, so text
+/// in brackets that has one is not a range.
+fn range_ms(text: &str) -> Option<u64> {
+    let mut numbers = text.split(char::is_alphabetic).filter(|number| !number.is_empty());
+    if text.contains(['+', 'u']) || numbers.any(|number| number.parse::<u64>().is_err()) {
+        return None;
     }
-    Some(total_ms)
+    Some(duration::parse(text)?.as_millis().try_into().unwrap_or(u64::MAX))
 }
 
 /// Replaces everything in brackets or quotes by spaces, byte for byte. `None` if one is not closed.
@@ -169,6 +158,9 @@ mod tests {
     fn longest_range_is_found() {
         for (text, seconds) in [
             (r#"up{code=~"[45]..|[0-9]"} > 0"#, 0),
+            (r#"up{a=~"[1.5m][+5s][9000000us][5][99999999999999999999s]"} > 0"#, 0),
+            ("rate(a[1w]) < 1", 604_800),
+            ("rate(a[9999999999999999999y]) < 1", u64::MAX / 1_000),
             ("rate(a[1m30s]) / rate(b[5000ms]) < 1", 90),
             ("max_over_time(rate(a[1m])[ 1h:5m]) < 1", 3_600),
         ] {

@@ -11,6 +11,7 @@ use crate::http_api::identity::denial_to_error;
 use bytes::Bytes;
 use futures_lite::stream;
 use nacre_node::telemetry::health::ReadinessState;
+use nacre_proto::duration;
 use nacre_runtime::heap;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
@@ -52,12 +53,12 @@ impl WaitParams {
         let index = request.param("index").map_or(Ok(0), str::parse::<u64>);
         let index =
             index.map_err(|_| CallError::invalid("invalid index: expected a whole number"))?;
-        let duration_ms = match request.param("wait").map_or(Some(0), parse_go_duration_ms) {
-            None => {
-                return Err(CallError::invalid("invalid wait: expected a duration such as 30s"));
-            }
-            Some(0) => WAIT_DEFAULT_MS,
-            Some(duration_ms) => duration_ms.min(WAIT_MAX_MS),
+        let wait = request.param("wait").map_or(Some(Duration::ZERO), duration::parse);
+        let wait = wait
+            .ok_or_else(|| CallError::invalid("invalid wait: expected a duration such as 30s"))?;
+        let duration_ms = match wait.as_nanos().div_ceil(1_000_000) {
+            0 => WAIT_DEFAULT_MS,
+            wait_ms => wait_ms.min(WAIT_MAX_MS.into()) as u64,
         };
         Ok(Self { index, duration_ms })
     }
@@ -85,19 +86,6 @@ impl WaitParams {
         let deadline_ms = request.api.clock.elapsed_ms() + self.duration_ms;
         Ok(BlockingQuery { request, services, deadline_ms, epoch: None })
     }
-}
-
-fn parse_go_duration_ms(mut text: &str) -> Option<u64> {
-    let mut total_ms = 0.0;
-    while !text.is_empty() {
-        let (number, rest) =
-            text.split_at(text.find(|it: char| !it.is_ascii_digit() && it != '.')?);
-        let units = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3_600e3)];
-        let (unit, unit_ms) = units.into_iter().find(|(unit, _)| rest.starts_with(unit))?;
-        total_ms += number.parse::<f64>().ok()? * unit_ms;
-        text = &rest[unit.len()..];
-    }
-    Some(total_ms.ceil() as u64)
 }
 
 /// A Consul query that waits for a change. Its services count against [`WATCHES_MAX`].
@@ -197,23 +185,4 @@ fn stream_reply(chunks: Vec<Bytes>, documents: Vec<Rc<Document>>) -> Reply {
         Some((Ok(chunk), (chunks, unpaced, documents)))
     });
     reply::streamed(StatusCode::OK, "application/json", chunks)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn parses_go_durations() {
-        for (text, expected) in [
-            ("120000ms", Some(120_000)),
-            ("1m30s", Some(90_000)),
-            ("0.5s", Some(500)),
-            ("99999999999999999999h", Some(u64::MAX)),
-            ("5", None),
-            ("s", None),
-            ("-1s", None),
-            ("1d", None),
-        ] {
-            assert_eq!(super::parse_go_duration_ms(text), expected, "{text}");
-        }
-    }
 }
