@@ -2,11 +2,11 @@
 
 use crate::LOG;
 use crate::atomic::{self, FileAttributes, FileReplacement};
-use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
 use crate::settings::connection::{ConnectionSettings, Login};
 use crate::store::{Config, Instance, Key, Origin, Slot, SourcedValue, WatchedValues};
+use nacre_transport::outbound::Backoff;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -3,7 +3,6 @@
 pub mod grpc;
 mod login;
 
-use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
 use crate::settings::connection::{ConnectionSettings as Settings, ServerEndpoint};
 use grpc::{CallError, NOT_FOUND, Responses, UNAUTHENTICATED, UNAVAILABLE};
@@ -13,6 +12,7 @@ use nacre_proto::standard::Message;
 use nacre_proto::standard::health::{
     HealthCheckRequest, HealthCheckResponse, QUORUM_SERVICE, ServingStatus,
 };
+use nacre_transport::outbound::Backoff;
 use nacre_transport::outbound::grpc::Client as Channel;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::net::IpAddr;

@@ -8,9 +8,9 @@ pub mod template;
 mod writer;
 
 use crate::atomic;
-use crate::backoff::Backoff;
 use crate::context::{Context, FileState};
 use crate::report::Component;
+use nacre_transport::outbound::Backoff;
 use reload::Reloader;
 use render::FileError;
 use std::rc::Rc;

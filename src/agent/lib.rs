@@ -8,7 +8,6 @@
 #![forbid(unsafe_code)]
 
 mod atomic;
-mod backoff;
 mod cache;
 mod check;
 mod child;

@@ -1,7 +1,6 @@
 //! Registers instances with a lease, renews it, and deregisters them.
 
 use crate::LOG;
-use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::client::grpc::{CallError, NOT_FOUND};
 use crate::context::{Context, set_if_changed, wait_for};
@@ -11,6 +10,7 @@ use crate::settings::Settings;
 use crate::settings::service::RegistrationSettings;
 use crate::watch;
 use nacre_proto::typed::naming::RegisterInstanceRequest;
+use nacre_transport::outbound::Backoff;
 use std::collections::BTreeSet;
 use std::io;
 use std::os::linux::net::SocketAddrExt;

@@ -4,13 +4,13 @@ mod config;
 mod group;
 mod service;
 
-use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::client::grpc::CallError;
 use crate::context::Context;
 use crate::report::Component;
 use crate::store::Key;
 use nacre_proto::typed::naming::Service;
+use nacre_transport::outbound::Backoff;
 use std::cell::{Cell, RefCell};
 use std::fmt::Display;
 use std::rc::Rc;

@@ -1,5 +1,6 @@
 //! All limits of the Kubernetes sync.
 
+use nacre_transport::outbound::Backoff;
 use std::time::Duration;
 
 /// Maximum individually watched namespaces (one connection per object kind); more require `*`.
@@ -96,31 +97,16 @@ pub const EXEC_RENEWAL_MS: u64 = 10_000;
 
 pub const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The delay before the first retry. It doubles with each failure, up to the maximum.
-const BACKOFF_MS_MIN: u64 = 250;
-const BACKOFF_MS_MAX: u64 = 30_000;
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// A watch that runs this long without an error resets the backoff. Failing attempts end sooner.
 pub const BACKOFF_RESET: Duration = Duration::from_secs(120);
 
-/// The delay after this many consecutive failures, plus up to 25 % of jitter.
-pub fn backoff_ms(failures: u32) -> u64 {
-    let delay_ms = (BACKOFF_MS_MIN << failures.saturating_sub(1).min(16)).min(BACKOFF_MS_MAX);
-    delay_ms + rand::random_range(0..=delay_ms / 4)
-}
-
+/// The delay after this many consecutive failures.
 pub fn retry_backoff(failures: u32) -> Duration {
-    Duration::from_millis(backoff_ms(failures))
+    BACKOFF.delay_after(failures)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_backoff_grows_up_to_a_limit() {
-        for (failures, least_ms) in [(1, 250), (2, 500), (7, 16_000), (8, 30_000), (100, 30_000)] {
-            assert!((least_ms..=least_ms * 5 / 4).contains(&backoff_ms(failures)), "{failures}");
-        }
-    }
+pub fn backoff_ms(failures: u32) -> u64 {
+    retry_backoff(failures).as_millis() as u64
 }

@@ -1,5 +1,6 @@
 //! Clients for external services: URLs, trust roots, HTTP and gRPC. See `outbound/README.md`.
 
+mod backoff;
 mod endpoint;
 pub mod grpc;
 pub mod http;
@@ -11,6 +12,7 @@ mod socket;
 mod tcp;
 mod trust;
 
+pub use backoff::Backoff;
 pub use endpoint::{Endpoint, UrlError, authority};
 pub use lockout::rejected_login_pause;
 pub use proxy::{HttpProxy, ProxyUrlError};

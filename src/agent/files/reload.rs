@@ -5,10 +5,10 @@
 //! application would keep the old content.
 
 use crate::atomic;
-use crate::backoff::Backoff;
 use crate::context::{Context, wait_for};
 use crate::report::{Component, Event};
 use crate::settings::value::CommandLine;
+use nacre_transport::outbound::Backoff;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

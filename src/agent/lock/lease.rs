@@ -2,7 +2,6 @@
 
 use super::clock;
 use crate::LOG;
-use crate::backoff::Backoff;
 use crate::client::grpc::{
     CallError, NOT_FOUND, PERMISSION_DENIED, UNAUTHENTICATED, UNAVAILABLE, UNIMPLEMENTED,
 };
@@ -14,6 +13,7 @@ use nacre_proto::typed::lock::{
     AcquireLockRequest, AcquireLockResponse, Key, ReleaseLockRequest, RenewLockRequest,
     RenewLockResponse,
 };
+use nacre_transport::outbound::Backoff;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;

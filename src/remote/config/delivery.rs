@@ -7,13 +7,13 @@ use crate::output::note;
 use crate::parallel;
 use crate::release::Feature;
 use nacre_runtime::executor::now;
+use nacre_transport::outbound::Backoff;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-const INTERVAL_MIN: Duration = Duration::from_millis(50);
-const INTERVAL_MAX: Duration = Duration::from_secs(1);
+const POLLING: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// Only the message of a timeout names applications, so only the polls in this last period do.
 const NAMING_PERIOD: Duration = Duration::from_secs(3);
@@ -198,7 +198,7 @@ pub fn wait_for_delivery(
     let deadline = now() + Duration::from_secs(timeout_seconds);
     let mut waiting: Vec<_> =
         expected.iter().map(|it| (it, vec!["not checked in time".to_owned()])).collect();
-    let (mut interval, confirmed) = (INTERVAL_MIN, AtomicU64::new(0));
+    let (mut polling, confirmed) = (POLLING, AtomicU64::new(0));
     loop {
         waiting = parallel::map(&waiting, JOBS, |(expected, before)| {
             let (lagging, listeners) = match now() < deadline {
@@ -216,8 +216,7 @@ pub fn wait_for_delivery(
         if waiting.is_empty() || left.is_zero() {
             break;
         }
-        std::thread::sleep(interval.min(left));
-        interval = (interval * 2).min(INTERVAL_MAX);
+        std::thread::sleep(polling.next_delay().min(left));
     }
     if waiting.is_empty() {
         note(&format!("listeners that are up to date: {}", confirmed.into_inner()));
