@@ -11,4 +11,4 @@ pub mod settings;
 pub mod startup;
 
 // These dependencies only select features; see Cargo.toml.
-use {getrandom as _, scopeguard as _, smallvec as _};
+use {getrandom as _, idna_adapter as _, scopeguard as _, smallvec as _};
