@@ -3,13 +3,13 @@
 use crate::settings::source::{NOT_SHOWN, Origin, SettingError, SettingLayers};
 use inventory::{IgnoredSetting, SettingsInventory};
 use keys::{Key, ValueType};
+use nacre_api::http_api::ApiSettings;
 use nacre_node::hooks::PluginSettings;
 use nacre_node::kms::Kms;
-use nacre_proto::list;
 use nacre_runtime::engine::IoApi;
 use nacre_runtime::process::cores::{CpuPlacement, HostResources};
 use nacre_shards::config::function_mode::{FunctionMode, Module};
-use nacre_shards::health::policy::Network;
+use nacre_transport::grpc;
 use nacre_transport::tls::Deadline;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -44,7 +44,9 @@ mod own_address;
 pub mod partial;
 mod placeholder;
 mod plugins;
+mod protocols;
 mod proxies;
+mod shard;
 pub mod source;
 pub mod text;
 mod timeline;
@@ -88,166 +90,101 @@ pub struct Sources {
     pub is_for_node: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// These structs hide their fields from other crates, and do not derive `PartialEq`. Either would
+/// count as a use, and the compiler would no longer report a setting without effect.
+#[derive(Debug, Clone)]
 pub struct Settings {
-    pub function_mode: FunctionMode,
-    pub http: Vec<SocketAddr>,
-    pub grpc: Vec<SocketAddr>,
+    pub(crate) function_mode: FunctionMode,
+    pub(crate) http: Vec<SocketAddr>,
+    pub(crate) grpc: Vec<SocketAddr>,
     /// Prefix of HTTP paths: empty, or with a slash at the beginning and none at the end.
-    pub context_path: String,
-    pub data: PathBuf,
+    pub(crate) context_path: String,
+    pub(crate) data: PathBuf,
     /// The key management service that holds the encryption key of the data directory.
-    pub kms: Option<Kms>,
-    pub file: Option<PathBuf>,
-    pub sources: partial::StartupSources,
+    pub(crate) kms: Option<Kms>,
+    pub(crate) file: Option<PathBuf>,
+    pub(crate) sources: partial::StartupSources,
     /// When the CAs expire that were loaded to verify other servers, by the key of their file.
-    pub ca_deadlines: BTreeMap<&'static str, Deadline>,
+    pub(crate) ca_deadlines: BTreeMap<&'static str, Deadline>,
     /// The number of shards and their CPUs; at least one of each.
-    pub cores: CpuPlacement,
-    pub engine: EngineSettings,
-    pub log: LogSettings,
-    pub transport: TransportSettings,
-    pub naming: NamingSettings,
-    pub http_api: HttpApiSettings,
+    pub(crate) cores: CpuPlacement,
+    pub(crate) engine: EngineSettings,
+    pub(crate) log: LogSettings,
+    pub(crate) grpc_limits: grpc::Limits,
+    /// The maximum number of gRPC connections on this node, across all cores.
+    pub(crate) grpc_connections_max: u32,
+    pub(crate) grpc_reflection: bool,
+    pub(crate) shard: nacre_shards::settings::Settings,
+    pub(crate) http_api: ApiSettings,
+    /// Maximum HTTP connections per core.
+    pub(crate) http_connections_max: u32,
+    pub(crate) serves_console_pages: bool,
     /// The console's dedicated port; `None` if it is served only on the HTTP port.
-    pub console: Option<ConsoleSettings>,
-    pub auth: AuthSettings,
-    pub config: ConfigSettings,
-    pub plugins: PluginSettings,
-    pub database: Option<DatabaseSettings>,
+    pub(crate) console: Option<ConsoleSettings>,
+    pub(crate) auth: AuthSettings,
+    /// Writes are rejected when the disk has less free space than this.
+    pub(crate) reserve_bytes: u64,
+    pub(crate) plugins: PluginSettings,
+    pub(crate) database: Option<DatabaseSettings>,
     /// The cluster settings; `None` if the node runs standalone.
-    pub cluster: Option<ClusterSettings>,
-    pub consistency: ConsistencySettings,
-    pub memory: MemorySettings,
+    pub(crate) cluster: Option<ClusterSettings>,
+    pub(crate) consistency: ConsistencySettings,
+    pub(crate) memory: MemorySettings,
     /// The address server that lists the members, if the settings do not.
-    pub address_server: Option<AddressServer>,
-    pub address_server_list: Option<String>,
-    pub tls: TlsSettings,
-    pub xds: XdsSettings,
+    pub(crate) address_server: Option<AddressServer>,
+    pub(crate) address_server_list: Option<String>,
+    pub(crate) tls: TlsSettings,
+    pub(crate) xds: XdsSettings,
     #[cfg(feature = "ai")]
-    pub ai: Option<ai::AiSettings>,
+    pub(crate) ai: Option<ai::AiSettings>,
     #[cfg(feature = "dns")]
-    pub dns: Option<nacre_dns::DnsSettings>,
+    pub(crate) dns: Option<nacre_dns::DnsSettings>,
     #[cfg(feature = "kubernetes")]
-    pub kubernetes: Option<nacre_kubernetes::SyncSettings>,
-    pub backup: Option<nacre_admin::commands::schedule::BackupSettings>,
+    pub(crate) kubernetes: Option<nacre_kubernetes::SyncSettings>,
+    pub(crate) backup: Option<nacre_admin::commands::schedule::BackupSettings>,
     /// `None` if the timeline is disabled.
-    pub timeline: Option<nacre_control::timeline::writer::Limits>,
-    pub proxy_protocol: proxies::ProxyProtocolSettings,
+    pub(crate) timeline: Option<nacre_control::timeline::writer::Limits>,
+    pub(crate) proxy_protocol: proxies::ProxyProtocolSettings,
     /// How long a cluster node keeps serving after it was told to stop.
-    pub stop_delay_ms: u32,
+    pub(crate) stop_delay_ms: u32,
     /// How long a stop waits for clients to disconnect.
-    pub drain_ms: u32,
-    pub batch_us: u32,
+    pub(crate) drain_ms: u32,
+    pub(crate) batch_us: u32,
     /// Whether a pinned core accepts the connections whose packets arrive on its CPU.
-    pub uses_incoming_cpu: bool,
-    pub inventory: SettingsInventory,
-    pub warnings: Vec<String>,
+    pub(crate) uses_incoming_cpu: bool,
+    pub(crate) inventory: SettingsInventory,
+    pub(crate) warnings: Vec<String>,
     /// Describes how this node differs from the Nacos server that it has replaced.
-    pub conflict_alert: Option<String>,
+    pub(crate) conflict_alert: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct EngineSettings {
     /// The configured I/O engine; `None` means `auto`.
-    pub configured: Option<IoApi>,
+    pub(crate) configured: Option<IoApi>,
     /// The I/O engine in use, chosen by the host checks at startup.
-    pub kind: IoApi,
+    pub(crate) kind: IoApi,
     /// The reason why the `auto` I/O engine setting did not choose io_uring.
-    pub fallback_reason: Option<String>,
+    pub(crate) fallback_reason: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct LogSettings {
     /// `EnvFilter` directives; `None` for the default, which logs warnings and the startup lines.
-    pub filter: Option<String>,
-    pub json: bool,
-    pub has_nacos_ready_line: bool,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TransportSettings {
-    pub message_bytes_max: usize,
-    pub keep_alive_time_ms: u32,
-    pub keep_alive_timeout_ms: u32,
-    pub reflection: bool,
-    pub compression: bool,
-    /// The maximum number of connections on this node, across all cores.
-    pub connections_max: u32,
-    /// After this much idle time, the server checks whether the client is still alive.
-    pub idle_ms: u32,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HttpApiSettings {
-    /// Whether the legacy client API is served (Nacos' compatibility switch).
-    pub client: bool,
-    pub admin: bool,
-    pub console: bool,
-    /// Whether the Prometheus service discovery endpoint is enabled.
-    pub discovery: bool,
-    pub metrics: bool,
-    pub consul: bool,
-    pub consul_remove_after_s: u64,
-    pub pages: bool,
-    /// Host names, besides `localhost`, under which browsers may reach this server.
-    pub hosts: Vec<String>,
-    /// Proxies whose forwarded client addresses are trusted.
-    pub trusted_proxies: Vec<Network>,
-    /// Maximum HTTP connections per core.
-    pub connections_max: u32,
+    pub(crate) filter: Option<String>,
+    pub(crate) json: bool,
+    pub(crate) has_nacos_ready_line: bool,
 }
 
 /// The console's dedicated port, which is opened on the same addresses as the HTTP port.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ConsoleSettings {
-    pub addresses: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<SocketAddr>,
     /// True if the port was configured. Startup then fails if the port is in use; a default port is
     /// skipped instead.
-    pub is_explicit: bool,
+    pub(crate) is_explicit: bool,
     /// The console's path prefix, in the format of [`Settings::context_path`].
-    pub context_path: String,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamingSettings {
-    pub param_check: bool,
-    pub metadata_chars_max: u32,
-    /// The push delay, if configured. It then applies to the first push too, as in Nacos.
-    pub push_delay_ms: Option<u32>,
-    pub push_timeout_ms: u32,
-    pub push_retry_ms: u32,
-    pub empty_interval_ms: u32,
-    pub empty_expired_ms: u32,
-    pub metadata_interval_ms: u32,
-    pub metadata_expired_ms: u32,
-    pub fuzzy_patterns_max: u32,
-    pub fuzzy_matches_max: u32,
-    pub expire_instance: bool,
-    pub client_expired_ms: u32,
-    /// The percentage of a service's instances that may be removed immediately when a node is lost.
-    pub sudden_loss_percent: u32,
-    pub redirect_grace_ms: u32,
-    /// Loopback addresses that health checks may probe even if the server is not bound to loopback.
-    pub probe_targets: Vec<Network>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfigSettings {
-    pub content_chars_max: usize,
-    /// Maximum configs per cluster, configs per namespace and bytes per config; `None` if disabled.
-    pub quotas: Option<[u32; 3]>,
-    pub grays_max: u32,
-    pub retention_days: u32,
-    pub history_entries_max: u32,
-    pub history_bytes_max: u64,
-    pub push_tries_max: u8,
-    pub push_timeout_ms: u32,
-    pub fuzzy_batch: usize,
-    pub fuzzy_patterns_max: usize,
-    pub fuzzy_matches_max: usize,
-    /// Writes are rejected when the disk has less free space than this.
-    pub reserve_bytes: u64,
+    pub(crate) context_path: String,
 }
 
 fn incoming_cpu_warning(settings: &Settings) -> Option<String> {
@@ -312,6 +249,9 @@ impl Settings {
         let mut reader = Reader::new(&layers);
         let mut settings = reader.read_settings(sources);
         settings.auth = auth::read(&mut reader, &settings);
+        if settings.auth.clients || settings.is_externally_reachable() {
+            settings.http_api.hosts = None;
+        }
         settings.address_server = cluster::read_address_server(&mut reader, &settings);
         settings.cluster = cluster::read(&mut reader, sources, &settings);
         settings.database = database::read(&mut reader, settings.serves(Module::Config));
@@ -331,6 +271,7 @@ impl Settings {
             settings.ai = ai::read(&mut reader, &settings);
         }
         settings.plugins = plugins::read(&mut reader, &settings);
+        shard::complete(&mut settings);
         settings.ca_deadlines = std::mem::take(&mut reader.ca_deadlines);
         unsupported::reject_unsupported(&mut reader);
         unsupported::reject_misspelt_protective_keys(&mut reader);
@@ -376,7 +317,7 @@ impl Settings {
             layers.add_flag(name, value, text);
         }
         let value = layers.value(&keys::DATA).map_err(|error| vec![error])?;
-        Ok(value.map_or(keys::DATA.default.to_owned(), |(value, _)| value).into())
+        Ok(value.map_or(keys::DATA.default.to_string(), |(value, _)| value).into())
     }
 }
 
@@ -454,10 +395,13 @@ impl<'a> Reader<'a> {
         let grpc_port = port.saturating_add(GRPC_PORT_OFFSET);
         let grpc = self.read_addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
+        let grpc: Vec<_> = grpc.unwrap_or_else(as_http);
         let memory = memory::read(self);
+        let shard = shard::read(self, http.iter().chain(&grpc).any(|at| at.ip().is_loopback()));
+
         Settings {
             function_mode: function_mode::read_function_mode(self),
-            grpc: grpc.unwrap_or_else(as_http),
+            grpc,
             console: self.read_console(&http, [port, grpc_port]),
             http,
             context_path: self.read_context_path(&keys::CONTEXT_PATH),
@@ -473,11 +417,15 @@ impl<'a> Reader<'a> {
                 json: self.text(&keys::LOG_FORMAT).0.eq_ignore_ascii_case("json"),
                 has_nacos_ready_line: self.flag(&keys::READY_LINE),
             },
-            transport: self.read_transport(),
-            naming: self.read_naming(),
-            http_api: self.read_http_api(),
+            grpc_limits: protocols::read_grpc(self),
+            grpc_connections_max: self.integer(&keys::CONNECTIONS) as u32,
+            grpc_reflection: self.flag(&keys::REFLECTION),
+            http_api: protocols::read_http_api(self, &shard.naming.probe_policy),
+            http_connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
+            serves_console_pages: self.flag(&keys::CONSOLE_PAGES),
+            shard,
             auth: AuthSettings::default(),
-            config: self.read_config(),
+            reserve_bytes: self.integer(&keys::STORE_RESERVE),
             plugins: PluginSettings::default(),
             database: None,
             cluster: None,
@@ -506,102 +454,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn read_transport(&mut self) -> TransportSettings {
-        TransportSettings {
-            message_bytes_max: self.integer(&keys::MESSAGE_BYTES) as usize,
-            keep_alive_time_ms: self.integer(&keys::KEEP_ALIVE_TIME) as u32,
-            keep_alive_timeout_ms: self.integer(&keys::KEEP_ALIVE_TIMEOUT) as u32,
-            reflection: self.flag(&keys::REFLECTION),
-            compression: self.flag(&keys::COMPRESSION),
-            connections_max: self.integer(&keys::CONNECTIONS) as u32,
-            idle_ms: self.integer(&keys::IDLE) as u32,
-        }
-    }
-
-    fn read_naming(&mut self) -> NamingSettings {
-        let delay_is_set = self.valid_value(&keys::PUSH_DELAY).is_some();
-        NamingSettings {
-            param_check: self.flag(&keys::PARAM_CHECK),
-            metadata_chars_max: self.integer(&keys::METADATA_LENGTH) as u32,
-            push_delay_ms: delay_is_set.then(|| self.integer(&keys::PUSH_DELAY) as u32),
-            push_timeout_ms: self.integer(&keys::PUSH_TIMEOUT) as u32,
-            push_retry_ms: self.integer(&keys::PUSH_RETRY) as u32,
-            empty_interval_ms: self.integer(&keys::EMPTY_INTERVAL) as u32,
-            empty_expired_ms: self.integer(&keys::EMPTY_EXPIRED) as u32,
-            metadata_interval_ms: self.integer(&keys::METADATA_INTERVAL) as u32,
-            metadata_expired_ms: self.integer(&keys::METADATA_EXPIRED) as u32,
-            fuzzy_patterns_max: self.integer(&keys::FUZZY_PATTERNS) as u32,
-            fuzzy_matches_max: self.integer(&keys::FUZZY_MATCHES) as u32,
-            expire_instance: self.flag(&keys::EXPIRE_INSTANCE),
-            client_expired_ms: self.integer(&keys::CLIENT_EXPIRED) as u32,
-            sudden_loss_percent: self.ratio_as_percent(&keys::SUDDEN_LOSS),
-            redirect_grace_ms: self.integer(&keys::REDIRECT_GRACE) as u32,
-            probe_targets: self.read_probe_targets(),
-        }
-    }
-
-    fn read_http_api(&mut self) -> HttpApiSettings {
-        HttpApiSettings {
-            client: self.flag(&keys::OPEN_CLIENT),
-            admin: self.flag(&keys::OPEN_ADMIN),
-            console: self.flag(&keys::OPEN_CONSOLE),
-            discovery: self.flag(&keys::DISCOVERY),
-            metrics: actuator::serves_metrics(self),
-            consul: self.flag(&keys::CONSUL),
-            consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
-            pages: self.flag(&keys::CONSOLE_PAGES),
-            hosts: self.read_allowed_hosts(),
-            trusted_proxies: proxies::read_networks(self, &keys::TRUSTED_PROXIES),
-            connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
-        }
-    }
-
-    fn read_allowed_hosts(&mut self) -> Vec<String> {
-        let (key, (value, _)) = (keys::HTTP_HOSTS.name, self.text(&keys::HTTP_HOSTS));
-        for entry in list::words(&value).filter(|entry| entry.contains([':', '/', '*'])) {
-            self.warnings.push(format!("{key}: {entry:?} is ignored; expected only a host name"));
-        }
-        list::words(&value).map(str::to_ascii_lowercase).collect()
-    }
-
-    fn read_probe_targets(&mut self) -> Vec<Network> {
-        let (value, origin) = self.text(&keys::PROBE_TARGETS);
-        let parts = list::words(&value);
-        match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
-            Ok(targets) => targets,
-            Err(part) => {
-                let allowed = keys::PROBE_TARGETS.value_type.describe();
-                let reason = format!("invalid network '{part}'; allowed: {allowed}");
-                self.reject(&keys::PROBE_TARGETS, &value, origin, reason);
-                Vec::new()
-            }
-        }
-    }
-
-    fn read_config(&mut self) -> ConfigSettings {
-        let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
-        let quotas = quota_keys.map(|key| self.integer(key) as u32);
-        let is_enforced = self.flag(&keys::CAPACITY_CHECK);
-        if !is_enforced {
-            self.layers.mark_keys_unused(&quota_keys);
-        }
-        ConfigSettings {
-            content_chars_max: self.integer(&keys::CONTENT) as usize,
-            quotas: is_enforced.then_some(quotas),
-            grays_max: self.integer(&keys::GRAYS) as u32,
-            retention_days: self.integer(&keys::RETENTION) as u32,
-            history_entries_max: self.integer(&keys::HISTORY_ENTRIES) as u32,
-            history_bytes_max: self.integer(&keys::HISTORY_BYTES),
-            push_tries_max: self.integer(&keys::CONFIG_PUSH_TRIES) as u8,
-            push_timeout_ms: self.integer(&keys::CONFIG_PUSH_TIMEOUT) as u32,
-            fuzzy_batch: self.integer(&keys::CONFIG_BATCH) as usize,
-            fuzzy_patterns_max: self.integer(&keys::CONFIG_PATTERNS) as usize,
-            fuzzy_matches_max: self.integer(&keys::CONFIG_MATCHES) as usize,
-            reserve_bytes: self.integer(&keys::STORE_RESERVE),
-        }
-    }
-
     /// The configured value of a key, if it is valid. An invalid value is reported here, once.
+    #[must_use]
     fn valid_value(&mut self, key: &Key) -> Option<(String, Origin)> {
         let is_path = matches!(key.value_type, ValueType::Text(what) if what.ends_with(" file"));
         match self.layers.value(key) {
@@ -625,19 +479,23 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[must_use]
     fn text(&mut self, key: &Key) -> (String, Origin) {
-        self.valid_value(key).unwrap_or_else(|| (key.default.to_owned(), Origin::Default))
+        self.valid_value(key).unwrap_or_else(|| (key.default.to_string(), Origin::Default))
     }
 
+    #[must_use]
     fn integer(&mut self, key: &Key) -> u64 {
         // An empty default means "not set". Such a key is read only if it has a value.
         self.text(key).0.parse().unwrap_or_default()
     }
 
+    #[must_use]
     fn ratio_as_percent(&mut self, key: &Key) -> u32 {
         (self.text(key).0.parse::<f32>().unwrap_or_default() * 100.0).round() as u32
     }
 
+    #[must_use]
     fn flag(&mut self, key: &Key) -> bool {
         keys::parse_bool(&self.text(key).0).unwrap_or_default()
     }

@@ -172,7 +172,7 @@ async fn start(
 fn is_source_a_proxy(api: &Api, input: &Input<'_>) -> bool {
     let values = PROXY_HEADERS.iter().flat_map(|name| input.headers.get_all(name));
     let mut named = values.flat_map(|value| value.to_str().unwrap_or_default().split(','));
-    let is_trusted = api.info.trusted_proxies.iter().any(|it| it.contains(input.source));
+    let is_trusted = api.info.settings.trusted_proxies.iter().any(|it| it.contains(input.source));
     (input.forwarded || is_trusted)
         && !named.any(|it| parse_forwarded_address(it) == Some(input.source))
 }

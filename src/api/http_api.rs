@@ -72,7 +72,7 @@ use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCode};
 use nacre_transport::http1::{gzip, header, limits, pause};
-pub use node_info::{LegacyApiSwitches, NodeInfo, Ports};
+pub use node_info::{ApiSettings, LegacyApiSwitches, NodeInfo, Ports};
 use operation::{BoxedHandler, Handler, InlineHandler, Operation};
 use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
 use route::{CompatibilityLabel, Route, RouteMatch, Router};
@@ -204,7 +204,8 @@ impl Api {
         let start_us = self.clock.elapsed_us();
         let (head, body) = request.into_parts();
         let path = head.uri.path();
-        if let Err(reason) = origin_check::check_host_and_origin(&head, self.info.hosts.as_deref())
+        if let Err(reason) =
+            origin_check::check_host_and_origin(&head, self.info.settings.hosts.as_deref())
         {
             audit::record_origin_denial(&self, &head, conn.peer.ip(), reason);
             return response::with_security_headers(
@@ -328,7 +329,11 @@ impl Api {
             version,
             path: head.uri.path(),
             deadline: Some(&conn.deadline),
-            source: client_ip(conn.peer.ip().to_canonical(), head, &self.info.trusted_proxies),
+            source: client_ip(
+                conn.peer.ip().to_canonical(),
+                head,
+                &self.info.settings.trusted_proxies,
+            ),
             agent: header_str(head, header::USER_AGENT)
                 .or_else(|| head.headers.get(&request::CLIENT_VERSION)?.to_str().ok())
                 .unwrap_or_default(),
@@ -538,9 +543,9 @@ impl Api {
     fn gone_if_api_disabled(&self, label: CompatibilityLabel, path: &str) -> Option<Reply> {
         let is_enabled = match label {
             CompatibilityLabel::None => true,
-            CompatibilityLabel::Open => self.info.switches.client,
-            CompatibilityLabel::Admin => self.info.switches.admin,
-            CompatibilityLabel::Console => self.info.switches.console,
+            CompatibilityLabel::Open => self.info.settings.switches.client,
+            CompatibilityLabel::Admin => self.info.settings.switches.admin,
+            CompatibilityLabel::Console => self.info.settings.switches.console,
             // Only older Nacos nodes call these routes, and they cannot join a nacre cluster.
             CompatibilityLabel::Inner => false,
         };

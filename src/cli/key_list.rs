@@ -23,7 +23,7 @@ pub fn format(filter: &str, as_json: bool) -> String {
     let rows = Vec::from_iter(keys.iter().map(|key| {
         json!({
             "key": key.name,
-            "default": key.default,
+            "default": key.default.to_string(),
             "type": key.value_type.describe(),
             "description": key.help,
         })

@@ -139,7 +139,8 @@ pub fn data_directory(
     command: &Command,
     environment: Vec<(String, String)>,
 ) -> Result<PathBuf, FatalError> {
-    Ok(named_data_directory(command, environment)?.unwrap_or_else(|| keys::DATA.default.into()))
+    Ok(named_data_directory(command, environment)?
+        .unwrap_or_else(|| keys::DATA.default.to_string().into()))
 }
 
 /// The data directory of `--data`, the environment or the file of `--config`.

@@ -24,11 +24,11 @@ const DEPENDENT_KEYS: [&Key; 11] = [
     &keys::AI_IMPORT_ENDPOINT,
 ];
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct AiSettings {
-    pub registry: nacre_ai::Settings,
+    pub(crate) registry: nacre_ai::Settings,
     /// Listen addresses of the AI registry's port; empty if that port is disabled.
-    pub addresses: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<SocketAddr>,
 }
 
 /// Reads the AI registry's settings; `None` if the registry, naming or config is disabled.

@@ -21,25 +21,25 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct AuthSettings {
-    pub clients: bool,
-    pub admin: bool,
-    pub console: bool,
+    pub(crate) clients: bool,
+    pub(crate) admin: bool,
+    pub(crate) console: bool,
     /// Whether clients are denied only in enforced namespaces. Implies the three fields above.
-    pub observes: bool,
-    pub metrics: bool,
-    pub token_ttl_s: u64,
+    pub(crate) observes: bool,
+    pub(crate) metrics: bool,
+    pub(crate) token_ttl_s: u64,
     /// Whether repeated logins of a user return the same token for a while.
-    pub token_cache: bool,
-    pub unbound_tokens: UnboundTokens,
+    pub(crate) token_cache: bool,
+    pub(crate) unbound_tokens: UnboundTokens,
     /// The LDAP directory that authenticates additional users.
-    pub directory: Option<LdapConfig>,
-    pub oidc: Option<OidcSettings>,
-    pub ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
-    pub token_keys: ConfiguredKeys,
+    pub(crate) directory: Option<LdapConfig>,
+    pub(crate) oidc: Option<OidcSettings>,
+    pub(crate) ext_authz: Option<Arc<ext_authz::ExtAuthzSettings>>,
+    pub(crate) token_keys: ConfiguredKeys,
     /// The password with which the first administrator is created.
-    pub admin_password: Option<Password>,
+    pub(crate) admin_password: Option<Password>,
 }
 
 impl AuthSettings {
@@ -53,23 +53,38 @@ impl AuthSettings {
 
     /// Builds the authentication policy. `stored_key` is the local copy of the replicated key.
     pub fn build_policy(&self, stored_key: Option<Vec<u8>>, epoch: Epoch) -> AuthPolicy {
-        let Self { clients, admin, console, token_ttl_s, token_cache, .. } = *self;
+        let Self {
+            clients,
+            admin,
+            console,
+            observes,
+            metrics,
+            token_ttl_s,
+            token_cache,
+            unbound_tokens,
+            ref directory,
+            ref oidc,
+            ref ext_authz,
+            ref token_keys,
+            admin_password: _,
+        } = *self;
+
         let keys =
-            Arc::new(TokenKeys::new(self.token_keys.clone(), stored_key, epoch.unix_ms() / 1_000));
-        let directory = self.directory.clone().map(|it| Arc::new(LdapDirectory::new(it, epoch)));
-        let oidc = self.oidc.clone().map(|rules| Arc::new(OidcProvider::new(rules)));
+            Arc::new(TokenKeys::new(token_keys.clone(), stored_key, epoch.unix_ms() / 1_000));
+        let directory = directory.clone().map(|it| Arc::new(LdapDirectory::new(it, epoch)));
+        let oidc = oidc.clone().map(|rules| Arc::new(OidcProvider::new(rules)));
         AuthPolicy {
             clients,
             admin,
             console,
-            metrics: self.metrics,
-            observations: self.observes.then(Arc::default),
+            metrics,
+            observations: observes.then(Arc::default),
             token_ttl_s,
             token_cache,
-            unbound_tokens: self.unbound_tokens,
+            unbound_tokens,
             directory,
             oidc,
-            ext_authz: self.ext_authz.clone(),
+            ext_authz: ext_authz.clone(),
             keys,
             known_passwords: Arc::default(),
         }

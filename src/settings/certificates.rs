@@ -26,16 +26,16 @@ impl fmt::Debug for RedactedString {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct CertificateSettings {
-    pub alpn: &'static str,
-    pub local_identity: IdentitySource,
-    pub clients: ClientAuthMode,
-    pub trusted: Option<TrustSource>,
+    pub(crate) alpn: &'static str,
+    pub(crate) local_identity: IdentitySource,
+    pub(crate) clients: ClientAuthMode,
+    pub(crate) trusted: Option<TrustSource>,
     /// Comma-separated TLS versions by their Java names; empty allows all secure versions.
-    pub versions: String,
-    pub ciphers: String,
-    pub allows_plaintext: bool,
+    pub(crate) versions: String,
+    pub(crate) ciphers: String,
+    pub(crate) allows_plaintext: bool,
 }
 
 /// The port's own certificate and its private key.

@@ -22,30 +22,30 @@ const LIST_FILE: &str = "cluster.conf";
 /// Length at which an invalid list is truncated in messages.
 const LIST_CHARS_MAX: usize = 200;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ClusterSettings {
     /// This node's address, spelled as in the member list.
-    pub address: String,
+    pub(crate) address: String,
     /// The `host:port` HTTP addresses of all members, sorted.
-    pub members: Vec<String>,
+    pub(crate) members: Vec<String>,
     /// The listen addresses for connections from other nodes.
-    pub listen: Vec<SocketAddr>,
-    pub secret: Secret,
+    pub(crate) listen: Vec<SocketAddr>,
+    pub(crate) secret: Secret,
     /// The secret's file, if any; reloaded at run time.
-    pub secret_file: Option<PathBuf>,
-    pub unreachable_retention_ms: u64,
+    pub(crate) secret_file: Option<PathBuf>,
+    pub(crate) unreachable_retention_ms: u64,
     /// Whether clients are redirected to nodes with fewer connections.
-    pub rebalances_clients: bool,
-    pub bootstrap: Policy,
-    pub timing: Timing,
+    pub(crate) rebalances_clients: bool,
+    pub(crate) bootstrap: Policy,
+    pub(crate) timing: Timing,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct AddressServer {
-    pub host: String,
-    pub port: u16,
-    pub path: String,
-    pub tries: u32,
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) path: String,
+    pub(crate) tries: u32,
 }
 
 impl AddressServer {

@@ -300,7 +300,7 @@ impl Comparison<'_> {
 
     /// Reports a key whose value for Nacos has another `meaning`. Returns true if it did.
     fn compare<T: PartialEq>(&mut self, key: &Key, meaning: impl Fn(&str) -> T) -> bool {
-        let ours = value(self.ours, key).unwrap_or_else(|| key.default.to_owned());
+        let ours = value(self.ours, key).unwrap_or_else(|| key.default.to_string());
         let differs = value(&self.theirs, key).is_some_and(|it| meaning(&it) != meaning(&ours));
         if differs {
             self.report(key);

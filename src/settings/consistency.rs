@@ -8,13 +8,13 @@ use std::time::Duration;
 /// The minimum interval between state checks, because each writes a checkpoint on every member.
 const CHECK_INTERVAL_MS_MIN: u64 = 100;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ConsistencySettings {
     /// The highest cluster version that this node allows the cluster to upgrade to.
-    pub max_version: u16,
+    pub(crate) max_version: u16,
     /// How often this node proposes a comparison of the members' states; `None` disables it.
-    pub check_interval: Option<Duration>,
-    pub linearizable_reads: bool,
+    pub(crate) check_interval: Option<Duration>,
+    pub(crate) linearizable_reads: bool,
 }
 
 pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {

@@ -8,19 +8,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A database with Nacos' tables, which holds configs, namespaces and users.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct DatabaseSettings {
     /// The database servers; never empty. One of them is the primary.
-    pub targets: Vec<DatabaseTarget>,
+    pub(crate) targets: Vec<DatabaseTarget>,
     /// Whether the default namespace's configs are stored under both names, `''` and `public`.
-    pub both_names: bool,
+    pub(crate) both_names: bool,
     /// How long startup waits for an unreachable database server.
-    pub startup_timeout: Duration,
+    pub(crate) startup_timeout: Duration,
     /// Whether old config history is deleted. True only with an explicit retention setting, because
     /// other servers that share the tables may keep history longer.
-    pub prunes_history: bool,
+    pub(crate) prunes_history: bool,
     /// False if the config module is disabled.
-    pub reads_configs: bool,
+    pub(crate) reads_configs: bool,
 }
 
 /// The URL, user and password keys of each database. `db.num` selects how many are used.

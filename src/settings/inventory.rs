@@ -150,7 +150,7 @@ fn effective_setting(layers: &SettingLayers, key: &Key) -> Option<EffectiveSetti
         }
         Some(configured) => configured,
         None if key.default.is_empty() => return None,
-        None => (key.default.to_owned(), Origin::Default),
+        None => (key.default.to_string(), Origin::Default),
     };
     Some(EffectiveSetting { key: key.name, value, origin })
 }
@@ -185,7 +185,7 @@ fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<Igno
     if !layers.is_key_in_use(key) {
         let found = PREREQUISITES.iter().find(|(part, _)| key.name.contains(part));
         let requires = found.map_or("a feature that is disabled", |(_, requires)| requires);
-        let is_default = value.is_empty() || value.eq_ignore_ascii_case(key.default);
+        let is_default = value.is_empty() || value.eq_ignore_ascii_case(&key.default.to_string());
         return Some(IgnoreReason::Inactive { requires, is_default });
     }
     if is_publicly_known_key(key, &value) {

@@ -3,6 +3,8 @@
 //! Names match Nacos (`ops.md` 3), so an existing `application.properties` works; `nacre.*` keys
 //! are nacre's own. `--help` is generated from this table and lists only keys that have an effect.
 
+mod defaults;
+mod key;
 mod lookup;
 mod newer;
 pub mod notifications;
@@ -12,57 +14,24 @@ pub mod security;
 mod suggest;
 mod value_type;
 
+pub use defaults::DefaultValue;
+pub use key::Key;
 pub use lookup::{KeyLookup, lookup};
 pub use newer::NACOS_3_3_NAMES;
 pub use protective::intended_protection;
 pub use suggest::nearest_key;
 pub use value_type::{ValueType, parse_bool};
 
+use crate::settings::CORES_MAX;
 use crate::settings::text::is_invisible;
+use defaults::{config, grpc, naming, plugins, raft, shard};
+use key::keys;
+use nacre_runtime::engine::EngineConfig;
+use nacre_shards::config::rules::DefaultQuotas;
+use nacre_shards::limits::UNREACHABLE_RETENTION_MS;
+use nacre_storage::raft::limits::RESERVE_BYTES;
+use nacre_transport::http1;
 use reference::IGNORED_PREFIXES;
-
-#[derive(Debug, PartialEq, Eq)]
-pub struct Key {
-    pub name: &'static str,
-    /// Legacy names and container image variables. Within one source, `name` overrides them.
-    pub aliases: &'static [&'static str],
-    pub value_type: ValueType,
-    /// The default as it would be written in a file; empty means "not set".
-    pub default: &'static str,
-    pub help: &'static str,
-}
-
-impl Key {
-    /// Whether a value must not be shown: it is a secret, or a URL that may contain one.
-    pub fn is_sensitive(&self, value: &str) -> bool {
-        const SECRETS: &[&str] = &[
-            TOKEN_KEY.name,
-            security::ACCEPTED_TOKEN_KEY.name,
-            ADMIN_PASSWORD.name,
-            OIDC_SECRET.name,
-            LDAP_PASSWORD.name,
-            CLUSTER_SECRET.name,
-            DB_PASSWORD.name,
-            DB_PASSWORD_1.name,
-            DB_PASSWORD_2.name,
-            DB_PASSWORD_3.name,
-            TLS_PASSWORD.name,
-            HTTPS_PASSWORD.name,
-            HTTPS_TRUST_PASSWORD.name,
-            WEBHOOK_URL.name,
-            WEBHOOK_SECRET.name,
-            ROLLOUT_PROMETHEUS_URL.name,
-            ROLLOUT_PROMETHEUS_AUTHORIZATION.name,
-        ];
-        let value = value.to_ascii_lowercase();
-        let markers = ["@", "password", "pwd=", "secret", "token"];
-        let is_url = self.name.starts_with("db.url") || value.contains("://");
-        SECRETS.contains(&self.name)
-            || notifications::is_secret(self)
-            || value.contains("-----begin")
-            || (is_url && markers.iter().any(|marker| value.contains(marker)))
-    }
-}
 
 /// One day, the maximum of all timer settings.
 const DAY_MS: u64 = 86_400_000;
@@ -76,27 +45,6 @@ const fn ms(min: u64, max: u64) -> ValueType {
 const fn count(min: u64, max: u64) -> ValueType {
     ValueType::Integer { min, max, unit: "" }
 }
-
-macro_rules! keys {
-    ($(
-        $id:ident = $name:literal, $others:expr, $shape:expr, $default:literal, $help:literal;
-    )*) => {
-        $(
-            #[doc = $help]
-            pub const $id: Key = Key {
-                name: $name,
-                aliases: &$others,
-                value_type: $shape,
-                default: $default,
-                help: $help,
-            };
-        )*
-        /// The keys of this table, in the order in which `--help` shows them.
-        pub const USED: &[Key] = &[$($id),*];
-    };
-}
-
-use keys;
 
 /// The keys that `--help` and the manual list.
 pub fn documented() -> impl Iterator<Item = &'static Key> {
@@ -153,7 +101,7 @@ keys! {
     CORES = "nacre.cores", [],
         ValueType::Text("CPU numbers such as 0,1 or 0-3"), "",
         "CPUs to run on. Defaults to all CPUs available to the process.";
-    SHARDS = "nacre.shards", [], count(1, super::CORES_MAX as u64), "",
+    SHARDS = "nacre.shards", [], count(1, CORES_MAX as u64), "",
         "Number of shards, one thread each; may exceed the number of CPUs. Defaults to one per CPU \
          in nacre.cores if that is set. Otherwise it is one per available CPU, up to the cgroup \
          CPU quota rounded down, up to 4 in a container that shares its CPUs without a quota, and \
@@ -286,17 +234,17 @@ keys! {
         ["nacos.core.auth.default.token.cache.enable", "NACOS_AUTH_TOKEN_CACHE_ENABLE"],
         ValueType::Flag, "false",
         "Return the same token for a user's logins until a tenth of its lifetime remains.";
-    PARAM_CHECK = "nacos.core.param.check.enabled", [], ValueType::Flag, "true",
+    PARAM_CHECK = "nacos.core.param.check.enabled", [], ValueType::Flag, naming().param_check,
         "Validate names, addresses and metadata in requests.";
     MESSAGE_BYTES = "nacos.remote.server.grpc.sdk.max-inbound-message-size",
         ["nacos.remote.server.grpc.maxinbound.message.size"],
-        ValueType::Integer { min: 1_024, max: 67_108_864, unit: "bytes" }, "10485760",
+        ValueType::Integer { min: 1_024, max: 67_108_864, unit: "bytes" }, grpc().message_bytes_max,
         "Maximum size of a gRPC message from a client.";
     KEEP_ALIVE_TIME = "nacos.remote.server.grpc.sdk.keep-alive-time", [],
-        ms(1_000, DAY_MS), "7200000",
+        ms(1_000, DAY_MS), grpc().http2.keep_alive_ms,
         "Idle time after which the server sends an HTTP/2 keepalive ping.";
     KEEP_ALIVE_TIMEOUT = "nacos.remote.server.grpc.sdk.keep-alive-timeout", [],
-        ms(100, DAY_MS), "20000",
+        ms(100, DAY_MS), grpc().http2.keep_alive_ack_ms,
         "Timeout of a keepalive ping.";
     COMPRESSION = "nacre.grpc.compression", [], ValueType::Flag, "true",
         "Compress lists and configs of 8 KiB or more for gRPC calls that accept gzip.";
@@ -322,9 +270,10 @@ keys! {
         ValueType::Text("namespace ids without wildcards, separated by commas"), "",
         "Namespaces whose services xDS clients in nacre.xds.anonymous.networks may read without \
          credentials.";
-    CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216), "1000000",
+    CONNECTIONS = "nacre.connection.max", [], count(1, 16_777_216),
+        EngineConfig::default().connections_max,
         "Maximum number of gRPC connections per node. Further connections are closed.";
-    IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), "20000",
+    IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), shard().idle_ms,
         "Idle time after which the server checks that a client is alive.";
     BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
         "Longest time that a core defers gRPC input while it receives mostly keepalives, \
@@ -337,33 +286,41 @@ keys! {
         "How long a stopping cluster node keeps serving while it reports that it is not ready.";
     DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",
         "Maximum time that a graceful shutdown waits for clients to disconnect.";
-    METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576), "1024",
+    METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576),
+        naming().metadata_units_max,
         "Maximum number of characters in the keys and values of one metadata map.";
     PUSH_DELAY = "nacos.naming.push.pushTaskDelay", [], ms(0, 60_000), "",
         "Delay of every push, as in Nacos. If unset, the first change is pushed immediately.";
-    PUSH_TIMEOUT = "nacos.naming.push.pushTaskTimeout", [], ms(100, 600_000), "5000",
+    PUSH_TIMEOUT = "nacos.naming.push.pushTaskTimeout", [], ms(100, 600_000),
+        shard().push_timeout_ms,
         "Timeout for a client to acknowledge a naming push.";
-    PUSH_RETRY = "nacos.naming.push.pushTaskRetryDelay", [], ms(1, 600_000), "1000",
+    PUSH_RETRY = "nacos.naming.push.pushTaskRetryDelay", [], ms(1, 600_000), shard().push_retry_ms,
         "Delay before a failed naming push is retried.";
-    EMPTY_INTERVAL = "nacos.naming.clean.empty-service.interval", [], ms(100, DAY_MS), "60000",
+    EMPTY_INTERVAL = "nacos.naming.clean.empty-service.interval", [], ms(100, DAY_MS),
+        naming().empty_scan_ms,
         "Interval of the cleanup of services without instances.";
-    EMPTY_EXPIRED = "nacos.naming.clean.empty-service.expired-time", [], ms(0, DAY_MS), "60000",
+    EMPTY_EXPIRED = "nacos.naming.clean.empty-service.expired-time", [], ms(0, DAY_MS),
+        naming().empty_expired_ms,
         "Time that a service without instances stays listed.";
-    METADATA_INTERVAL = "nacos.naming.clean.expired-metadata.interval", [], ms(1, DAY_MS), "5000",
+    METADATA_INTERVAL = "nacos.naming.clean.expired-metadata.interval", [], ms(1, DAY_MS),
+        naming().metadata_scan_ms,
         "Interval of the cleanup of metadata of unregistered instances.";
     METADATA_EXPIRED = "nacos.naming.clean.expired-metadata.expired-time", [], ms(0, DAY_MS),
-        "60000",
+        naming().expired_metadata_ms,
         "Time that unused service settings and instance overrides are kept.";
-    EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], ValueType::Flag, "true",
+    EXPIRE_INSTANCE = "nacos.naming.expireInstance", [], ValueType::Flag, naming().expire_instance,
         "Remove an instance when its heartbeats have stopped for its delete timeout.";
-    CLIENT_EXPIRED = "nacos.naming.client.expired.time", [], ms(1_000, DAY_MS), "180000",
+    CLIENT_EXPIRED = "nacos.naming.client.expired.time", [], ms(1_000, DAY_MS),
+        naming().client_expired_ms,
         "Time without heartbeats after which a client is removed, regardless of its metadata.";
-    SUDDEN_LOSS = "nacre.naming.sudden-loss", [], ValueType::Ratio, "0.5",
+    SUDDEN_LOSS = "nacre.naming.sudden-loss", [], ValueType::Ratio, naming().sudden_loss,
         "If losing a member would remove a larger share of a service's instances, they stay \
          listed for another 15 s.";
-    REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS), "30000",
+    REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS),
+        naming().redirect_grace_ms,
         "How long the instances of a redirected client stay listed unless it registers again.";
-    UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS), "180000",
+    UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS),
+        UNREACHABLE_RETENTION_MS,
         "How long the instances of an unreachable member stay listed; without a quorum, forever.";
     PROBE_TARGETS = "nacre.health.allow-targets", [],
         ValueType::Text("networks like 127.0.0.0/8, separated by commas"), "",
@@ -393,7 +350,8 @@ keys! {
     HTTP_HOSTS = "nacre.http.hosts", [], ValueType::Text("host names, separated by commas"), "",
         "Host names, besides localhost, that browsers may use for a loopback node without \
          authentication.";
-    HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576), "16384",
+    HTTP_CONNECTIONS = "nacre.http.connection.max", [], count(16, 1_048_576),
+        http1::limits::CONNECTIONS_MAX,
         "Maximum number of HTTP connections per core. Further connections are closed.";
     CONSUL = "nacre.consul.enabled", [], ValueType::Flag, "false",
         "Serve Consul's catalog, and the calls of Dapr's name resolver, on the HTTP port.";
@@ -460,40 +418,49 @@ keys! {
         ValueType::Text("1 to 63 letters, digits, hyphens"), "nacre",
         "Owner name on exported objects. Clusters that export to one namespace need different \
          names.";
-    FUZZY_PATTERNS = "nacos.naming.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
+    FUZZY_PATTERNS = "nacos.naming.fuzzy.watch.max.pattern.count", [], count(1, 100_000),
+        naming().fuzzy_patterns_max,
         "Maximum number of active fuzzy watch patterns for services.";
     FUZZY_MATCHES = "nacos.naming.fuzzy.watch.max.pattern.match.service.count", [],
-        count(1, 1_000_000), "500",
+        count(1, 1_000_000), naming().fuzzy_matches_max,
         "Maximum number of services that one fuzzy watch pattern matches.";
-    CONTENT = "maxContent", [], count(1, 10_485_760), "10485760",
+    CONTENT = "maxContent", [], count(1, 10_485_760), config().content_units_max,
         "Maximum number of characters in a config.";
-    CAPACITY_CHECK = "isCapacityLimitCheck", [], ValueType::Flag, "false",
+    CAPACITY_CHECK = "isCapacityLimitCheck", [], ValueType::Flag, config().quotas.is_some(),
         "Enforce config quotas.";
-    CLUSTER_QUOTA = "defaultClusterQuota", [], count(0, u32::MAX as u64), "100000",
+    CLUSTER_QUOTA = "defaultClusterQuota", [], count(0, u32::MAX as u64),
+        DefaultQuotas::NACOS.cluster,
         "Quota of configs in the cluster, if quotas are enforced.";
-    NAMESPACE_QUOTA = "defaultTenantQuota", [], count(0, u32::MAX as u64), "200",
+    NAMESPACE_QUOTA = "defaultTenantQuota", [], count(0, u32::MAX as u64),
+        DefaultQuotas::NACOS.namespace,
         "Default quota of configs per namespace, if quotas are enforced.";
-    CONTENT_QUOTA = "defaultMaxSize", [], count(0, u32::MAX as u64), "102400",
+    CONTENT_QUOTA = "defaultMaxSize", [], count(0, u32::MAX as u64),
+        DefaultQuotas::NACOS.content_bytes,
         "Maximum size of a config in bytes, if quotas are enforced.";
-    GRAYS = "nacos.config.gray.version.max.count", [], count(0, 1_000), "10",
+    GRAYS = "nacos.config.gray.version.max.count", [], count(0, 1_000), config().grays_max,
         "Maximum number of gray releases (beta and tags) per config.";
-    RETENTION = "nacos.config.retention.days", [], count(1, 36_500), "30",
+    RETENTION = "nacos.config.retention.days", [], count(1, 36_500), config().retention_days,
         "Days after which config history is deleted; in an external database only if set.";
-    HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000), "1000",
+    HISTORY_ENTRIES = "nacre.config.history.max-entries", [], count(1, 1_000_000),
+        config().history_entries_max,
         "Maximum number of history entries per config. Repeated contents are deleted first.";
     HISTORY_BYTES = "nacre.config.history.max-bytes", [],
-        ValueType::Integer { min: 1_048_576, max: 1 << 40, unit: "bytes" }, "1073741824",
+        ValueType::Integer { min: 1_048_576, max: 1 << 40, unit: "bytes" },
+        config().history_bytes_max,
         "Maximum size of all config history. The largest namespace loses entries first.";
-    CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255), "50",
+    CONFIG_PUSH_TRIES = "nacos.config.push.maxRetryTime", [], count(0, 255),
+        config().push_tries_max,
         "Retries of an unacknowledged config notification before the connection is closed.";
-    CONFIG_PUSH_TIMEOUT = "nacos.config.push.timeout", [], ms(100, 600_000), "3000",
+    CONFIG_PUSH_TIMEOUT = "nacos.config.push.timeout", [], ms(100, 600_000),
+        config().push_timeout_ms,
         "Timeout for a client to acknowledge a config notification.";
-    CONFIG_BATCH = "nacos.config.push.batchSize", [], count(1, 10_000), "20",
+    CONFIG_BATCH = "nacos.config.push.batchSize", [], count(1, 10_000), config().fuzzy_batch_size,
         "Configs per message in the initial sync of a fuzzy watch.";
-    CONFIG_PATTERNS = "nacos.config.fuzzy.watch.max.pattern.count", [], count(1, 100_000), "20",
+    CONFIG_PATTERNS = "nacos.config.fuzzy.watch.max.pattern.count", [], count(1, 100_000),
+        config().fuzzy_patterns_max,
         "Maximum number of active fuzzy watch patterns for configs, per core.";
     CONFIG_MATCHES = "nacos.config.fuzzy.watch.max.pattern.match.config.count", [],
-        count(1, 1_000_000), "500",
+        count(1, 1_000_000), config().fuzzy_matches_max,
         "Maximum number of configs that one fuzzy watch pattern matches.";
     MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
         "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
@@ -512,7 +479,7 @@ keys! {
         ValueType::Text("sizes by namespace ID, such as *=64MiB,prod=unlimited"), "",
         "Maximum size of the configs, persistent instances and service metadata in a namespace.";
     STORE_RESERVE = "nacre.store.reserve-bytes", [],
-        ValueType::Integer { min: 0, max: 1 << 50, unit: "bytes" }, "67108864",
+        ValueType::Integer { min: 0, max: 1 << 50, unit: "bytes" }, RESERVE_BYTES,
         "Free disk space in the data directory that a node needs to lead writes.";
     DATASOURCE = "spring.sql.init.platform", [],
         ValueType::Text("empty, derby, embedded, mysql or postgresql"), "",
@@ -627,9 +594,10 @@ keys! {
          some disks never creates a second cluster. With never, an empty node only joins.";
     SINGLE_MEMBER = "nacre.cluster.single-member", [], ValueType::Flag, "false",
         "With a member list of one, run a cluster that others can join, not a standalone node.";
-    RAFT_HEARTBEAT = "nacre.raft.heartbeat-ms", [], ms(10, 10_000), "150",
+    RAFT_HEARTBEAT = "nacre.raft.heartbeat-ms", [], ms(10, 10_000), raft().heartbeat.as_millis(),
         "Interval of the leader's heartbeats.";
-    RAFT_ELECTION = "nacre.raft.election-timeout-ms", [], ms(200, 60_000), "1000",
+    RAFT_ELECTION = "nacre.raft.election-timeout-ms", [], ms(200, 60_000),
+        raft().election.as_millis(),
         "A follower starts an election after 1.6 to 2 times this without a heartbeat. At least 5 \
          heartbeat intervals, and 3 times the round-trip time between nodes.";
     LOOKUP = "nacos.core.member.lookup.type", [], ValueType::OneOf(&["", "file", "address-server"]), "",
@@ -648,9 +616,10 @@ keys! {
     FUNCTION_MODE = "nacos.functionMode", ["FUNCTION_MODE"],
         ValueType::OneOf(&["", "all", "naming", "config", "microservice", "ai"]), "",
         "Modules to serve. naming or config disables the other one and keeps its data.";
-    ENCRYPTION = "nacre.config.encryption", [], ValueType::Flag, "true",
+    ENCRYPTION = "nacre.config.encryption", [], ValueType::Flag, plugins().encryption,
         "Encrypt configs named cipher-aes-... that are published over HTTP.";
-    FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], ValueType::Flag, "false",
+    FORMAT_CHECK = "nacos.core.config.plugin.fileformatcheck.enabled", [], ValueType::Flag,
+        plugins().formats,
         "Reject configs published over HTTP whose content is invalid for their type.";
     WHITELIST = "nacos.core.config.plugin.whitelist.enabled", [], ValueType::Flag, "false",
         "Import only configs of the whitelisted types.";

@@ -26,7 +26,7 @@ pub(super) fn read(
         (None, None, Some(_)) => &keys::KUBERNETES_RESOURCES,
     };
     let access = read_api_access(reader, sources, enabling_key)?;
-    let metadata_units_max = settings.naming.metadata_chars_max as usize;
+    let metadata_units_max = settings.shard.naming.metadata_units_max;
     Some(nacre_kubernetes::SyncSettings { access, import, export, resources, metadata_units_max })
 }
 
@@ -38,9 +38,9 @@ fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSet
     let group = match reader.valid_value(&keys::KUBERNETES_GROUP) {
         Some((group, _)) => group,
         None if as_nacos => DEFAULT_GROUP.to_owned(),
-        None => keys::KUBERNETES_GROUP.default.to_owned(),
+        None => keys::KUBERNETES_GROUP.default.to_string(),
     };
-    let metadata_units_max = settings.naming.metadata_chars_max as usize;
+    let metadata_units_max = settings.shard.naming.metadata_units_max;
     let namespaces = read_namespace_map(reader, &keys::KUBERNETES_NAMESPACES, Ok)?;
     let selector = reader.text(&keys::KUBERNETES_SELECTOR).0;
     Some(ImportSettings {

@@ -8,11 +8,11 @@ use nacre_shards::budget::quota::{Quota, Quotas};
 /// Minimum memory limit. With less, a node cannot write a checkpoint of the largest config.
 const LIMIT_BYTES_MIN: u64 = 64 << 20;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct MemorySettings {
     /// The configured memory limit; `None` uses the limit that the kernel reports.
-    pub limit: Option<u64>,
-    pub quotas: Quotas,
+    pub(crate) limit: Option<u64>,
+    pub(crate) quotas: Quotas,
 }
 
 pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {

@@ -7,7 +7,7 @@ use nacre_shards::health::policy::Network;
 use nacre_transport::proxy_protocol::ProxyProtocol;
 use std::net::IpAddr;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct ProxyProtocolSettings {
     /// The trusted proxies of each kind of port; empty if the protocol is disabled there.
     grpc: Vec<Network>,

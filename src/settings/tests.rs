@@ -1,4 +1,7 @@
 use super::*;
+use nacre_shards::config::rules::{ConfigSettings, Eviction};
+use nacre_shards::health::policy::{Network, Policy};
+use nacre_shards::naming::rules::NamingSettings;
 
 fn build_sources(file: &str, flags: &[(&str, &str)]) -> Sources {
     let flag =
@@ -30,40 +33,15 @@ fn empty_file_yields_defaults() {
     assert_eq!(settings.context_path, "/nacos");
     assert_eq!(settings.data, PathBuf::from("./data"));
     assert_eq!(settings.cores.cpus, [0, 1, 2, 3]);
-    assert_eq!(
-        settings.log,
-        LogSettings { filter: None, json: false, has_nacos_ready_line: false }
-    );
+    assert!(settings.log.filter.is_none() && !settings.log.json);
     assert_eq!(settings.drain_ms, 10_000);
-    let transport = TransportSettings {
-        message_bytes_max: 10_485_760,
-        keep_alive_time_ms: 7_200_000,
-        keep_alive_timeout_ms: 20_000,
-        reflection: true,
-        compression: true,
-        connections_max: 1_000_000,
-        idle_ms: 20_000,
-    };
-    assert_eq!(settings.transport, transport);
-    let naming = NamingSettings {
-        redirect_grace_ms: 30_000,
-        param_check: true,
-        metadata_chars_max: 1_024,
-        push_delay_ms: None,
-        push_timeout_ms: 5_000,
-        push_retry_ms: 1_000,
-        empty_interval_ms: 60_000,
-        empty_expired_ms: 60_000,
-        metadata_interval_ms: 5_000,
-        metadata_expired_ms: 60_000,
-        fuzzy_patterns_max: 20,
-        fuzzy_matches_max: 500,
-        expire_instance: true,
-        client_expired_ms: 180_000,
-        sudden_loss_percent: 50,
-        probe_targets: Vec::new(),
-    };
-    assert_eq!(settings.naming, naming);
+    assert!(settings.grpc_reflection && settings.grpc_limits.gzip_responses);
+
+    // A key that took its default from another field, or was read into one, would show here.
+    let probe_policy = Policy { loopback: true, ..Policy::default() };
+    assert_eq!(settings.shard.naming, NamingSettings { probe_policy, ..NamingSettings::default() });
+    let eviction = Eviction::Fair;
+    assert_eq!(settings.shard.config, ConfigSettings { eviction, ..ConfigSettings::default() });
     assert_eq!(settings.warnings, Vec::<String>::new());
 }
 
@@ -461,7 +439,7 @@ fn parses_cpu_lists() {
 
 #[test]
 fn push_delay_is_unset_by_default() {
-    let delay = |file| read(file).unwrap().naming.push_delay_ms;
+    let delay = |file| read(file).unwrap().shard.push_delay_ms;
     assert_eq!(delay("nacos.naming.push.pushTaskDelay=500"), Some(500));
     assert_eq!(delay("nacos.naming.push.pushTaskDelay="), None);
     assert_eq!(delay(""), None);
@@ -510,18 +488,19 @@ fn data_directory_cannot_be_set_in_the_properties_file() {
 #[test]
 fn reads_http_api_settings() {
     let open = read("").unwrap().http_api;
-    assert!(open.client && open.admin && open.console && open.trusted_proxies.is_empty());
+    assert!(open.switches.client && open.switches.admin && open.switches.console);
+    assert!(open.trusted_proxies.is_empty());
     let settings = read(
         "nacos.core.api.compatibility.console.enabled=false\n\
          nacre.http.trusted-proxies=10.0.0.0/24, ::ffff:10.0.1.2\n\
          nacos.naming.client.expired.time=60000\nnacos.naming.expireInstance=false",
     )
     .unwrap();
-    assert!(settings.http_api.client && !settings.http_api.console);
+    assert!(settings.http_api.switches.client && !settings.http_api.switches.console);
     let proxies = ["10.0.0.0/24", "10.0.1.2"].map(|text| Network::parse(text).unwrap());
     assert_eq!(settings.http_api.trusted_proxies, proxies);
     assert_eq!(
-        (settings.naming.client_expired_ms, settings.naming.expire_instance),
+        (settings.shard.naming.client_expired_ms, settings.shard.naming.expire_instance),
         (60_000, false)
     );
     let text = expect_error("nacre.http.trusted-proxies=10.0.0.0/33");
@@ -532,7 +511,7 @@ fn reads_http_api_settings() {
 fn parses_health_check_targets_as_networks() {
     let settings = read("nacre.health.allow-targets=127.0.0.0/8, ::1").unwrap();
     let targets = ["127.0.0.0/8", "::1"].map(|text| Network::parse(text).unwrap());
-    assert_eq!(settings.naming.probe_targets, targets);
+    assert_eq!(*settings.shard.naming.probe_policy.targets, targets);
     let text = expect_error("nacre.health.allow-targets=127.0.0.0/33");
     assert!(text.contains("127.0.0.0/33"), "{text}");
 }

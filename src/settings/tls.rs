@@ -9,10 +9,10 @@ use crate::settings::source::NOT_SHOWN;
 use std::path::PathBuf;
 
 /// The TLS settings of each port. `None` means plaintext.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct TlsSettings {
-    pub grpc: Option<CertificateSettings>,
-    pub http: Option<CertificateSettings>,
+    pub(crate) grpc: Option<CertificateSettings>,
+    pub(crate) http: Option<CertificateSettings>,
 }
 
 /// Reads the settings and validates the files, so that an unusable certificate aborts startup.

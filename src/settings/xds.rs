@@ -7,16 +7,16 @@ use nacre_proto::list::words;
 use nacre_shards::health::policy::Network;
 use std::net::SocketAddr;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct XdsSettings {
     /// Addresses of the dedicated xDS port, on the same IPs as the gRPC port; empty if disabled.
-    pub addresses: Vec<SocketAddr>,
-    pub domain: String,
-    pub keeps_host_case: bool,
-    pub declares_http: bool,
+    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) domain: String,
+    pub(crate) keeps_host_case: bool,
+    pub(crate) declares_http: bool,
     /// Streams without credentials from these networks may read `namespaces`.
-    pub networks: Vec<Network>,
-    pub namespaces: Vec<String>,
+    pub(crate) networks: Vec<Network>,
+    pub(crate) namespaces: Vec<String>,
 }
 
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings {

@@ -17,7 +17,7 @@ pub fn start(
     let schedule = BackupSchedule {
         settings: backup.clone(),
         data: settings.data.clone(),
-        reserve_bytes: settings.config.reserve_bytes,
+        reserve_bytes: settings.reserve_bytes,
         readiness: readiness.clone(),
         members: config.members.clone(),
         metrics: Arc::clone(&metrics),

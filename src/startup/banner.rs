@@ -122,7 +122,7 @@ fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
     let own = own.map(|console| (&console.addresses, &console.context_path));
     std::iter::once((&settings.http, &settings.context_path))
         .chain(own)
-        .filter(|_| settings.http_api.pages)
+        .filter(|_| settings.serves_console_pages)
         .filter_map(|(all, path)| {
             Some(format!("{scheme}://{}{path}/", connectable_address(all.first()?)))
         })

@@ -44,9 +44,11 @@ pub fn record(settings: &Settings, members: &Members) {
     {
         set(key, retention::quota_text(quota).as_bytes());
     }
-    set(&keys::CAPACITY_CHECK, &[settings.config.quotas.is_some().into()]);
+    set(&keys::CAPACITY_CHECK, &[settings.shard.config.quotas.is_some().into()]);
     let quota_keys = [&keys::CLUSTER_QUOTA, &keys::NAMESPACE_QUOTA, &keys::CONTENT_QUOTA];
-    for (key, quota) in quota_keys.into_iter().zip(settings.config.quotas.into_iter().flatten()) {
+    let values =
+        settings.shard.config.quotas.map(|it| [it.cluster, it.namespace, it.content_bytes]);
+    for (key, quota) in quota_keys.into_iter().zip(values.into_iter().flatten()) {
         set(key, &quota.to_le_bytes());
     }
 

@@ -23,17 +23,12 @@ use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{Engine, EngineConfig, EngineError, listen};
 use nacre_runtime::process::stop::Stop;
-use nacre_shards::config;
-use nacre_shards::config::rules::{DefaultQuotas, Eviction};
 use nacre_shards::config::table::Tables;
-use nacre_shards::health::policy as health;
 use nacre_shards::key::{Core, CoreMap, Home};
 use nacre_shards::limits::QueueLimits;
 use nacre_shards::message::{CoreReply, CoreRequest};
-use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::shard::Shard;
 use nacre_transport::grpc;
-use nacre_transport::http2;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::TcpListener;
@@ -42,9 +37,6 @@ use std::time::Duration;
 
 /// One core's end of the inter-core queues, before it is moved to the core's thread.
 pub type ChannelPort = Port<CoreRequest, CoreReply>;
-
-/// Paths that serve a plain `GET` on the gRPC port, for load balancers and test tools.
-const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 
 /// The spare connection slots that each core has beyond the node's connection limit.
 const EXTRA_SLOTS: u32 = 64;
@@ -101,10 +93,10 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Box<Reac
     let core = Core(core as u16);
     let map = CoreMap { cores: node.cores };
     let seed = RandomState::new().hash_one(core);
-    let shard = Shard::with_tables(core, map, shard_settings(settings), seed, tables.clone())
+    let shard = Shard::with_tables(core, map, settings.shard.clone(), seed, tables.clone())
         .with_revisions_above(epoch.revision_floor());
     let clock = Clock::new(epoch);
-    let codec = grpc::Codec::new(grpc_limits(settings));
+    let codec = grpc::Codec::new(settings.grpc_limits.clone());
     let capacity = vec![0; usize::from(node.cores)];
     let queue_limits = QueueLimits::for_cores(usize::from(node.cores));
     let mut core_state = CoreState::new(
@@ -159,95 +151,12 @@ pub fn set_incoming_cpu(
 fn engine_config(settings: &Settings) -> EngineConfig {
     // The kernel distributes connections unevenly, by a hash. So each core has slots for the node's
     // whole limit plus a margin, and the node's limit is always reached first.
-    let connections_max = settings.transport.connections_max.saturating_add(EXTRA_SLOTS);
+    let connections_max = settings.grpc_connections_max.saturating_add(EXTRA_SLOTS);
     let batch_delay = Duration::from_micros(settings.batch_us.into());
     EngineConfig {
         kind: settings.engine.kind,
         connections_max,
         batch_delay,
         ..EngineConfig::default()
-    }
-}
-
-fn grpc_limits(settings: &Settings) -> grpc::Limits {
-    let transport = &settings.transport;
-    let body = bytes::Bytes::from_static(b"{\"status\":\"UP\"}");
-    let plain =
-        |path: &&str| grpc::PlainHttpPath { path: path.as_bytes().to_vec(), body: body.clone() };
-    grpc::Limits {
-        http2: http2::Limits {
-            keep_alive_ms: transport.keep_alive_time_ms,
-            keep_alive_ack_ms: transport.keep_alive_timeout_ms,
-            ..http2::Limits::default()
-        },
-        message_bytes_max: transport.message_bytes_max,
-        gzip_responses: transport.compression,
-        plain_paths: HEALTH_PATHS.iter().map(plain).collect(),
-        ..grpc::Limits::default()
-    }
-}
-
-fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
-    let naming = &settings.naming;
-    nacre_shards::settings::Settings {
-        idle_ms: settings.transport.idle_ms,
-        push_delay_ms: naming.push_delay_ms,
-        push_timeout_ms: naming.push_timeout_ms,
-        push_retry_ms: naming.push_retry_ms,
-        has_peers: settings.cluster.is_some(),
-        configs_may_lag: settings.cluster.is_some() || settings.database.is_some(),
-        has_ai: settings.is_ai_enabled(),
-        records_history: settings.tracks_outages(),
-        naming: NamingSettings {
-            param_check: naming.param_check,
-            metadata_units_max: naming.metadata_chars_max as usize,
-            fuzzy_patterns_max: naming.fuzzy_patterns_max as usize,
-            fuzzy_matches_max: naming.fuzzy_matches_max as usize,
-            empty_scan_ms: u64::from(naming.empty_interval_ms),
-            empty_expired_ms: u64::from(naming.empty_expired_ms),
-            metadata_scan_ms: u64::from(naming.metadata_interval_ms),
-            expired_metadata_ms: u64::from(naming.metadata_expired_ms),
-            expire_instance: naming.expire_instance,
-            client_expired_ms: naming.client_expired_ms,
-            sudden_loss: naming.sudden_loss_percent as f32 / 100.0,
-            redirect_grace_ms: u64::from(naming.redirect_grace_ms),
-            index_dns_labels: !settings.dns_addresses().is_empty(),
-            probe_policy: health_probe_policy(settings),
-            ..NamingSettings::default()
-        },
-        config: config_rules(settings),
-        ..nacre_shards::settings::Settings::default()
-    }
-}
-
-/// Lets health checks probe loopback if the server listens there, as clients are then local.
-pub fn health_probe_policy(settings: &Settings) -> health::Policy {
-    let mut listen_addresses = settings.http.iter().chain(&settings.grpc);
-    health::Policy {
-        loopback: listen_addresses.any(|address| address.ip().is_loopback()),
-        targets: settings.naming.probe_targets.clone().into(),
-    }
-}
-
-pub fn config_rules(settings: &Settings) -> config::rules::ConfigSettings {
-    let rules = &settings.config;
-    config::rules::ConfigSettings {
-        param_check: settings.naming.param_check,
-        content_units_max: rules.content_chars_max,
-        grays_max: rules.grays_max,
-        retention_days: rules.retention_days,
-        history_entries_max: rules.history_entries_max,
-        history_bytes_max: rules.history_bytes_max,
-        eviction: if settings.cluster.is_none() { Eviction::Fair } else { Eviction::OldestFirst },
-        quotas: rules.quotas.map(|[cluster, namespace, content_bytes]| DefaultQuotas {
-            cluster,
-            namespace,
-            content_bytes,
-        }),
-        push_timeout_ms: rules.push_timeout_ms,
-        push_tries_max: rules.push_tries_max,
-        fuzzy_batch_size: rules.fuzzy_batch,
-        fuzzy_patterns_max: rules.fuzzy_patterns_max,
-        fuzzy_matches_max: rules.fuzzy_matches_max,
     }
 }

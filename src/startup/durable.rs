@@ -188,7 +188,7 @@ fn standalone_settings(
     let address = settings.grpc.first().or(settings.http.first());
     raft::Settings {
         address: address.map(ToString::to_string).unwrap_or_default(),
-        reserve_bytes: settings.config.reserve_bytes,
+        reserve_bytes: settings.reserve_bytes,
         memory_limit: replica.tables.budget().limit(),
         dir: settings.data.join(raft::DIR),
         cipher,

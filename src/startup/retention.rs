@@ -47,21 +47,20 @@ pub fn quota_text(quota: &Quota) -> String {
 /// The settings of which a higher value keeps more, except those without effect.
 fn numbers(settings: &Settings) -> Vec<(RetentionSetting, &'static Key, u64)> {
     use RetentionSetting::*;
-    let Settings { config, naming, http_api, .. } = settings;
+    let (config, naming) = (&settings.shard.config, &settings.shard.naming);
 
     let days = if prunes_history(settings) { config.retention_days.into() } else { u64::MAX };
     let mut numbers = vec![
         (HistoryDays, &keys::RETENTION, days),
-        (EmptyServiceMs, &keys::EMPTY_EXPIRED, naming.empty_expired_ms.into()),
-        (UnusedMetadataMs, &keys::METADATA_EXPIRED, naming.metadata_expired_ms.into()),
+        (EmptyServiceMs, &keys::EMPTY_EXPIRED, naming.empty_expired_ms),
+        (UnusedMetadataMs, &keys::METADATA_EXPIRED, naming.expired_metadata_ms),
     ];
     if settings.database.is_none() {
         numbers.push((HistoryEntries, &keys::HISTORY_ENTRIES, config.history_entries_max.into()));
         numbers.push((HistoryBytes, &keys::HISTORY_BYTES, config.history_bytes_max));
     }
-    if http_api.consul {
-        let remove_after_ms = http_api.consul_remove_after_s * 1_000;
-        numbers.push((DeadSidecarMs, &keys::CONSUL_REMOVE_AFTER, remove_after_ms));
+    if let Some(consul) = &settings.http_api.consul {
+        numbers.push((DeadSidecarMs, &keys::CONSUL_REMOVE_AFTER, consul.remove_after_ms));
     }
     numbers
 }

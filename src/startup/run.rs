@@ -25,7 +25,7 @@ use nacre_admin::run_console_operation;
 use nacre_admin::table::all_routes;
 use nacre_api::console::ConsoleFiles;
 use nacre_api::http_api::extension::install_routes;
-use nacre_api::http_api::{self, LegacyApiSwitches, NodeInfo, Ports, consul};
+use nacre_api::http_api::{self, NodeInfo, Ports, consul};
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_control::alerts::ServiceAvailability;
@@ -287,9 +287,8 @@ fn new_node_state(
     readiness: &Readiness,
 ) -> NodeState {
     let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
-    let transport = &settings.transport;
-    let connections_max = u64::from(transport.connections_max);
-    NodeState::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
+    let connections_max = u64::from(settings.grpc_connections_max);
+    NodeState::new(settings.cores.len() as u16, &own_ip, connections_max, settings.grpc_reflection)
         .with_protocols(Arc::clone(&protocols.grpc_proxy), protocols.grpc_tls.clone())
         .with_readiness(readiness.clone())
 }
@@ -315,9 +314,9 @@ fn metrics_config(
             .collect(),
         sources: Vec::new(),
         bounds: ConfiguredLimits {
-            connections: u64::from(settings.transport.connections_max),
-            http_connections: u64::from(settings.http_api.connections_max),
-            reserve_bytes: settings.config.reserve_bytes,
+            connections: u64::from(settings.grpc_connections_max),
+            http_connections: u64::from(settings.http_connections_max),
+            reserve_bytes: settings.reserve_bytes,
         },
     };
     key.add_metrics(ai::add_metrics(settings, config.with_source(limits.clone())))
@@ -361,28 +360,18 @@ fn new_node_info(
     sites: &Sites,
 ) -> NodeInfo {
     let port = |addresses: &[SocketAddr]| addresses.first().map_or(0, |at| at.port());
-    let api = &settings.http_api;
-    let is_guarded = settings.auth.clients || settings.is_externally_reachable();
     NodeInfo {
         cores: settings.cores.len() as u16,
         context_path: settings.context_path.as_str().into(),
         ports: Ports { http: port(&settings.http), grpc: port(&settings.grpc) },
-        switches: LegacyApiSwitches { client: api.client, admin: api.admin, console: api.console },
-        trusted_proxies: api.trusted_proxies.clone(),
+        settings: settings.http_api.clone(),
         bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
         readiness: metrics.config().readiness.clone(),
         members: metrics.config().members.clone(),
         transfers: LeaderTransferSlot::default(),
         metrics,
-        serves_metrics: api.metrics,
-        discovery: api.discovery,
-        consul: api.consul.then(|| consul::ConsulSettings {
-            remove_after_ms: api.consul_remove_after_s * 1_000,
-            probes: core::health_probe_policy(settings),
-        }),
-        console: api.pages.then_some(CONSOLE_FILES),
-        hosts: (!is_guarded).then(|| api.hosts.clone()),
-        config: core::config_rules(settings),
+        console: settings.serves_console_pages.then_some(CONSOLE_FILES),
+        config: settings.shard.config.clone(),
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),
         cluster_id: Arc::default(),

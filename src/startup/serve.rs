@@ -96,7 +96,7 @@ pub(super) async fn run_core(
         serve_admin_socket(socket, &shared, core, control(&api), raft_core, &kubernetes);
     }
     spawn_lock_monitor(&reactor_state, &shared);
-    let server = Server::with_connection_limit(shared.settings.http_api.connections_max as usize)
+    let server = Server::with_connection_limit(shared.settings.http_connections_max as usize)
         .with_protocols(Arc::clone(&shared.http_proxy), shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
@@ -381,9 +381,9 @@ fn serve_admin_socket(
         auth: shared.policy.clone(),
         expiries: Arc::clone(&shared.expiries),
         known_passwords: shared.policy.known_passwords.clone(),
-        http_connections_max: u64::from(settings.http_api.connections_max)
+        http_connections_max: u64::from(settings.http_connections_max)
             * settings.cores.len() as u64,
-        reserve_bytes: settings.config.reserve_bytes,
+        reserve_bytes: settings.reserve_bytes,
     };
     let parts = handler::AdminContext {
         settings: configured,

@@ -30,7 +30,7 @@ pub(super) fn start(
     let settings = WriterSettings {
         data: shared.settings.data.clone(),
         limits,
-        reserve_bytes: shared.settings.config.reserve_bytes,
+        reserve_bytes: shared.settings.reserve_bytes,
         key: key.key_store().map(|store| store.key.clone()),
         has_database,
         epoch: shared.epoch,

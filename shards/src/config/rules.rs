@@ -1,6 +1,7 @@
 //! Settings of the config module. They are read once at startup.
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::naming::rules::NamingSettings;
 use crate::retention::{Retention, RetentionSetting};
 
 /// Effective settings of the config module. `Default` returns the defaults of Nacos.
@@ -38,7 +39,7 @@ pub struct ConfigSettings {
 impl Default for ConfigSettings {
     fn default() -> Self {
         Self {
-            param_check: true,
+            param_check: NamingSettings::default().param_check,
             content_units_max: 10_485_760,
             grays_max: 10,
             retention_days: 30,
@@ -99,6 +100,10 @@ pub struct DefaultQuotas {
     pub cluster: u32,
     pub namespace: u32,
     pub content_bytes: u32,
+}
+
+impl DefaultQuotas {
+    pub const NACOS: Self = Self { cluster: 100_000, namespace: 200, content_bytes: 102_400 };
 }
 
 impl Limits {

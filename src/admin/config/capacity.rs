@@ -7,6 +7,7 @@ use nacre_api::http_api::route::Version;
 use nacre_api::http_api::{Api, response};
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_proto::code::Code;
+use nacre_shards::config::rules::DefaultQuotas;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityLimits, Scope};
 use nacre_shards::durable::query::{StateQuery, StateReply};
@@ -22,8 +23,8 @@ use serde_json::json;
 const NAME_UTF16_UNITS_MAX: usize = 128;
 
 /// Nacos' default quotas, reported if neither an explicit quota nor a setting exists.
-const DEFAULT_QUOTA: u32 = 200;
-const DEFAULT_CONTENT_BYTES: u32 = 102_400;
+const DEFAULT_QUOTA: u32 = DefaultQuotas::NACOS.namespace;
+const DEFAULT_CONTENT_BYTES: u32 = DefaultQuotas::NACOS.content_bytes;
 const DEFAULT_AGGREGATE_COUNT: u32 = 10_000;
 const DEFAULT_AGGREGATE_BYTES: u32 = 1_024;
 

@@ -76,7 +76,7 @@ pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason
         && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
         && !matches!(audit_effect(route, &head.method), AuditEffect::Read | AuditEffect::Login)
     {
-        let from = super::client_ip(peer.to_canonical(), head, &api.info.trusted_proxies);
+        let from = super::client_ip(peer.to_canonical(), head, &api.info.settings.trusted_proxies);
         let source = request_source(api, route, (&head.method, &head.headers), peer, from);
         Request::new(source, true).finish_with_reason(403, reason);
     }

@@ -56,7 +56,8 @@ pub fn record_rejection(api: &Api, route: &Route, input: &Input<'_>, rejection: 
 /// Records a rejection for which the request's parameters are not available.
 #[cold]
 pub fn record_unnamed(api: &Api, route: &Route, (peer, head): (IpAddr, &Parts), error: &CallError) {
-    let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));
+    let client =
+        Client::at(client_ip(peer.to_canonical(), head, &api.info.settings.trusted_proxies));
     if !route.is_for_operators() {
         record_error(api, client, None, error);
     }
@@ -83,7 +84,8 @@ pub fn record_error(
 /// Records the rejection by a rate limit.
 #[cold]
 pub fn record_limit(api: &Api, (peer, head): (IpAddr, &Parts), detail: &str) {
-    let client = Client::at(client_ip(peer.to_canonical(), head, &api.info.trusted_proxies));
+    let client =
+        Client::at(client_ip(peer.to_canonical(), head, &api.info.settings.trusted_proxies));
     record(api, Report { kind: Kind::Limit, client, resource: None, detail });
 }
 

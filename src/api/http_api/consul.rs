@@ -31,7 +31,7 @@ pub use reaper::remove_dead_instances;
 use request::Request;
 use std::sync::LazyLock;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct ConsulSettings {
     /// How long a Dapr sidecar must be dead before its instance is removed.
     pub remove_after_ms: u64,
@@ -130,7 +130,7 @@ pub(super) async fn serve(
     if api.is_console || !agent::is_consul_path(path) {
         return api.not_found(&head.method, path);
     }
-    let Some(settings) = &api.info.consul else {
+    let Some(settings) = &api.info.settings.consul else {
         let text = "the Consul API is disabled; set nacre.consul.enabled=true";
         return reply::text(StatusCode::NOT_FOUND, text);
     };

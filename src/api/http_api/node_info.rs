@@ -29,30 +29,35 @@ pub struct LegacyApiSwitches {
     pub console: bool,
 }
 
+#[derive(Debug, Clone)]
+pub struct ApiSettings {
+    pub switches: LegacyApiSwitches,
+    /// Proxies whose `X-Forwarded-For` is trusted.
+    pub trusted_proxies: Vec<Network>,
+    /// False if the settings of Nacos' actuator turn the metrics off.
+    pub serves_metrics: bool,
+    pub discovery: bool,
+    /// The settings of the Consul API; `None` if it is disabled.
+    pub consul: Option<consul::ConsulSettings>,
+    /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
+    pub hosts: Option<Vec<String>>,
+}
+
 #[derive(Debug)]
 pub struct NodeInfo {
     pub cores: u16,
     /// The path prefix: empty, or with a leading slash and no trailing one.
     pub context_path: Box<str>,
     pub ports: Ports,
-    pub switches: LegacyApiSwitches,
-    /// Proxies whose `X-Forwarded-For` is trusted.
-    pub trusted_proxies: Vec<Network>,
+    pub settings: ApiSettings,
     /// Allows creating the first administrator from another machine.
     pub bootstrap_token: BootstrapToken,
     pub readiness: Readiness,
     pub members: Members,
     pub transfers: LeaderTransferSlot,
     pub metrics: Arc<Metrics>,
-    /// False if the settings of Nacos' actuator turn the metrics off.
-    pub serves_metrics: bool,
-    pub discovery: bool,
-    /// The settings of the Consul API; `None` if it is disabled.
-    pub consul: Option<consul::ConsulSettings>,
     /// `None` if the console is disabled.
     pub console: Option<ConsoleFiles>,
-    /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
-    pub hosts: Option<Vec<String>>,
     pub config: ConfigSettings,
     pub config_console: ConsoleOperationHandler,
     pub plugins: Arc<PluginSettings>,

@@ -1,7 +1,8 @@
 //! Finds what a name in a file, a flag or the environment means.
 
 use super::reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
-use super::{Key, LDAP_TEMPLATE, NACOS_3_3_NAMES, ValueType, all, relaxed_name, suggest};
+use super::row::LDAP_TEMPLATE;
+use super::{Key, NACOS_3_3_NAMES, ValueType, all, relaxed_name, suggest};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 

@@ -1,5 +1,6 @@
 //! The keys of the numbered webhooks and of service alerts.
 
+use super::row::{WEBHOOK_EVENTS, WEBHOOK_FORMAT, WEBHOOK_SECRET, WEBHOOK_URL};
 use super::{Key, ValueType, count, keys, ms};
 use nacre_node::hooks::webhook::NUMBERS;
 
@@ -7,13 +8,13 @@ keys! {
     DEFAULT_PROXY = "nacre.webhook.proxy", [],
         ValueType::Text("an address such as http://user:password@host:port, or none"), "",
         "HTTP proxy of all webhooks.";
-    URL = "nacre.webhook.1.url", [], super::WEBHOOK_URL.value_type, "",
+    URL = "nacre.webhook.1.url", [], WEBHOOK_URL.value_type, "",
         "Enables a further webhook. The numbers 2 to 8 have the same keys.";
-    SECRET = "nacre.webhook.1.secret", [], super::WEBHOOK_SECRET.value_type, "",
+    SECRET = "nacre.webhook.1.secret", [], WEBHOOK_SECRET.value_type, "",
         "Like nacre.webhook.secret.";
-    FORMAT = "nacre.webhook.1.format", [], super::WEBHOOK_FORMAT.value_type, "nacos",
+    FORMAT = "nacre.webhook.1.format", [], WEBHOOK_FORMAT.value_type, "nacos",
         "Like nacre.webhook.format.";
-    EVENTS = "nacre.webhook.1.events", [], super::WEBHOOK_EVENTS.value_type, "",
+    EVENTS = "nacre.webhook.1.events", [], WEBHOOK_EVENTS.value_type, "",
         "Events to send. Defaults to all, and to change.* and service.* if a chat format is set.";
     TEMPLATE_FILE = "nacre.webhook.1.template-file", [], ValueType::Text("a JSON file"), "",
         "Like nacre.webhook.template-file.";
@@ -46,6 +47,6 @@ macro_rules! numbered {
 pub static WEBHOOKS: [[Key; 7]; NUMBERS.len()] = numbered!(1 2 3 4 5 6 7 8);
 
 pub(super) fn is_secret(key: &Key) -> bool {
-    *key == DEFAULT_PROXY
+    *key == row::DEFAULT_PROXY
         || WEBHOOKS.iter().any(|[url, secret, .., proxy, _]| [url, secret, proxy].contains(&key))
 }

@@ -18,7 +18,7 @@ fn setting_keys_stay_distinct_after_relaxed_name_normalization() {
 fn every_setting_key_has_a_valid_default_and_help_text() {
     for key in all() {
         let unset = key.default.is_empty();
-        assert!(unset || key.value_type.accepts(key.default), "{}", key.name);
+        assert!(unset || key.value_type.accepts(&key.default.to_string()), "{}", key.name);
         assert!(key.help.ends_with('.'), "{}", key.name);
     }
 }

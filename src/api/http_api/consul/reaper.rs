@@ -24,7 +24,7 @@ const SCANS_MIN: u64 = 4;
 
 /// Removes instances whose sidecar is dead, among those this node probes. Runs on one core.
 pub async fn remove_dead_instances(api: Api) {
-    let Some(settings) = &api.info.consul else { return };
+    let Some(settings) = &api.info.settings.consul else { return };
     if !api.function_mode().serves(Module::Naming) {
         return;
     }

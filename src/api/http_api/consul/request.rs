@@ -52,7 +52,7 @@ pub struct Request<'a> {
 impl<'a> Request<'a> {
     pub fn new(api: &'a Api, route: &Route, conn: &'a ConnectionInfo, head: &'a Parts) -> Self {
         let peer = conn.peer.ip().to_canonical();
-        let source = client_ip(peer, head, &api.info.trusted_proxies);
+        let source = client_ip(peer, head, &api.info.settings.trusted_proxies);
         let audit = (route.verb == Verb::Put && audit::is_enabled()).then(|| {
             let claimed = header_str(head, X_FORWARDED_FOR).or_else(|| header_str(head, X_REAL_IP));
             let source = RequestSource {

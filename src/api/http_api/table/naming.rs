@@ -197,15 +197,15 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["dom! namespaceId clusters healthyOnly:b"])
         .legacy_route(Get, "/v1/ns/api/srvIPXT", Open, READ),
     naming!(|api, input| targets::list_targets(api, TargetScope::All, input).await)
-        .enabled_if(|info| info.discovery)
+        .enabled_if(|info| info.settings.discovery)
         .exceeds_target()
         .route(Get, "/prometheus", NO_PERMISSION),
     naming!(|api, input| targets::list_targets(api, TargetScope::Namespace, input).await)
-        .enabled_if(|info| info.discovery)
+        .enabled_if(|info| info.settings.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}", NO_PERMISSION),
     naming!(|api, input| targets::list_targets(api, TargetScope::Service, input).await)
-        .enabled_if(|info| info.discovery)
+        .enabled_if(|info| info.settings.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
     naming!(|api, _| node::naming_health_reply(&api.info)).describes_node().public().legacy_route(

@@ -14,7 +14,7 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(|api, input| node::metrics_reply(&api.info, input))
         .public()
         .reveals_server()
-        .enabled_if(|info| info.serves_metrics)
+        .enabled_if(|info| info.settings.serves_metrics)
         .essential()
         .format(ReplyFormat::Text)
         .route(Get, "/metrics", NO_PERMISSION)
@@ -28,7 +28,7 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(|_, input| node::actuator_links(input))
         .public()
         .reveals_server()
-        .enabled_if(|info| info.serves_metrics)
+        .enabled_if(|info| info.settings.serves_metrics)
         .route(Get, "/actuator", NO_PERMISSION),
     handler!(|api, _| node::health_reply(&api.info, Liveness, ResponseFormat::Actuator))
         .public()
