@@ -11,6 +11,13 @@ runs:
       with:
         distribution: temurin
         java-version: "25"
+    # The Java example requires Maven 3.10, which Debian 12 does not have.
+    - run: |
+        curl -fsSL "https://archive.apache.org/dist/maven/maven-3/$MAVEN/binaries/apache-maven-$MAVEN-bin.tar.gz" | tar -xz -C /opt
+        echo "/opt/apache-maven-$MAVEN/bin" >>"$GITHUB_PATH"
+      env:
+        MAVEN: 3.10.3
+      shell: bash
     - uses: actions/setup-node@v7
       with:
         node-version: "26"

@@ -14,6 +14,7 @@
     <dependency>
       <groupId>io.grpc</groupId>
       <artifactId>grpc-interop-testing</artifactId>
+      <!-- The latest release of this artifact, although gRPC has later ones. -->
       <version>1.79.0</version>
     </dependency>
   </dependencies>
