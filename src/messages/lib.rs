@@ -34,6 +34,7 @@ pub mod resource_status;
 pub mod review;
 pub mod rollback;
 mod schemas;
+pub mod sentences;
 pub mod services;
 pub mod session;
 pub mod sharing;

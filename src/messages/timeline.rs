@@ -1,5 +1,6 @@
 //! The stored history of the cluster: the routes under `/v3/console/nacre/timeline`.
 
+use crate::sentences::Sentence;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
@@ -120,6 +121,16 @@ pub struct TimelineEvent {
     /// The numbers of instances that a deployment has added and removed.
     pub added: usize,
     pub removed: usize,
+    /// What a user has done, derived from the other fields. Null if no user has caused the event.
+    #[serde(skip_deserializing)]
+    pub sentence: Option<Sentence>,
+}
+
+impl TimelineEvent {
+    /// A client calls this too, and can therefore render the rows of any release.
+    pub fn derive_sentence(&mut self) {
+        self.sentence = Sentence::new(self);
+    }
 }
 
 /// The values of a request. Those that do not apply to its operation, that the reader may not see,

@@ -15,6 +15,7 @@ use nacre_messages::applications::{
 };
 use nacre_messages::operator_edits::OperatorEdit;
 use nacre_messages::resource_status::{ResourceStatus, StatusCause};
+use nacre_messages::timeline::TimelineEvent;
 use nacre_messages::to_json;
 use nacre_runtime::escape::one_line;
 use nacre_terminal::colour::Tone;
@@ -29,7 +30,9 @@ pub fn run(session: &mut Session, command: &AppCommand) -> Result<(), Error> {
         }
         AppCommand::Show { name } => {
             let pairs = [("namespaceId", &*session.namespace), ("name", name)];
-            let found: Application = session.client.get("/v3/console/nacre/application", &pairs)?;
+            let mut found: Application =
+                session.client.get("/v3/console/nacre/application", &pairs)?;
+            found.events.iter_mut().flatten().for_each(TimelineEvent::derive_sentence);
             session.output.print(&to_json(&found), || describe(&found))?;
 
             describe_gaps(&found.unattributed, &found.coverage).iter().for_each(|text| note(text));

@@ -2,7 +2,6 @@
 
 pub(crate) mod period;
 mod sentence;
-mod templates;
 mod text;
 
 use crate::client::Client;
@@ -118,7 +117,8 @@ pub fn print_events(
     let mut unseen = request.namespaces.clone();
 
     let last_page = loop {
-        let page = fetch(&request)?;
+        let mut page = fetch(&request)?;
+        page.rows.iter_mut().for_each(TimelineEvent::derive_sentence);
         for row in &page.rows {
             output.print(&to_json(row), || {
                 let time = local_time(row.time).strftime(time_format);

@@ -79,7 +79,11 @@ pub fn to_row(group: &Group<'_>) -> TimelineEvent {
     if first.kind.category() == Category::Gap {
         row.end_time = row.end_time.saturating_add(row.duration_ms.take().unwrap_or(0));
     }
-    if group.is_deployment { to_deployment(row, &group.steps) } else { row }
+    if group.is_deployment {
+        row = to_deployment(row, &group.steps);
+    }
+    row.derive_sentence();
+    row
 }
 
 fn to_action(record: &Record) -> TimelineAction {

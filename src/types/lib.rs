@@ -8,6 +8,7 @@
 pub mod absence;
 pub mod lag;
 mod name;
+pub mod permissions;
 
 pub use name::ResourceName;
 

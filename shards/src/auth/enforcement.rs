@@ -9,8 +9,7 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// The name of the rule for all namespaces without a rule of their own.
-pub const ALL_NAMESPACES: &str = "*";
+pub use nacre_types::permissions::ALL_NAMESPACES;
 
 pub const RULES_MAX: usize = 10_000;
 

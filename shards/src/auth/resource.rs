@@ -3,6 +3,8 @@
 use crate::key::{ConfigKey, ConfigName, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use std::fmt;
 
+pub use nacre_types::permissions::ON_CALL;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Action {
     Read,
@@ -41,9 +43,6 @@ pub enum Resource<'a> {
 
 /// Resources with this prefix are for administrators only, regardless of permissions.
 const CONSOLE_PREFIX: &str = "console/";
-
-/// The resource of the on-call permission. No wildcard covers it, so it must be granted by name.
-pub const ON_CALL: &str = "console/on-call";
 
 const ALL: &str = "*";
 

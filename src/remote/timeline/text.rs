@@ -1,6 +1,7 @@
 //! Describes a row of the timeline in one line.
 
 use crate::output::pluralize;
+use nacre_messages::expiry::format_duration;
 use nacre_messages::timeline::{TimelineAction, TimelineEvent, TimelineName};
 use nacre_shards::key::DEFAULT_GROUP;
 
@@ -39,7 +40,8 @@ fn details(row: &TimelineEvent) -> String {
     let user = prefixed(" by ", &row.user);
     let requester = row.action.as_ref().filter(|it| !row.by_application && it.user != row.user);
     let requester = requester.map_or("", |it| it.user.as_str());
-    let length = duration(row.duration_ms.unwrap_or(row.end_time.saturating_sub(row.time)));
+    let length_ms = row.duration_ms.unwrap_or(row.end_time.saturating_sub(row.time));
+    let length = format_duration(length_ms.saturating_add(500) / 1_000);
     let count = |noun| row.count.map(|it| pluralize(it as usize, noun)).unwrap_or_default();
     let TimelineEvent { operation, detail, node, added, removed, .. } = row;
 
@@ -129,12 +131,4 @@ fn describe_change(action: &TimelineAction) -> String {
 
 fn prefixed(prefix: &str, text: &str) -> String {
     if text.is_empty() { String::new() } else { format!("{prefix}{text}") }
-}
-
-fn duration(milliseconds: u64) -> String {
-    match milliseconds.saturating_add(500) / 1_000 {
-        seconds @ ..60 => format!("{seconds} s"),
-        seconds @ 60..3_600 => format!("{} min {} s", seconds / 60, seconds % 60),
-        seconds => format!("{} h {} min", seconds / 3_600, seconds / 60 % 60),
-    }
 }

@@ -210,6 +210,164 @@ export type CauseKind =
   | "incomplete";
 export type OperatorEditKind =
   "disabled" | "weight" | "metadata" | "drain" | "maintenance" | "gray-release";
+/**
+ * A value in a sentence. Its type tells how to format it, and what it can link to.
+ */
+export type Word =
+  | {
+      phrase: Phrase;
+      type: "phrase";
+    }
+  | {
+      text: string;
+      type: "text";
+    }
+  | {
+      name: string;
+      type: "name";
+    }
+  | {
+      text: string;
+      type: "code";
+    }
+  | {
+      name: string;
+      type: "user";
+    }
+  | {
+      id: string;
+      type: "namespace";
+    }
+  | {
+      id: string;
+      type: "change";
+    }
+  | {
+      pattern: string;
+      type: "resource";
+    }
+  | {
+      type: "subjects";
+    }
+  | {
+      addresses: string[];
+      total: number;
+      type: "addresses";
+    }
+  | {
+      count: number;
+      total: number;
+      type: "instances";
+    }
+  | {
+      count: number;
+      type: "listeners";
+    };
+/**
+ * A later release may add keys.
+ */
+export type PhraseKey =
+  | "published"
+  | "deleted"
+  | "published.gray"
+  | "deleted.gray"
+  | "published.change"
+  | "deleted.change"
+  | "rolled-back"
+  | "config.publish"
+  | "config.gray.publish"
+  | "config.delete"
+  | "config.gray.delete"
+  | "instance.register"
+  | "instance.deregister"
+  | "instance.set_health"
+  | "instance.update"
+  | "instance.reset"
+  | "instance.drain"
+  | "instance.undrain"
+  | "instance-healthy"
+  | "instance-unhealthy"
+  | "instance-enabled"
+  | "instance-disabled"
+  | "instance-weight"
+  | "host.drain"
+  | "host.undrain"
+  | "service.create"
+  | "service.update"
+  | "service.delete"
+  | "service.retire"
+  | "cluster.update"
+  | "change.create"
+  | "change.edit"
+  | "change.approve"
+  | "change.reject"
+  | "change.withdraw"
+  | "change.publish"
+  | "change.bypass"
+  | "change.retry"
+  | "change.revert"
+  | "change.delete"
+  | "policy.set"
+  | "policy.delete"
+  | "namespace.create"
+  | "namespace.update"
+  | "namespace.delete"
+  | "namespace.networks"
+  | "auth.enforce"
+  | "auth.observe"
+  | "capacity.set"
+  | "export.set"
+  | "export.change_consumers"
+  | "export.delete"
+  | "link.set"
+  | "link.delete"
+  | "site.set"
+  | "site.delete"
+  | "mirror.set"
+  | "mirror.delete"
+  | "user.create"
+  | "user.create_admin"
+  | "user.set_password"
+  | "user.delete"
+  | "role.grant"
+  | "role.revoke"
+  | "permission.grant"
+  | "permission.revoke"
+  | "token.create"
+  | "token.revoke"
+  | "member.add"
+  | "member.replace"
+  | "member.remove"
+  | "member.transfer_leader"
+  | "raft.command"
+  | "switch.set"
+  | "log.set_level"
+  | "locks.unblock"
+  | "histograms.reset"
+  | "webhook.test"
+  | "backup.restore"
+  | "write"
+  | "invalid"
+  | "unknown"
+  | "someone"
+  | "operator"
+  | "client"
+  | "named-client"
+  | "some-change"
+  | "some-instances"
+  | "some-host"
+  | "some-user"
+  | "some-permission"
+  | "all-users"
+  | "all-namespaces"
+  | "on-call"
+  | "read-access"
+  | "write-access"
+  | "full-access"
+  | "not-recorded"
+  | "with-weight"
+  | "without-approval"
+  | "proposed-by";
 export type NameSource = "reported" | "dubbo" | "service" | "address";
 /**
  * Whether callers use an instance, or why they do not. Nodes also send this to each other.
@@ -708,6 +866,10 @@ export interface TimelineEvent {
    */
   permissionNamespaceId: string | null;
   removed: number;
+  /**
+   * What a user has done, derived from the other fields. Null if no user has caused the event.
+   */
+  sentence: Sentence | null;
   serviceCount: number;
   /**
    * At most 100 of `service_count`.
@@ -765,6 +927,26 @@ export interface TimelineAction {
    */
   value: string;
   weight: number | null;
+}
+export interface Sentence {
+  /**
+   * Further details, which follow the phrase.
+   */
+  facts: Word[];
+  phrase: Phrase;
+}
+/**
+ * A text with placeholders.
+ */
+export interface Phrase {
+  key: PhraseKey;
+  /**
+   * In English, with the names of `words` in braces.
+   */
+  template: string;
+  words: {
+    [k: string]: Word;
+  };
 }
 export interface DeploymentStep {
   address: string;

@@ -21,8 +21,7 @@ import {
   toneOf,
 } from "./describe";
 import { Address, Addresses, Joined, Subjects, UserLink } from "./links";
-import { Sentence, sentenceKey } from "./Sentence";
-import { SENTENCES } from "./sentences";
+import { sentenceOf } from "./Sentence";
 import { t } from "./texts";
 import { openVersion } from "./version";
 
@@ -84,22 +83,6 @@ function phrasesOf(event: TimelineEvent): ComponentChildren[] {
   ];
 }
 
-function sentenceOf(event: TimelineEvent, template: string): ComponentChildren[] {
-  const { action, kind, user, count, total, addressCount, serviceCount } = event;
-  const isOfChange = action && kind.startsWith("config-");
-  return [
-    <Sentence key="sentence" event={event} template={template} />,
-    serviceCount > 0 && !template.includes("{subject}") && <Subjects event={event} />,
-    total !== null && t.instancesOf(addressCount, total),
-    kind === "operator-action" && action?.enabled != null && action.weight !== null
-      ? t.weight(String(action.weight))
-      : null,
-    isOfChange && action.operation === "change.bypass" && t.withoutApproval,
-    isOfChange && user !== action.user && t.proposedBy(user),
-    count !== null && t.listeners(count),
-  ];
-}
-
 interface EventTextProps {
   event: TimelineEvent;
   /** The namespace that the page is about, which is not repeated. */
@@ -112,7 +95,7 @@ interface EventTextProps {
 export function EventText({ event, namespace, isFlapping, offersRollback }: EventTextProps) {
   const me = useMe();
   const { kind, action, namespaceId, time, source, addresses, subscribers, configs } = event;
-  const template = SENTENCES[sentenceKey(event) ?? ""];
+  const sentence = sentenceOf(event, me);
   const isAboutInstances = kind.startsWith("instance-") || kind === "deployment";
   const [name, another] = kind.startsWith("config-") ? configs : [];
   const config = name && !another && keyOf(namespaceId, name);
@@ -122,7 +105,7 @@ export function EventText({ event, namespace, isFlapping, offersRollback }: Even
     kind === "operator-action" && event.detail && !action?.value && !action?.addressCount;
 
   const headline = [
-    ...(template ? sentenceOf(event, template) : phrasesOf(event)),
+    ...(sentence ?? phrasesOf(event)),
     config && (
       <button type="button" onClick={() => void openVersion(config, event).catch(toast.error)}>
         {t.viewDiff}
@@ -141,9 +124,9 @@ export function EventText({ event, namespace, isFlapping, offersRollback }: Even
   const details = [
     namespaceId &&
       namespaceId !== namespace &&
-      !template?.includes("{namespace}") &&
+      !event.sentence?.phrase.words.namespace &&
       me.namespaceName(namespaceId),
-    addresses.length > 0 && kind !== "deployment" && !template && (
+    addresses.length > 0 && kind !== "deployment" && !sentence && (
       <Addresses addresses={addresses} total={event.addressCount} time={time} />
     ),
     subscribers.length > 0 && t.affected(subscribers.join(", ")),
