@@ -56,6 +56,15 @@ fn settings_file_errors_report_the_line_and_a_fix() {
 }
 
 #[test]
+fn a_duration_may_have_several_units() {
+    let home = env_without_server();
+    for (drain, message) in [("1h30m", "nothing to do"), ("23h61m", "a duration up to 24h")] {
+        home.write("agent.yaml", format!("drain: {drain}"));
+        assert_contains(&home.start("--settings agent.yaml").assert_exit(3), message);
+    }
+}
+
+#[test]
 fn invalid_flags_are_rejected() {
     let (home, occupied) = (env_without_server(), Port::open());
     let watches: String = (0..=200).map(|number| format!("--config {number} ")).collect();

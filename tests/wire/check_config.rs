@@ -284,3 +284,27 @@ fn malformed_properties_file_does_not_leak_secrets() {
         assert!(text.contains("(not shown)") && !text.contains("SECRET"), "{text}");
     }
 }
+
+#[test]
+fn undecodable_bytes_are_harmless_only_in_comments() {
+    let home = ImageHome::with_properties("");
+    let write = |bytes: &[u8]| fs::write(home.0.path().join("conf/application.properties"), bytes);
+
+    // In GBK, the comment's last byte is a backslash.
+    write(b"# \xC5\xE4\xD5\\\r\nserver.port=1234\r\n").unwrap();
+    assert!(home.json_report(&[], &[]).to_string().contains(":1234"));
+
+    for (bytes, cause) in [
+        (&b"# \xC5\xE4\r\ndb.password=caf\xE9\r\n"[..], "line 2 is not UTF-8"),
+        (b"a\0=\x001\0", "UTF-16 without a byte order mark"),
+        (b"\xFF\xFE\0\0a\0\0\0", "UTF-32"),
+    ] {
+        write(bytes).unwrap();
+        let output = home.run_nacre(&["check-config"], &[]);
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(
+            !output.status.success() && text.contains(cause) && !text.contains("caf"),
+            "{text}"
+        );
+    }
+}

@@ -309,6 +309,22 @@ fn the_command_uses_the_local_time_zone() {
 }
 
 #[test]
+fn a_row_has_the_sentence_of_what_a_user_has_done() {
+    let server = Server::start();
+    send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=a&group=g&content=1");
+
+    let rows = expect_rows(&server, "kind=config", &["config-published"]);
+    let phrase = &rows[0]["sentence"]["phrase"];
+    assert_eq!([&phrase["key"], &phrase["template"]], ["published", "{user} published {subject}"]);
+    assert_eq!(phrase["words"]["subject"], json!({ "type": "subjects" }));
+    assert_eq!(expect_rows(&server, "kind=node", &["node-started"])[0]["sentence"], Value::Null);
+
+    let arguments = ["events", "-n", "public", "--kind", "config", "--since", "1h", "--json"];
+    let printed = run_tool(&data_dir(&server), &arguments).expect_ok();
+    assert_eq!(serde_json::from_str::<Value>(&printed).unwrap()["sentence"], rows[0]["sentence"]);
+}
+
+#[test]
 fn bad_requests_are_explained() {
     let server = Server::start_with(&setting_args(&["nacre.timeline.enabled=false"]));
     for (target, text) in [
