@@ -5,9 +5,7 @@ use std::sync::OnceLock;
 
 static SETTINGS: OnceLock<Settings> = OnceLock::new();
 
-/// `Default` allows nothing, and applies while the registry is not installed. The keys have the
-/// defaults of a running registry.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// Whether requests without credentials may read public skills and agent specs.
     pub anonymous: bool,
@@ -21,6 +19,22 @@ pub struct Settings {
     /// Private addresses and networks that the tool import may connect to.
     pub tool_import_allowed: Vec<String>,
     pub import_endpoints: BTreeMap<String, String>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            anonymous: false,
+            skill_upload_bytes: 10 << 20,
+            agentspec_upload_bytes: 50 << 20,
+            mcp_registry: false,
+            skill_registry: false,
+            registry_port: 9080,
+            tool_import: true,
+            tool_import_allowed: Vec::new(),
+            import_endpoints: BTreeMap::new(),
+        }
+    }
 }
 
 pub fn try_init(settings: &Settings) -> bool {

@@ -24,7 +24,7 @@ pub use value_type::{ValueType, parse_bool};
 
 use crate::settings::CORES_MAX;
 use crate::settings::text::is_invisible;
-use defaults::{config, grpc, naming, plugins, raft, shard};
+use defaults::{ai, config, grpc, naming, plugins, raft, shard};
 use key::keys;
 use nacre_runtime::engine::EngineConfig;
 use nacre_shards::config::rules::DefaultQuotas;
@@ -671,18 +671,21 @@ keys! {
         "Serve the AI registry. It needs both the naming and the config module.";
     AI_ANONYMOUS = "nacos.plugin.auth.nacos.anonymous.ai.enabled",
         ["nacos.core.auth.nacos.anonymous.ai.enabled", "NACOS_AUTH_ALLOW_ANONYMOUS_AI_ENABLED"],
-        ValueType::Flag, "false", "Allow reading public skills and agent specs without credentials.";
-    AI_SKILL_UPLOAD = "nacos.ai.skill.zip.max-upload-size-mb", [], count(1, 128), "10",
+        ValueType::Flag, ai!(anonymous),
+        "Allow reading public skills and agent specs without credentials.";
+    AI_SKILL_UPLOAD = "nacos.ai.skill.zip.max-upload-size-mb", [], count(1, 128),
+        ai!(skill_upload_bytes >> 20),
         "Maximum size of an uploaded skill archive, in MiB.";
-    AI_AGENTSPEC_UPLOAD = "nacos.ai.agentspec.zip.max-upload-size-mb", [], count(1, 128), "50",
+    AI_AGENTSPEC_UPLOAD = "nacos.ai.agentspec.zip.max-upload-size-mb", [], count(1, 128),
+        ai!(agentspec_upload_bytes >> 20),
         "Maximum size of an uploaded agent spec archive, in MiB.";
-    AI_MCP_REGISTRY = "nacos.ai.mcp.registry.enabled", [], ValueType::Flag, "false",
+    AI_MCP_REGISTRY = "nacos.ai.mcp.registry.enabled", [], ValueType::Flag, ai!(mcp_registry),
         "Serve public MCP servers on the registry port, without authentication.";
-    AI_SKILL_REGISTRY = "nacos.ai.skill.registry.enabled", [], ValueType::Flag, "false",
+    AI_SKILL_REGISTRY = "nacos.ai.skill.registry.enabled", [], ValueType::Flag, ai!(skill_registry),
         "Serve public skills on the registry port, without authentication.";
     AI_REGISTRY_PORT = "nacos.ai.registry.port", ["nacos.ai.mcp.registry.port"], count(1, 65_535),
-        "9080", "Port of the community registry API.";
-    AI_TOOL_IMPORT = "nacos.console.ai.mcp.import.enabled", [], ValueType::Flag, "true",
+        ai!(registry_port), "Port of the community registry API.";
+    AI_TOOL_IMPORT = "nacos.console.ai.mcp.import.enabled", [], ValueType::Flag, ai!(tool_import),
         "Allow the console to fetch the tools of a running MCP server.";
     AI_TOOL_IMPORT_ALLOWED = "nacos.console.ai.mcp.import.allowed-private-addresses", [],
         ValueType::Text("addresses or networks like 10.0.0.0/8, separated by commas"), "",

@@ -55,3 +55,15 @@ pub(super) fn raft() -> Timing {
 pub(super) fn plugins() -> PluginSettings {
     PluginSettings::default()
 }
+
+/// A field of the AI registry's defaults. A build without the registry has none.
+macro_rules! ai {
+    ($($field:tt)*) => {
+        cfg_select! {
+            feature = "ai" => nacre_ai::Settings::default().$($field)*,
+            _ => "",
+        }
+    };
+}
+
+pub(super) use ai;
