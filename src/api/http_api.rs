@@ -322,6 +322,7 @@ impl Api {
             Ok(form) => form,
             Err(rejection) => return self.reject(route, (conn.peer.ip(), head), &rejection),
         };
+        let proxies = &self.info.settings.trusted_proxies;
         let mut input = Input {
             form,
             files,
@@ -329,11 +330,7 @@ impl Api {
             version,
             path: head.uri.path(),
             deadline: Some(&conn.deadline),
-            source: client_ip(
-                conn.peer.ip().to_canonical(),
-                head,
-                &self.info.settings.trusted_proxies,
-            ),
+            source: client_ip(conn.peer.ip().to_canonical(), head, proxies),
             agent: header_str(head, header::USER_AGENT)
                 .or_else(|| head.headers.get(&request::CLIENT_VERSION)?.to_str().ok())
                 .unwrap_or_default(),
