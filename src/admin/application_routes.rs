@@ -1,6 +1,6 @@
 //! The routes of applications, of their starts since a config has changed, and of operators' edits.
 
-use crate::change_routes::{change_id_param, open_session};
+use crate::change_routes::{open_session, require_reader};
 use crate::config::keys::later_versions::{self, ItemState};
 use crate::controllers::{RequestCaller, control};
 use crate::timeline_routes::{permitted_service, reader_of};
@@ -9,6 +9,7 @@ use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_api::http_api::typed_request::{CheckFuture, raw_name};
 use nacre_control::applications::contents::ExpectedContent;
 use nacre_control::applications::restarts::{self, UnusedConfigs};
 use nacre_control::applications::{dependencies, details, list};
@@ -17,6 +18,10 @@ use nacre_messages::applications::{
     Application, ApplicationList, FoundApplications, RestartReport, ServiceDependencies,
 };
 use nacre_messages::operator_edits::OperatorEdits;
+use nacre_messages::requests::{
+    FindApplications, GetApplication, GetChangeRestarts, GetConfigRestarts, GetDependencies,
+    ListApplications, ListOperatorEdits,
+};
 use nacre_messages::verdict::Verdict;
 use nacre_node::jobs;
 use nacre_proto::code::Code;
@@ -30,45 +35,42 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use nacre_shards::validate::call::validated_key;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(list_applications).authenticated().exceeds_target().takes(&["namespaceId"]).route(
-        Get,
-        "/v3/console/nacre/applications",
-        READ_CONSOLE,
-    ),
-    handler!(get_application).authenticated().exceeds_target().takes(&["namespaceId name!"]).route(
-        Get,
-        "/v3/console/nacre/application",
-        READ_CONSOLE,
-    ),
-    handler!(find_applications).authenticated().exceeds_target().takes(&["text!"]).route(
-        Get,
-        "/v3/console/nacre/applications/find",
-        READ_CONSOLE,
-    ),
-    handler!(list_edits).authenticated().exceeds_target().takes(&["namespaceId"]).route(
-        Get,
-        "/v3/console/nacre/edits",
-        READ_CONSOLE,
-    ),
-    naming!(get_dependencies).exceeds_target().takes(&[SERVICE]).route(
-        Get,
-        "/v3/console/nacre/dependencies",
-        READ_CONSOLE,
-    ),
-    config!(get_config_restarts).exceeds_target().takes(&["namespaceId groupName dataId!"]).route(
-        Get,
-        "/v3/console/cs/config/restarts",
-        READ_CONSOLE,
-    ),
-    config!(get_change_restarts)
+    handler!(ListApplications => list_applications)
         .authenticated()
         .exceeds_target()
-        .takes(&["namespaceId id!:i ignoreUnused:b"])
-        .route(Get, "/v3/console/cs/change/restarts", READ_CONSOLE),
+        .access(&[READ_CONSOLE]),
+    handler!(GetApplication => get_application)
+        .authenticated()
+        .exceeds_target()
+        .if_invalid(require_clients)
+        .access(&[READ_CONSOLE]),
+    handler!(FindApplications => find_applications)
+        .authenticated()
+        .exceeds_target()
+        .access(&[READ_CONSOLE]),
+    handler!(ListOperatorEdits => list_edits)
+        .authenticated()
+        .exceeds_target()
+        .access(&[READ_CONSOLE]),
+    naming!(GetDependencies => get_dependencies).exceeds_target().access(&[READ_CONSOLE]),
+    config!(GetConfigRestarts => get_config_restarts).exceeds_target().access(&[READ_CONSOLE]),
+    config!(GetChangeRestarts => get_change_restarts)
+        .authenticated()
+        .exceeds_target()
+        .if_invalid(require_reader)
+        .access(&[READ_CONSOLE]),
 ];
 
-fn permitted_namespace(caller: &RequestCaller<'_>) -> Result<String, CallError> {
-    let namespace = caller.input.get("namespaceId").unwrap_or(PUBLIC);
+fn require_clients<'a>(api: &'a Api, input: &'a Input<'a>) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let ListApplications { namespace_id } = input.parameters()?;
+        permitted_namespace(&RequestCaller { api, input }, namespace_id.as_deref())?;
+        Ok(())
+    })
+}
+
+fn permitted_namespace(caller: &RequestCaller<'_>, id: Option<&str>) -> Result<String, CallError> {
+    let namespace = id.unwrap_or(PUBLIC);
     caller.require_clients_in(namespace)?;
     Ok(namespace.to_owned())
 }
@@ -76,19 +78,24 @@ fn permitted_namespace(caller: &RequestCaller<'_>) -> Result<String, CallError> 
 async fn list_applications(
     api: &Api,
     input: &Input<'_>,
+    request: ListApplications,
 ) -> Result<Json<ApplicationList>, CallError> {
     let caller = RequestCaller { api, input };
-    let namespace = permitted_namespace(&caller)?;
+    let namespace = permitted_namespace(&caller, request.namespace_id.as_deref())?;
 
     let _permit = api.searches.acquire()?;
     let list = list::list(control(api), &caller, namespace).await?;
     Ok(run_blocking(move || Json::new(&list)).await)
 }
 
-async fn get_application(api: &Api, input: &Input<'_>) -> Result<Json<Application>, CallError> {
+async fn get_application(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetApplication,
+) -> Result<Json<Application>, CallError> {
     let caller = RequestCaller { api, input };
-    let namespace = permitted_namespace(&caller)?;
-    let name = input.required("name")?.to_owned();
+    let namespace = permitted_namespace(&caller, request.namespace_id.as_deref())?;
+    let name = request.name;
 
     let _permit = api.searches.acquire()?;
     let application =
@@ -99,8 +106,9 @@ async fn get_application(api: &Api, input: &Input<'_>) -> Result<Json<Applicatio
 async fn find_applications(
     api: &Api,
     input: &Input<'_>,
+    request: FindApplications,
 ) -> Result<Json<FoundApplications>, CallError> {
-    let text = input.required("text")?.to_owned();
+    let text = request.text;
 
     let _permit = api.searches.acquire()?;
     let found = list::find(control(api), &RequestCaller { api, input }, text).await?;
@@ -108,10 +116,14 @@ async fn find_applications(
 }
 
 /// Without a namespace, lists the edits in all.
-async fn list_edits(api: &Api, input: &Input<'_>) -> Result<Json<OperatorEdits>, CallError> {
+async fn list_edits(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListOperatorEdits,
+) -> Result<Json<OperatorEdits>, CallError> {
     let caller = RequestCaller { api, input };
     let selection = Selection {
-        namespace: input.get("namespaceId"),
+        namespace: request.namespace_id.as_deref(),
         has_instance: &|_, _, _| true,
         has_config: &|_| true,
         has_idle_hosts: true,
@@ -126,9 +138,10 @@ async fn list_edits(api: &Api, input: &Input<'_>) -> Result<Json<OperatorEdits>,
 async fn get_dependencies(
     api: &Api,
     input: &Input<'_>,
+    request: GetDependencies,
 ) -> Result<Json<ServiceDependencies>, CallError> {
-    validated_key(&input.service_name()?, true)?;
-    let service = permitted_service(api, input, Action::Read)?.parts().into();
+    validated_key(&raw_name(&request.service), true)?;
+    let service = permitted_service(api, input, &request.service, Action::Read)?.parts().into();
 
     let _permit = api.searches.acquire()?;
     let found =
@@ -139,10 +152,11 @@ async fn get_dependencies(
 async fn get_config_restarts(
     api: &Api,
     input: &Input<'_>,
+    request: GetConfigRestarts,
 ) -> Result<Json<RestartReport>, CallError> {
-    let namespace = input.get("namespaceId").unwrap_or(PUBLIC);
-    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
-    let data_id = input.required("dataId")?;
+    let namespace = request.namespace_id.as_deref().unwrap_or(PUBLIC);
+    let group = request.group_name.as_deref().unwrap_or(DEFAULT_GROUP);
+    let data_id = &request.data_id;
     let key = ConfigKey::new(ConfigName { namespace, group, data_id })?;
     if !api.is_allowed(input, Action::Read, &for_config_name(key.name())) {
         return Err(missing_permission(Action::Read, &for_config_name(key.name())));
@@ -163,8 +177,10 @@ async fn get_config_restarts(
 async fn get_change_restarts(
     api: &Api,
     input: &Input<'_>,
+    request: GetChangeRestarts,
 ) -> Result<Json<RestartReport>, CallError> {
-    let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
+    let session = open_session(api, input, &request.change.namespace, Action::Read).await?;
+    let stored = session.get(request.change.id).await?;
     let change = &stored.change;
     let since = completion_time(change)
         .ok_or_else(|| CallError::invalid(format!("change {} is not completed", change.id)))?;
@@ -176,8 +192,8 @@ async fn get_change_restarts(
     };
     let (configs, states): (Vec<_>, Vec<_>) = jobs::run("review", examine).await??;
 
-    let ignores_unused = input.flag("ignoreUnused")?.unwrap_or(false);
-    let unused = if ignores_unused { UnusedConfigs::Ignored } else { UnusedConfigs::Unknown };
+    let unused =
+        if request.ignore_unused { UnusedConfigs::Ignored } else { UnusedConfigs::Unknown };
 
     let mut report = report_restarts(api, input, configs, since, unused).await?;
     report.reverted_by = api.tables.changes().reverted_by(change);

@@ -6,23 +6,26 @@ mod json;
 mod policies;
 mod rollback;
 
-use crate::config::batch::{namespace, parse_apply, parse_item};
+use crate::config::batch::{parse_apply, parse_item};
 use crate::controllers::{RequestCaller, control};
 use nacre_api::changes::{self, ChangeDraft, ChangeSession, parse_action, parse_digest};
 use nacre_api::denial::missing_permission;
+use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
+use nacre_api::http_api::typed_request::CheckFuture;
 use nacre_api::http_api::{Api, permissions};
 use nacre_control::caller::Caller;
 use nacre_control::processes::names::ApplicationNames;
 use nacre_control::rollout::{conditions, messages, problems, survey};
-use nacre_messages::changes::{
-    self as message, ChangeClients, CheckRequest, DraftRequest, ItemContents,
+use nacre_messages::changes::{self as message, ChangeClients, DraftRequest, ItemContents};
+use nacre_messages::requests::{
+    ApplyChangeAction, CheckDraft, CreateChange, DeletePolicy, EditChange, GetChange,
+    GetChangeItem, ListChangeClients, ListChanges, ListPolicies, ListWaitingChanges,
+    NamespaceParam, PreviewRollback, ReportCheck, SetPolicy, SubmitRollback,
 };
-use nacre_messages::policies::PolicyRequest;
-use nacre_messages::rollback::RollbackRequest;
 use nacre_messages::to_json;
 use nacre_node::reactor::proposal;
 use nacre_node::{jobs, memory};
@@ -38,103 +41,77 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 pub static OPERATIONS: &[Operation] = &[
-    config!(|api, input| save_draft(api, input, false).await)
-        .accepts::<DraftRequest>()
+    config!(CreateChange => create_change)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
         .reads_configs()
-        .takes(&["{} namespaceId source"])
-        .route(Post, "/v3/admin/cs/change", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/change", WRITE_CONSOLE),
-    config!(|api, input| save_draft(api, input, true).await)
-        .accepts::<DraftRequest>()
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(EditChange => edit_change)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
         .reads_configs()
-        .takes(&["{} namespaceId id!:i digest! source"])
-        .route(Put, "/v3/admin/cs/change", WRITE_ADMIN)
-        .route(Put, "/v3/console/cs/change", WRITE_CONSOLE),
-    config!(check_draft)
-        .accepts::<DraftRequest>()
+        .if_invalid(require_writer)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(CheckDraft => check_draft)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
         .reads_configs()
-        .takes(&["{} namespaceId source"])
-        .route(Post, "/v3/admin/cs/change/check", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/change/check", WRITE_CONSOLE),
-    config!(attention::list)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(ListWaitingChanges => |api, input, _| attention::list(api, input).await)
         .authenticated()
         .reads_configs()
-        .route(Get, "/v3/admin/cs/change/attention", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change/attention", READ_CONSOLE),
-    config!(get_change)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(GetChange => get_change)
         .authenticated()
         .reads_configs()
-        .takes(&["namespaceId id!:i"])
-        .route(Get, "/v3/admin/cs/change", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change", READ_CONSOLE),
-    config!(list_changes)
+        .if_invalid(require_reader)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(ListChanges => list_changes)
         .authenticated()
         .reads_configs()
-        .takes(&["namespaceId open:b"])
-        .route(Get, "/v3/admin/cs/change/list", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change/list", READ_CONSOLE),
-    config!(get_change_item)
+        .if_invalid(require_reader)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(GetChangeItem => get_change_item)
         .authenticated()
         .reads_configs()
-        .takes(&["namespaceId id!:i groupName! dataId!"])
-        .route(Get, "/v3/admin/cs/change/item", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change/item", READ_CONSOLE),
-    config!(list_change_clients)
+        .if_invalid(require_reader)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(ListChangeClients => list_change_clients)
         .authenticated()
-        .takes(&["namespaceId id!:i problems:b"])
-        .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
-    config!(apply_change_action)
+        .if_invalid(require_reader)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(ApplyChangeAction => apply_change_action)
         .authenticated()
-        .takes(&["namespaceId id!:i action! digest stage:i comment"])
-        .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
-    config!(checks::report)
-        .accepts::<CheckRequest>()
+        .if_invalid(require_writer)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(ReportCheck => checks::report)
         .authenticated()
         .body_limit(32 * 1024)
-        .takes(&["{} namespaceId id!:i"])
-        .route(Post, "/v3/admin/cs/change/runner", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/change/runner", WRITE_CONSOLE),
-    reader!(rollback::preview)
+        .if_invalid(require_writer)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    reader!(PreviewRollback => rollback::preview)
         .authenticated()
-        .takes(&["namespaceId since!:i groupName user from"])
-        .route(Get, "/v3/admin/cs/change/rollback", READ_ADMIN)
-        .route(Get, "/v3/console/cs/change/rollback", READ_CONSOLE),
-    reader!(rollback::submit)
-        .accepts::<RollbackRequest>()
+        .if_invalid(require_reader)
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    reader!(SubmitRollback => rollback::submit)
         .authenticated()
         .body_limit(128 * 1024)
         .point(Point::ConfigPublish)
-        .takes(&["{} namespaceId since!:i user"])
-        .route(Post, "/v3/admin/cs/change/rollback", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/change/rollback", WRITE_CONSOLE),
-    config!(policies::list_policies)
+        .if_invalid(require_writer)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(ListPolicies => policies::list_policies)
         .authenticated()
         .reads_configs()
-        .takes(&["namespaceId"])
-        .route(Get, "/v3/admin/cs/policy/list", READ_ADMIN)
-        .route(Get, "/v3/console/cs/policy/list", READ_CONSOLE),
-    config!(policies::set_policy)
-        .accepts::<PolicyRequest>()
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    config!(SetPolicy => policies::set_policy)
         .on("console/policies")
-        .takes(&["{} namespaceId"])
-        .route(Put, "/v3/admin/cs/policy", WRITE_ADMIN)
-        .route(Put, "/v3/console/cs/policy", WRITE_CONSOLE),
-    config!(policies::delete_policy)
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    config!(DeletePolicy => policies::delete_policy)
         .on("console/policies")
-        .takes(&["namespaceId name!"])
-        .route(Delete, "/v3/admin/cs/policy", WRITE_ADMIN)
-        .route(Delete, "/v3/console/cs/policy", WRITE_CONSOLE),
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
 ];
 
 /// Counts the elements of a draft without allocating them.
@@ -156,9 +133,23 @@ struct PlanSize {
 pub(crate) async fn open_session<'a>(
     api: &'a Api,
     input: &'a Input<'_>,
+    namespace: &'a NamespaceParam,
     action: Action,
 ) -> Result<ChangeSession<'a>, CallError> {
-    new_session(api, input, namespace(input)).authorize_namespace(action).await
+    new_session(api, input, namespace.id()).authorize_namespace(action).await
+}
+
+async fn require_namespace(api: &Api, input: &Input<'_>, action: Action) -> HandlerResult<()> {
+    open_session(api, input, &input.parameters()?, action).await?;
+    Ok(())
+}
+
+pub(crate) fn require_reader<'a>(api: &'a Api, input: &'a Input<'a>) -> CheckFuture<'a> {
+    Box::pin(require_namespace(api, input, Action::Read))
+}
+
+fn require_writer<'a>(api: &'a Api, input: &'a Input<'a>) -> CheckFuture<'a> {
+    Box::pin(require_namespace(api, input, Action::Write))
 }
 
 /// The caller must still authorize the namespace.
@@ -180,40 +171,48 @@ fn new_session<'a>(api: &'a Api, input: &Input<'_>, namespace: &'a str) -> Chang
     }
 }
 
-pub(crate) fn change_id_param(input: &Input<'_>) -> Result<u64, CallError> {
-    let id = input.required("id")?.trim().parse();
-    id.map_err(|_| CallError::invalid("invalid id: expected the number of a change"))
-}
-
-async fn save_draft(
+async fn create_change(
     api: &Api,
     input: &Input<'_>,
-    is_edit: bool,
+    request: CreateChange,
 ) -> Result<Json<message::Change>, CallError> {
-    let session = open_session(api, input, Action::Write).await?;
-    let replaces = match is_edit {
-        true => Some(ChangeRef {
-            id: change_id_param(input)?,
-            digest: parse_digest(input.required("digest")?)?,
-        }),
-        false => None,
-    };
-    let draft = ChangeDraft { replaces, ..parse_draft(&session, input)? };
+    let session = open_session(api, input, &request.namespace, Action::Write).await?;
+    let draft = parse_draft(&session, input, request.source)?;
     Ok(Json::new(&json::detail(&session, &session.save_draft(draft).await?.change)))
 }
 
-async fn check_draft(api: &Api, input: &Input<'_>) -> Result<Json<message::Change>, CallError> {
-    let session = open_session(api, input, Action::Write).await?;
-    let change = session.check_draft(parse_draft(&session, input)?).await?;
+async fn edit_change(
+    api: &Api,
+    input: &Input<'_>,
+    request: EditChange,
+) -> Result<Json<message::Change>, CallError> {
+    let session = open_session(api, input, &request.change.namespace, Action::Write).await?;
+    let replaces =
+        Some(ChangeRef { id: request.change.id, digest: parse_digest(&request.digest)? });
+    let draft = ChangeDraft { replaces, ..parse_draft(&session, input, request.source)? };
+    Ok(Json::new(&json::detail(&session, &session.save_draft(draft).await?.change)))
+}
+
+async fn check_draft(
+    api: &Api,
+    input: &Input<'_>,
+    request: CheckDraft,
+) -> Result<Json<message::Change>, CallError> {
+    let session = open_session(api, input, &request.namespace, Action::Write).await?;
+    let change = session.check_draft(parse_draft(&session, input, request.source)?).await?;
 
     let mut checked = json::summary(&api.tables, &change, &[]);
     if change.plan.is_some() {
-        checked.clients = Some(survey_clients(api, input, change).await?);
+        checked.clients = Some(survey_clients(api, input, change, false).await?);
     }
     Ok(Json::new(&checked))
 }
 
-fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeDraft, CallError> {
+fn parse_draft(
+    session: &ChangeSession<'_>,
+    input: &Input<'_>,
+    source: Option<String>,
+) -> Result<ChangeDraft, CallError> {
     let size = input.json_body::<DraftSize>()?;
     let plan_size =
         size.plan.map(|plan| (plan.stages.len(), plan.services.len(), plan.conditions.len()));
@@ -221,7 +220,7 @@ fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeD
     let DraftRequest { items, comment, plan, apply } = input.json_body::<DraftRequest>()?;
     let batch = ConfigBatchRequest {
         namespace: session.namespace.to_owned(),
-        source: input.string("source"),
+        source: source.unwrap_or_default(),
         apply: apply.map(parse_apply).transpose()?,
         dry_run: false,
         items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
@@ -237,16 +236,21 @@ fn parse_draft(session: &ChangeSession<'_>, input: &Input<'_>) -> Result<ChangeD
     })
 }
 
-async fn get_change(api: &Api, input: &Input<'_>) -> Result<Json<message::Change>, CallError> {
-    let session = open_session(api, input, Action::Read).await?;
-    Ok(Json::new(&json::detail(&session, &session.get(change_id_param(input)?).await?.change)))
+async fn get_change(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetChange,
+) -> Result<Json<message::Change>, CallError> {
+    let session = open_session(api, input, &request.change.namespace, Action::Read).await?;
+    Ok(Json::new(&json::detail(&session, &session.get(request.change.id).await?.change)))
 }
 
 async fn list_changes(
     api: &Api,
     input: &Input<'_>,
+    request: ListChanges,
 ) -> Result<Encoded<Vec<message::Change>>, CallError> {
-    let session = open_session(api, input, Action::Read).await?;
+    let session = open_session(api, input, &request.namespace, Action::Read).await?;
     let kind = ResourceKind::Config;
     let granted =
         input.claims.as_ref().map(|it| api.tables.identities().load().permissions_of(&it.user));
@@ -254,7 +258,7 @@ async fn list_changes(
         return Err(missing_permission(Action::Read, &for_all(kind, session.namespace)));
     }
 
-    let (all, mut rows) = (session.list(input.flag("open")? == Some(true)).await, Vec::new());
+    let (all, mut rows) = (session.list(request.open).await, Vec::new());
     for_each(all, |stored| rows.push((session.permitted_actions(&stored.change), stored))).await;
     let tables = api.tables.clone();
     let list = Document::default().array(rows, move |(actions, stored)| {
@@ -263,10 +267,14 @@ async fn list_changes(
     list.in_success_envelope().into_reply(input.deadline).map(Encoded::new)
 }
 
-async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Json<ItemContents>, CallError> {
-    let session = open_session(api, input, Action::Read).await?;
-    let (group, data_id) = (input.required("groupName")?, input.required("dataId")?);
-    let stored = session.get(change_id_param(input)?).await?;
+async fn get_change_item(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetChangeItem,
+) -> Result<Json<ItemContents>, CallError> {
+    let session = open_session(api, input, &request.change.namespace, Action::Read).await?;
+    let (group, data_id) = (&*request.group_name, &*request.data_id);
+    let stored = session.get(request.change.id).await?;
     let name = stored.change.configs().find(|name| (name.group, name.data_id) == (group, data_id));
     let name = name.ok_or_else(|| {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
@@ -286,15 +294,18 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Json<ItemConten
 async fn list_change_clients(
     api: &Api,
     input: &Input<'_>,
+    request: ListChangeClients,
 ) -> Result<Json<ChangeClients>, CallError> {
-    let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
-    Ok(Json::new(&survey_clients(api, input, stored.change.clone()).await?))
+    let session = open_session(api, input, &request.change.namespace, Action::Read).await?;
+    let stored = session.get(request.change.id).await?;
+    Ok(Json::new(&survey_clients(api, input, stored.change.clone(), request.problems).await?))
 }
 
 async fn survey_clients(
     api: &Api,
     input: &Input<'_>,
     change: Change,
+    with_problems: bool,
 ) -> Result<ChangeClients, CallError> {
     let (observed, gate) = survey::observe(control(api), &change).await;
     memory::check_memory_for_rows(observed.clients.len())?;
@@ -305,7 +316,7 @@ async fn survey_clients(
     };
 
     let mut problems = None;
-    if change.progress.selection.is_some() && input.flag("problems")? == Some(true) {
+    if change.progress.selection.is_some() && with_problems {
         let caller = &RequestCaller { api, input };
         problems = Some(problems::list_new(control(api), caller, &change, &observed).await?);
     }
@@ -333,15 +344,14 @@ async fn survey_clients(
 async fn apply_change_action(
     api: &Api,
     input: &Input<'_>,
+    request: ApplyChangeAction,
 ) -> Result<Json<Option<message::Change>>, CallError> {
-    let action = input.required("action").and_then(parse_action);
+    let action = parse_action(&request.action);
     let permission = action.as_ref().map_or(Action::Write, |it| changes::namespace_permission(*it));
-    let session = open_session(api, input, permission).await?;
-    let digest = input.get("digest").map(parse_digest).transpose()?;
-    let stage = input.get("stage").map(|stage| stage.trim().parse()).transpose();
-    let stage = stage.map_err(|_| CallError::invalid("invalid stage: expected a number"))?;
-    let stored = session
-        .apply_action(change_id_param(input)?, action?, (digest, stage), &input.string("comment"))
-        .await?;
+    let session = open_session(api, input, &request.change.namespace, permission).await?;
+    let digest = request.digest.as_deref().map(parse_digest).transpose()?;
+    let comment = request.comment.unwrap_or_default();
+    let stored =
+        session.apply_action(request.change.id, action?, (digest, request.stage), &comment).await?;
     Ok(Json::new(&stored.map(|stored| json::detail(&session, &stored.change))))
 }

@@ -9,7 +9,9 @@ use all_nodes::{Extras, WatchKind, delivery_status};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_messages::delivery::{DeliveryReport, DeliveryRow, DeliveryStatus};
+use nacre_messages::requests::GetServiceDelivery;
 use nacre_node::reactor::scan;
 use nacre_shards::key::{ConfigKey, ServiceKey};
 use nacre_shards::message::call::Call;
@@ -48,8 +50,9 @@ pub(super) async fn local_config_delivery(
 pub(super) async fn get_service_delivery(
     api: &Api,
     input: &Input<'_>,
+    request: GetServiceDelivery,
 ) -> Result<Encoded<DeliveryStatus>, CallError> {
-    let name = input.service_name()?;
+    let name = raw_name(&request.service);
     let key = validated_key(&name, false)?;
     if dead_services::detail(api, &key).is_none() {
         // Called only to reject invalid names and unknown services.

@@ -2,13 +2,17 @@
 
 use crate::controllers::{RequestCaller, control};
 use nacre_api::http_api::Api;
-use nacre_api::http_api::input::Input;
+use nacre_api::http_api::input::{Input, missing_param};
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::request::{PROXY_HEADERS, parse_forwarded_address};
 use nacre_api::http_api::typed_reply::{Encoded, Json};
 use nacre_control::drain::decision::{AddressOrigin, DrainRequest};
 use nacre_control::drain::{self, EndRequest, StartedDrain, delivery};
 use nacre_messages::drains::{DEADLINE_SECONDS_MAX, DrainReport, WAIT_SECONDS_MAX};
+use nacre_messages::requests::{
+    DrainOptions, DrainScope, EndDrain, EndOwnDrain, ListDrains, Parameters, StartDrain,
+    StartOwnDrain,
+};
 use nacre_messages::verdict::Verdict;
 use nacre_node::audit::{self, action::Action as AuditAction};
 use nacre_proto::code::Code;
@@ -24,40 +28,31 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::json;
 use std::ops::RangeInclusive;
 
-const OPERATOR_PATH: &str = "/v3/console/ns/drain";
-const CLIENT_PATH: &str = "/v3/client/ns/drain";
-
 /// The handlers authorize each service.
-const fn operation(operation: Operation, parameters: &'static [&'static str]) -> Operation {
-    let operation = operation.target(AuthTarget::Path).authenticated().exceeds_target();
-    operation.takes(parameters)
+const fn operation(operation: Operation) -> Operation {
+    operation.target(AuthTarget::Path).authenticated().exceeds_target()
+}
+
+const fn write(write: Operation) -> Operation {
+    operation(write).if_invalid(|_, input| Box::pin(async { Ok(begin_write(input)?) }))
 }
 
 pub static OPERATIONS: &[Operation] = &[
-    operation(naming!(list), &["namespaceId"]).route(Get, OPERATOR_PATH, READ_CONSOLE),
-    operation(
-        naming!(|api, input| start(api, input, Requester::Operator).await.map(|it| Json::new(&it))),
-        &[
-            "ip! port:i namespaceId waitSeconds:i force:b dryRun:b stopping:b maintenance:b",
-            "deadlineSeconds:i",
-        ],
-    )
-    .route(Post, OPERATOR_PATH, WRITE_CONSOLE),
-    operation(
-        naming!(|api, input| end(api, input, Requester::Operator).await),
-        &["ip! port:i namespaceId"],
-    )
-    .route(Delete, OPERATOR_PATH, WRITE_CONSOLE),
-    operation(
-        naming!(start_own),
-        &["ip port:i namespaceId waitSeconds:i force:b dryRun:b stopping:b deadlineSeconds:i"],
-    )
-    .route(Post, CLIENT_PATH, WRITE),
-    operation(
-        naming!(|api, input| end(api, input, Requester::Application).await),
-        &["ip! port:i namespaceId"],
-    )
-    .route(Delete, CLIENT_PATH, WRITE),
+    operation(naming!(ListDrains => list)).access(&[READ_CONSOLE]),
+    write(naming!(StartDrain => |api, input, StartDrain { ip, scope, options }| {
+        let report = start(api, input, Requester::Operator, Some(ip), &scope, &options).await;
+        report.map(|report| Json::new(&report))
+    }))
+    .access(&[WRITE_CONSOLE]),
+    write(naming!(EndDrain => |api, input, request| {
+        end(api, input, Requester::Operator, request.ip, &request.scope).await
+    }))
+    .access(&[WRITE_CONSOLE]),
+    write(naming!(StartOwnDrain => start_own)).access(&[WRITE]),
+    write(naming!(EndOwnDrain => |api, input, request| {
+        end(api, input, Requester::Application, request.ip, &request.scope).await
+    }))
+    .access(&[WRITE]),
 ];
 
 #[derive(Clone, Copy, PartialEq)]
@@ -67,38 +62,39 @@ enum Requester {
     Application,
 }
 
-fn number_param(
-    input: &Input<'_>,
+fn check_range(
     name: &str,
+    seconds: Option<u32>,
     range: RangeInclusive<u16>,
 ) -> Result<Option<u16>, CallError> {
     let (min, max) = (range.start(), range.end());
     let invalid = || CallError::invalid(format!("invalid '{name}': expected {min} to {max}"));
-    // An empty value, as from an unset variable in a hook, must not widen the drain.
-    let text = input.form.iter().find(|(key, _)| *key == name);
-    text.map(|(_, it)| it.parse().ok().filter(|it| range.contains(it)).ok_or_else(invalid))
-        .transpose()
+    let check = |it| u16::try_from(it).ok().filter(|it| range.contains(it)).ok_or_else(invalid);
+    seconds.map(check).transpose()
 }
 
-fn address_param(input: &Input<'_>, is_source: bool) -> Result<DrainAddress, CallError> {
-    // Ignoring a JSON body or a misspelt parameter could drain the wrong instances.
-    let known = "ip port namespaceId waitSeconds force dryRun stopping maintenance deadlineSeconds";
-    let is_known = |name: &str| {
-        known.split(' ').chain(["accessToken", "username", "password"]).any(|it| it == name)
-    };
+/// Names the action for the audit log, and rejects a JSON body and unknown parameters: ignoring
+/// them could drain the wrong instances.
+fn begin_write(input: &Input<'_>) -> Result<(), CallError> {
+    audit::describe_action(AuditAction::DrainRequest);
+
+    let known = Vec::from_iter(StartDrain::list().iter().map(|parameter| parameter.name));
+    let is_known =
+        |name| known.contains(&name) || ["accessToken", "username", "password"].contains(&name);
     if input.body.trim_ascii_start().starts_with(b"{")
         || !input.form.iter().all(|(name, _)| is_known(name))
     {
+        let known = known.join(" ");
         return Err(CallError::invalid(format!("expected only these form parameters: {known}")));
     }
-
-    let ip = if is_source { input.source.to_string() } else { input.required("ip")?.to_owned() };
-    Ok(DrainAddress { ip, port: number_param(input, "port", 0..=u16::MAX)? })
+    Ok(())
 }
 
-fn drain_params(api: &Api, input: &Input<'_>) -> Result<Drain, CallError> {
-    let is_stopping = input.flag("stopping")? == Some(true);
-    let deadline = number_param(input, "deadlineSeconds", 1..=DEADLINE_SECONDS_MAX)?.map(u32::from);
+fn new_drain(api: &Api, input: &Input<'_>, options: &DrainOptions) -> Result<Drain, CallError> {
+    let is_stopping = options.stopping;
+    let deadline =
+        check_range("deadlineSeconds", options.deadline_seconds, 1..=DEADLINE_SECONDS_MAX)?;
+    let deadline = deadline.map(u32::from);
     if deadline.is_some() && !is_stopping {
         return Err(CallError::invalid("'deadlineSeconds' needs 'stopping=true'"));
     }
@@ -107,15 +103,19 @@ fn drain_params(api: &Api, input: &Input<'_>) -> Result<Drain, CallError> {
         revision: 0,
         since_unix_ms: api.authenticator.now().unix_ms,
         user: input.claims.as_ref().map(|it| it.user.name.to_string()).unwrap_or_default(),
-        is_maintenance: input.flag("maintenance")? == Some(true),
+        is_maintenance: options.maintenance,
         is_stopping,
         deadline_seconds: deadline.filter(|it| *it != STOP_DEADLINE_SECONDS).unwrap_or(0),
     })
 }
 
 /// Responds with 504 unless the wait has succeeded, so that `curl --fail` fails.
-async fn start_own(api: &Api, input: &Input<'_>) -> Result<Encoded<DrainReport>, CallError> {
-    let report = start(api, input, Requester::Application).await?;
+async fn start_own(
+    api: &Api,
+    input: &Input<'_>,
+    StartOwnDrain { ip, scope, options }: StartOwnDrain,
+) -> Result<Encoded<DrainReport>, CallError> {
+    let report = start(api, input, Requester::Application, ip, &scope, &options).await?;
     let (status, code, message) = match report.delivery.as_ref().map(|it| it.verdict) {
         None | Some(Verdict::Yes) => (StatusCode::OK, 0, "success"),
         Some(_) => {
@@ -127,20 +127,26 @@ async fn start_own(api: &Api, input: &Input<'_>) -> Result<Encoded<DrainReport>,
     Ok(Encoded::new(reply::json(status, body.to_string().into_bytes())))
 }
 
+/// Without an `ip`, drains the address from which the request comes.
 async fn start(
     api: &Api,
     input: &Input<'_>,
     requester: Requester,
+    ip: Option<String>,
+    scope: &DrainScope,
+    options: &DrainOptions,
 ) -> Result<DrainReport, CallError> {
-    audit::describe_action(AuditAction::DrainRequest);
+    begin_write(input)?;
+    if ip.as_ref().is_some_and(|ip| ip.trim().is_empty()) {
+        return Err(missing_param("ip", input.version));
+    }
 
-    let is_source =
-        requester == Requester::Application && input.form.iter().all(|(key, _)| key != "ip");
-    let address = address_param(input, is_source)?;
-    let wait_seconds = number_param(input, "waitSeconds", 0..=WAIT_SECONDS_MAX)?;
-    let is_forced = input.flag("force")? == Some(true);
-    let is_dry_run = input.flag("dryRun")? == Some(true);
-    let drain = drain_params(api, input)?;
+    let is_source = ip.is_none();
+    let ip = ip.unwrap_or_else(|| input.source.to_string());
+    let address = DrainAddress { ip, port: scope.port };
+    let wait_seconds = check_range("waitSeconds", options.wait_seconds, 0..=WAIT_SECONDS_MAX)?;
+    let (is_forced, is_dry_run) = (options.force, options.dry_run);
+    let drain = new_drain(api, input, options)?;
     if drain.is_maintenance && (drain.is_stopping || requester == Requester::Application) {
         return Err(CallError::invalid("a stop hook cannot request 'maintenance'"));
     }
@@ -152,7 +158,7 @@ async fn start(
     } else {
         AddressOrigin::Source
     };
-    let namespace = input.get("namespaceId");
+    let namespace = scope.namespace_id.as_deref();
     let request = DrainRequest { address, origin, namespace, drain, is_forced, is_dry_run };
 
     let caller = RequestCaller { api, input };
@@ -181,12 +187,14 @@ async fn end(
     api: &Api,
     input: &Input<'_>,
     requester: Requester,
+    ip: String,
+    scope: &DrainScope,
 ) -> Result<Json<DrainReport>, CallError> {
-    audit::describe_action(AuditAction::DrainRequest);
+    begin_write(input)?;
 
     let request = EndRequest {
-        address: address_param(input, false)?,
-        namespace: input.get("namespaceId"),
+        address: DrainAddress { ip, port: scope.port },
+        namespace: scope.namespace_id.as_deref(),
         includes_maintenance: requester == Requester::Operator,
     };
     let caller = RequestCaller { api, input };
@@ -203,9 +211,13 @@ async fn end(
     Ok(to_sorted_json(report).await)
 }
 
-async fn list(api: &Api, input: &Input<'_>) -> Result<Json<DrainReport>, CallError> {
+async fn list(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListDrains,
+) -> Result<Json<DrainReport>, CallError> {
     let caller = RequestCaller { api, input };
-    let report = drain::list(control(api), &caller, input.get("namespaceId")).await?;
+    let report = drain::list(control(api), &caller, request.namespace_id.as_deref()).await?;
     Ok(to_sorted_json(report).await)
 }
 

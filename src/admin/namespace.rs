@@ -119,7 +119,7 @@ async fn namespace_exists(api: &Api, id: &str) -> Result<bool, CallError> {
 
 /// Returns 1 if the namespace exists, and 0 if it does not or the ID is blank.
 async fn count_by_id(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
+    if input.verbatim("namespaceId").is_some_and(|id| id.trim().is_empty()) {
         return Ok(0.into());
     }
     Ok(u8::from(namespace_exists(api, input.required("namespaceId")?).await?).into())

@@ -12,7 +12,11 @@ use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::failover;
 use nacre_control::mirrors::gather_sites;
-use nacre_messages::sites::{FailoverCheck, MirrorRequest, SiteRequest, Sites};
+use nacre_messages::requests::{
+    CheckFailover, ConfirmMirror, DeleteMirror, DeleteSite, ListSites, PutMirror, PutSite,
+    ReleaseMirror, ReleaseMirrorConfig, SetMirrorInstance,
+};
+use nacre_messages::sites::{FailoverCheck, Sites};
 use nacre_shards::message::result::CallError;
 
 /// The permission resource of these routes. Its prefix restricts them to administrators.
@@ -29,61 +33,44 @@ const fn for_site_admins(operation: Operation) -> Operation {
 }
 
 pub static OPERATIONS: &[Operation] = &[
-    for_sites(handler!(list)).or_on_call().route(Get, "/v3/admin/core/sites", READ_ADMIN).route(
-        Get,
-        "/v3/console/core/sites",
-        READ_CONSOLE,
-    ),
-    for_site_admins(handler!(edits::put_site))
-        .accepts::<SiteRequest>()
-        .takes(&["{}", "name!"])
-        .route(Put, "/v3/admin/core/site", WRITE_ADMIN)
-        .route(Put, "/v3/console/core/site", WRITE_CONSOLE),
-    for_site_admins(handler!(edits::delete_site))
-        .takes(&["name!"])
-        .route(Delete, "/v3/admin/core/site", WRITE_ADMIN)
-        .route(Delete, "/v3/console/core/site", WRITE_CONSOLE),
-    for_site_admins(handler!(edits::put_mirror))
-        .accepts::<MirrorRequest>()
-        .takes(&["{}", "namespaceId! force:b"])
-        .route(Put, "/v3/admin/core/mirror", WRITE_ADMIN)
-        .route(Put, "/v3/console/core/mirror", WRITE_CONSOLE),
-    for_site_admins(handler!(edits::delete_mirror))
-        .takes(&["namespaceId! force:b"])
-        .route(Delete, "/v3/admin/core/mirror", WRITE_ADMIN)
-        .route(Delete, "/v3/console/core/mirror", WRITE_CONSOLE),
-    for_site_admins(handler!(|api, input| edits::decide(api, input, Decision::Confirm).await))
-        .takes(&["namespaceId! listing"])
-        .route(Post, "/v3/admin/core/mirror/confirm", WRITE_ADMIN)
-        .route(Post, "/v3/console/core/mirror/confirm", WRITE_CONSOLE),
-    for_site_admins(handler!(|api, input| edits::decide(api, input, Decision::Release).await))
-        .takes(&["namespaceId! listing"])
-        .route(Post, "/v3/admin/core/mirror/release", WRITE_ADMIN)
-        .route(Post, "/v3/console/core/mirror/release", WRITE_CONSOLE),
-    for_site_admins(handler!(|api, input| edits::decide(api, input, Decision::ReleaseOne).await))
-        .takes(&["namespaceId! listing groupName dataId!"])
-        .route(Post, "/v3/admin/core/mirror/config/release", WRITE_ADMIN)
-        .route(Post, "/v3/console/core/mirror/config/release", WRITE_CONSOLE),
-    for_site_admins(handler!(edits::put_instance))
-        .takes(&["namespaceId! groupName serviceName! ip! port!:i enabled!:b"])
-        .route(Put, "/v3/admin/core/mirror/instance", WRITE_ADMIN)
-        .route(Put, "/v3/console/core/mirror/instance", WRITE_CONSOLE),
-    for_sites(handler!(check_failover))
+    for_sites(handler!(ListSites => |api, _, _| list(api).await))
         .or_on_call()
-        .takes(&["namespaceId!"])
-        .route(Get, "/v3/admin/core/sites/check", READ_ADMIN)
-        .route(Get, "/v3/console/core/sites/check", READ_CONSOLE),
+        .access(&[READ_ADMIN, READ_CONSOLE]),
+    for_site_admins(handler!(PutSite => edits::put_site)).access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(DeleteSite => edits::delete_site))
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(PutMirror => edits::put_mirror)).access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(DeleteMirror => edits::delete_mirror))
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(ConfirmMirror => |api, input, request| {
+        edits::decide(api, input, &request.pending, Decision::Confirm).await
+    }))
+    .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(ReleaseMirror => |api, input, request| {
+        edits::decide(api, input, &request.pending, Decision::Release).await
+    }))
+    .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(ReleaseMirrorConfig => |api, input, request| {
+        edits::decide(api, input, &request.pending, Decision::ReleaseOne(&request)).await
+    }))
+    .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_site_admins(handler!(SetMirrorInstance => edits::put_instance))
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    for_sites(handler!(CheckFailover => check_failover))
+        .or_on_call()
+        .access(&[READ_ADMIN, READ_CONSOLE]),
 ];
 
-async fn list(api: &Api, _: &Input<'_>) -> Result<Json<Sites>, CallError> {
+async fn list(api: &Api) -> Result<Json<Sites>, CallError> {
     Ok(Json::new(&gather_sites(control(api)).await?))
 }
 
 pub async fn check_failover(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: CheckFailover,
 ) -> Result<Json<FailoverCheck>, CallError> {
-    let namespace = input.required("namespaceId")?.trim();
+    let namespace = request.namespace_id.trim();
     validate_namespace(namespace, "", "")?;
     if api.tables.sharing().rules().mirror(namespace).is_some() {
         let text = format!("{namespace} is a mirror: expected a namespace that links to it");

@@ -11,6 +11,10 @@ use nacre_control::timeline::outages::state::{OutageState, has_quorum, prepare_l
 use nacre_control::timeline::queries::{self, run_off_core};
 use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
+use nacre_messages::requests::{
+    DismissOutage, EventFilter, GetAvailability, GetEventHistogram, ListEvents, ListOutages,
+    ListRelatedChanges, PeriodParams, ServiceParams,
+};
 use nacre_messages::timeline::{
     AvailabilityHistory, OpenOutage, OpenOutages, RelatedChanges, TimelineHistogram, TimelinePage,
     TimelineRequest,
@@ -28,44 +32,21 @@ use nacre_shards::naming::fuzzy::MatchableName as _;
 use std::ops::Range;
 use std::sync::Arc;
 
-const FILTER: &str = "namespaceId groupName serviceName dataId address user kind";
-const PERIOD: &str = "since!:i until:i";
 const DEFAULT_BUCKETS: u64 = 60;
 
 /// More outages are not listed on a core.
 const INLINE_OUTAGES_MAX: usize = 100;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(list_events)
+    handler!(ListEvents => list_events).authenticated().exceeds_target().access(&[READ_CONSOLE]),
+    handler!(GetEventHistogram => get_histogram)
         .authenticated()
         .exceeds_target()
-        .takes(&["since:i until:i", FILTER, "oldestFirst:b mergeRequests:b pageSize:i cursor"])
-        .route(Get, "/v3/console/nacre/timeline", READ_CONSOLE),
-    handler!(get_histogram)
-        .authenticated()
-        .exceeds_target()
-        .takes(&[PERIOD, FILTER, "buckets:i"])
-        .route(Get, "/v3/console/nacre/timeline/histogram", READ_CONSOLE),
-    naming!(get_availability).exceeds_target().takes(&[SERVICE, PERIOD, "buckets:i"]).route(
-        Get,
-        "/v3/console/nacre/timeline/availability",
-        READ_CONSOLE,
-    ),
-    naming!(list_related_changes).exceeds_target().takes(&[SERVICE, PERIOD]).route(
-        Get,
-        "/v3/console/nacre/timeline/changes",
-        READ_CONSOLE,
-    ),
-    handler!(list_outages)
-        .authenticated()
-        .exceeds_target()
-        .takes(&["namespaceId perService:b strict:b"])
-        .route(Get, "/v3/console/nacre/timeline/outages", READ_CONSOLE),
-    naming!(retire_service).takes(&[SERVICE]).route(
-        Delete,
-        "/v3/console/nacre/timeline/outage",
-        WRITE_CONSOLE,
-    ),
+        .access(&[READ_CONSOLE]),
+    naming!(GetAvailability => get_availability).exceeds_target().access(&[READ_CONSOLE]),
+    naming!(ListRelatedChanges => list_related_changes).exceeds_target().access(&[READ_CONSOLE]),
+    handler!(ListOutages => list_outages).authenticated().exceeds_target().access(&[READ_CONSOLE]),
+    naming!(DismissOutage => retire_service).access(&[WRITE_CONSOLE]),
 ];
 
 pub(crate) fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
@@ -78,36 +59,32 @@ pub(crate) fn reader_of(api: &Api, input: &Input<'_>) -> Reader {
     Reader { user, roles, denied_namespaces: input.namespace_access.unreadable_namespaces() }
 }
 
-fn number(input: &Input<'_>, name: &str) -> Result<Option<u64>, CallError> {
-    let invalid = |_| CallError::invalid(format!("invalid {name}: expected a whole number from 0"));
-    input.get(name).map(|text| text.trim().parse::<u64>().map_err(invalid)).transpose()
-}
-
-fn read_request(input: &Input<'_>) -> Result<TimelineRequest, CallError> {
-    let text = |name| input.get(name).unwrap_or_default().trim().to_owned();
-    let list = |text: Option<&str>| {
-        let items = text.unwrap_or_default().split(',').map(str::trim);
+fn selection(filter: &EventFilter, since: u64, until: Option<u64>) -> TimelineRequest {
+    let text = |text: &Option<String>| text.as_deref().unwrap_or_default().trim().to_owned();
+    let list = |text: &Option<String>| {
+        let items = text.as_deref().unwrap_or_default().split(',').map(str::trim);
         items.filter(|it| !it.is_empty()).map(str::to_owned).collect()
     };
 
-    Ok(TimelineRequest {
-        since: number(input, "since")?.unwrap_or(0),
-        until: number(input, "until")?,
-        namespaces: list(input.get("namespaceId")),
-        group: text("groupName"),
-        service: text("serviceName"),
-        config: text("dataId"),
-        address: text("address"),
-        user: text("user"),
-        kinds: list(input.get("kind")),
+    TimelineRequest {
+        since,
+        until,
+        namespaces: list(&filter.namespace_id),
+        group: text(&filter.group_name),
+        service: text(&filter.service_name),
+        config: text(&filter.data_id),
+        address: text(&filter.address),
+        user: text(&filter.user),
+        kinds: list(&filter.kind),
         ..TimelineRequest::default()
-    })
+    }
 }
 
-fn read_period(api: &Api, input: &Input<'_>) -> Result<Range<u64>, CallError> {
-    input.required("since")?;
-    let since = number(input, "since")?.unwrap_or(0);
-    let until = number(input, "until")?.unwrap_or_else(|| control(api).epoch.unix_ms() + 1);
+fn check_period(
+    api: &Api,
+    &PeriodParams { since, until }: &PeriodParams,
+) -> Result<Range<u64>, CallError> {
+    let until = until.unwrap_or_else(|| control(api).epoch.unix_ms() + 1);
 
     let invalid =
         || CallError::invalid("invalid period: expected `until` to be later than `since`");
@@ -117,11 +94,12 @@ fn read_period(api: &Api, input: &Input<'_>) -> Result<Range<u64>, CallError> {
 pub(crate) fn permitted_service(
     api: &Api,
     input: &Input<'_>,
+    name: &ServiceParams,
     action: Action,
 ) -> Result<ServiceKey, CallError> {
-    let namespace = input.get("namespaceId").unwrap_or(PUBLIC);
-    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
-    let service = ServiceKey::new(namespace, group, input.required("serviceName")?)?;
+    let namespace = name.namespace_id.as_deref().unwrap_or(PUBLIC);
+    let group = name.group_name.as_deref().unwrap_or(DEFAULT_GROUP);
+    let service = ServiceKey::new(namespace, group, &name.service_name)?;
 
     if !api.is_allowed(input, action, &for_service(&service)) {
         return Err(missing_permission(action, &for_service(&service)));
@@ -129,23 +107,31 @@ pub(crate) fn permitted_service(
     Ok(service)
 }
 
-async fn list_events(api: &Api, input: &Input<'_>) -> Result<Json<TimelinePage>, CallError> {
+async fn list_events(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListEvents,
+) -> Result<Json<TimelinePage>, CallError> {
     let request = TimelineRequest {
-        oldest_first: input.flag("oldestFirst")?.unwrap_or(false),
-        merge_requests: input.flag("mergeRequests")?.unwrap_or(false),
-        limit: number(input, "pageSize")?.map(|size| size as usize),
-        cursor: input.string("cursor"),
-        ..read_request(input)?
+        oldest_first: request.oldest_first,
+        merge_requests: request.merge_requests,
+        limit: request.page_size.map(|size| size as usize),
+        cursor: request.cursor.unwrap_or_default(),
+        ..selection(&request.filter, request.since.unwrap_or(0), request.until)
     };
 
     let page = queries::fetch_page(control(api), &reader_of(api, input), &request).await?;
     run_off_core(control(api), move || Json::new(&page)).await
 }
 
-async fn get_histogram(api: &Api, input: &Input<'_>) -> Result<Json<TimelineHistogram>, CallError> {
-    let until = Some(read_period(api, input)?.end);
-    let request = TimelineRequest { until, ..read_request(input)? };
-    let buckets = number(input, "buckets")?.unwrap_or(DEFAULT_BUCKETS);
+async fn get_histogram(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetEventHistogram,
+) -> Result<Json<TimelineHistogram>, CallError> {
+    let period = check_period(api, &request.period)?;
+    let buckets = request.buckets.unwrap_or(DEFAULT_BUCKETS);
+    let request = selection(&request.filter, period.start, Some(period.end));
 
     let reader = reader_of(api, input);
     Ok(Json::new(&queries::fetch_histogram(control(api), &reader, &request, buckets).await?))
@@ -154,10 +140,11 @@ async fn get_histogram(api: &Api, input: &Input<'_>) -> Result<Json<TimelineHist
 async fn get_availability(
     api: &Api,
     input: &Input<'_>,
+    request: GetAvailability,
 ) -> Result<Json<AvailabilityHistory>, CallError> {
-    let service = permitted_service(api, input, Action::Read)?;
-    let period = read_period(api, input)?;
-    let buckets = number(input, "buckets")?.unwrap_or(DEFAULT_BUCKETS);
+    let service = permitted_service(api, input, &request.service, Action::Read)?;
+    let period = check_period(api, &request.period)?;
+    let buckets = request.buckets.unwrap_or(DEFAULT_BUCKETS);
 
     let reader = reader_of(api, input);
     Ok(Json::new(
@@ -168,21 +155,26 @@ async fn get_availability(
 async fn list_related_changes(
     api: &Api,
     input: &Input<'_>,
+    request: ListRelatedChanges,
 ) -> Result<Json<RelatedChanges>, CallError> {
-    let service = permitted_service(api, input, Action::Read)?;
-    let period = read_period(api, input)?;
+    let service = permitted_service(api, input, &request.service, Action::Read)?;
+    let period = check_period(api, &request.period)?;
 
     let reader = reader_of(api, input);
     Ok(Json::new(&queries::fetch_related_changes(control(api), &reader, &service, period).await?))
 }
 
-async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>, CallError> {
-    if input.flag("strict")? == Some(true) {
-        RequestCaller { api, input }.select_namespaces(input.get("namespaceId")).await?;
+async fn list_outages(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListOutages,
+) -> Result<Json<OpenOutages>, CallError> {
+    if request.strict {
+        RequestCaller { api, input }.select_namespaces(request.namespace_id.as_deref()).await?;
     }
 
-    let namespace = input.string("namespaceId");
-    let merges = input.flag("perService")? != Some(true);
+    let namespace = request.namespace_id.unwrap_or_default();
+    let merges = !request.per_service;
     let reader = ReadAccess::new(api, input);
     let denied = input.namespace_access.unreadable_namespaces();
 
@@ -219,8 +211,12 @@ async fn list_outages(api: &Api, input: &Input<'_>) -> Result<Json<OpenOutages>,
 
 /// Ends the outage of a service that is gone for good. The record of this action is the evidence
 /// from which the leader does that.
-async fn retire_service(api: &Api, input: &Input<'_>) -> Result<Json<Confirmation>, CallError> {
-    let service = permitted_service(api, input, Action::Write)?;
+async fn retire_service(
+    api: &Api,
+    input: &Input<'_>,
+    request: DismissOutage,
+) -> Result<Json<Confirmation>, CallError> {
+    let service = permitted_service(api, input, &request.service, Action::Write)?;
     if !has_quorum(control(api)) {
         return Err(CallError::busy("An outage cannot be dismissed without a quorum."));
     }

@@ -35,6 +35,7 @@ pub mod service_names;
 pub mod table;
 mod targets;
 pub mod typed_reply;
+pub mod typed_request;
 
 use crate::console::{self, BrowserHeaders};
 use bytes::Bytes;
@@ -77,6 +78,7 @@ use operation::{BoxedHandler, Handler, InlineHandler, Operation};
 use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
 use route::{CompatibilityLabel, Route, RouteMatch, Router};
 use std::any::Any;
+use std::cell::Cell;
 use std::io;
 use std::net::{IpAddr, TcpListener};
 use std::pin::pin;
@@ -331,9 +333,7 @@ impl Api {
             path: head.uri.path(),
             deadline: Some(&conn.deadline),
             source: client_ip(conn.peer.ip().to_canonical(), head, proxies),
-            agent: header_str(head, header::USER_AGENT)
-                .or_else(|| head.headers.get(&request::CLIENT_VERSION)?.to_str().ok())
-                .unwrap_or_default(),
+            agent: request::user_agent(head),
             local: conn.local,
             accept: header_str(head, header::ACCEPT),
             method: head.method.clone(),
@@ -341,6 +341,8 @@ impl Api {
             forwarded: PROXY_HEADERS.iter().any(|name| head.headers.contains_key(name)),
             claims: None,
             namespace_access: NamespaceAccess::default(),
+            route,
+            logs_reads: Cell::new(false),
         };
         let mut allowed =
             permissions::authorize(self, route, &input).await.map(|claims| input.claims = claims);
@@ -401,6 +403,7 @@ impl Api {
         let mut reply = match scope(audited.clone(), pin!(self.call_handler(route, input))).await {
             Ok(reply) => reply,
             Err(rejection) => {
+                input.logs_reads.set(false);
                 client_problems::record_rejection(self, route, input, &rejection);
                 delayed_error_reply(rejection, input.version).await
             }
@@ -434,6 +437,7 @@ impl Api {
         if !operation.parses_off_core {
             request_budget::check_param_element_count(self, input)?;
         }
+        input.start_logging_reads();
         match operation.handler {
             Handler::Inline(InlineHandler::InstanceList) => {
                 instance::list_service_instances(self, input).await

@@ -30,6 +30,7 @@ pub mod permissions;
 pub mod policies;
 pub mod problems;
 pub mod reasons;
+pub mod requests;
 pub mod resource_status;
 pub mod review;
 pub mod rollback;

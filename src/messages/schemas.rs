@@ -22,6 +22,20 @@ impl<T: Message> Message for Option<T> {
     }
 }
 
+/// JSON that is not a message.
+impl Message for Value {
+    fn schema() -> Value {
+        reference("Any")
+    }
+}
+
+/// The body of a request that has none.
+impl Message for () {
+    fn schema() -> Value {
+        json!({ "type": "null" })
+    }
+}
+
 fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }

@@ -42,7 +42,7 @@ pub struct ServiceSummary {
 }
 
 /// The response of `/v3/console/nacre/changes`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServiceRevision {
     /// The cursor for the next request.
@@ -114,7 +114,7 @@ pub struct InstanceSettings {
 }
 
 /// The data of a successful edit of instances.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum InstancesEdited {

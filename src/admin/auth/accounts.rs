@@ -67,10 +67,13 @@ fn admin_exists_reply(version: Version) -> Reply {
     reply::json(status, body.to_string())
 }
 
-/// Makes a user an administrator (PUT), or an ordinary user again (DELETE).
-pub(super) async fn set_administrator(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let name = input.required("username")?;
-    let is_administrator = input.method == Method::PUT;
+/// Makes a user an administrator, or an ordinary user again.
+pub(super) async fn set_administrator(
+    api: &Api,
+    input: &Input<'_>,
+    name: &str,
+    is_administrator: bool,
+) -> Result<Value, CallError> {
     if is_administrator && name.starts_with(oidc::PREFIX) {
         let text = format!("the roles of {} users come from the identity provider", oidc::PREFIX);
         return Err(CallError::invalid(text));

@@ -4,6 +4,7 @@ use nacre_api::http_api::operation::AuthRequirement::UserManagement;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_api::names;
+use nacre_messages::requests::{CreateToken, ListTokens, RevokeToken};
 use nacre_messages::tokens;
 use nacre_node::reactor::proposal::{needs_upgrade, propose};
 use nacre_shards::auth::api_token::{self, ApiToken};
@@ -14,27 +15,18 @@ use nacre_shards::message::result::CallError;
 use serde_json::Value;
 
 const NAME_BYTES_MAX: usize = 40;
-const TTL_SECONDS_MAX: i64 = 366 * 86_400;
+const TTL_SECONDS_MAX: i32 = 366 * 86_400;
 
 /// Expired tokens leave this many entries free, so that concurrent requests all find room.
 const HEADROOM: usize = 64;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(create)
+    handler!(CreateToken => create).on("console/tokens").requires(UserManagement).access(&[WRITE]),
+    handler!(RevokeToken => revoke).on("console/tokens").requires(UserManagement).access(&[WRITE]),
+    handler!(ListTokens => |api, _, _| list(api))
         .on("console/tokens")
         .requires(UserManagement)
-        .takes(&["name! role! ttlSeconds!:i"])
-        .route(Post, "/v3/auth/token", WRITE),
-    handler!(revoke).on("console/tokens").requires(UserManagement).takes(&["name!"]).route(
-        Delete,
-        "/v3/auth/token",
-        WRITE,
-    ),
-    handler!(|api, _| list(api)).on("console/tokens").requires(UserManagement).route(
-        Get,
-        "/v3/auth/token/list",
-        READ,
-    ),
+        .access(&[READ]),
 ];
 
 fn to_message(name: &str, token: &ApiToken) -> tokens::ApiToken {
@@ -47,8 +39,8 @@ fn to_message(name: &str, token: &ApiToken) -> tokens::ApiToken {
     }
 }
 
-fn token_name_param<'a>(input: &'a Input<'_>) -> Result<&'a str, CallError> {
-    let name = input.required("name")?.trim();
+fn check_name(name: &str) -> Result<&str, CallError> {
+    let name = name.trim();
     let is_legal = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     if name.len() > NAME_BYTES_MAX || !name.chars().all(is_legal) {
         return Err(CallError::invalid(format!(
@@ -64,9 +56,13 @@ fn list(api: &Api) -> Json<Vec<tokens::ApiToken>> {
     Json::new(&tokens.collect())
 }
 
-async fn create(api: &Api, input: &Input<'_>) -> Result<Json<tokens::CreatedApiToken>, CallError> {
-    let (name, role) = (token_name_param(input)?, input.required("role")?.trim());
-    let ttl_s @ 1..=TTL_SECONDS_MAX = input.required_int("ttlSeconds")? else {
+async fn create(
+    api: &Api,
+    input: &Input<'_>,
+    request: CreateToken,
+) -> Result<Json<tokens::CreatedApiToken>, CallError> {
+    let (name, role) = (check_name(&request.name)?, request.role.trim());
+    let ttl_s @ 1..=TTL_SECONDS_MAX = request.ttl_seconds else {
         return Err(CallError::invalid(format!("ttlSeconds must be 1 to {TTL_SECONDS_MAX}")));
     };
     if role == ROLE_ADMIN {
@@ -125,7 +121,7 @@ async fn evict_expired(api: &Api, now_ms: u64) -> Result<(), CallError> {
     }
 }
 
-async fn revoke(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let command = Command::RevokeToken { name: token_name_param(input)? }.encode();
+async fn revoke(api: &Api, _: &Input<'_>, request: RevokeToken) -> Result<Value, CallError> {
+    let command = Command::RevokeToken { name: check_name(&request.name)? }.encode();
     propose(&api.shard_client, &api.metrics, command).await.map(|_| true.into())
 }

@@ -9,6 +9,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::enforcement::EvidenceQuery;
 use nacre_control::enforcement::check::check_cluster;
 use nacre_messages::enforcement::EnforcementCheck;
+use nacre_messages::requests::{CheckEnforcement, SetEnforcement};
 use nacre_node::reactor::proposal::propose;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::enforcement::{ALL_NAMESPACES, namespace_id};
@@ -16,21 +17,19 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::message::result::CallError;
 use serde_json::Value;
 
-const DEFAULT_WINDOW_S: i64 = 3_600;
+const DEFAULT_WINDOW_S: i32 = 3_600;
 
 const ID_BYTES_MAX: usize = 128;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(check)
+    handler!(CheckEnforcement => check)
         .on("console/enforcement")
         .requires(UserManagement)
-        .takes(&["namespaceId windowSeconds:i"])
-        .route(Get, "/v3/auth/enforcement", READ_ADMIN),
-    handler!(switch)
+        .access(&[READ_ADMIN]),
+    handler!(SetEnforcement => switch)
         .on("console/enforcement")
         .requires(UserManagement)
-        .takes(&["namespaceId! enforced!:b"])
-        .route(Put, "/v3/auth/enforcement", WRITE_ADMIN),
+        .access(&[WRITE_ADMIN]),
 ];
 
 fn parse_namespace(name: &str) -> Result<&str, CallError> {
@@ -39,10 +38,9 @@ fn parse_namespace(name: &str) -> Result<&str, CallError> {
         .ok_or_else(|| CallError::invalid("invalid namespaceId: expected an ID, or * for all"))
 }
 
-async fn switch(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let namespace = parse_namespace(input.required("namespaceId")?)?;
-    input.required("enforced")?;
-    let is_enforced = input.flag("enforced")? == Some(true);
+async fn switch(api: &Api, _: &Input<'_>, request: SetEnforcement) -> Result<Value, CallError> {
+    let namespace = parse_namespace(&request.namespace_id)?;
+    let is_enforced = request.enforced;
 
     let policy = api.authenticator.policy();
     if policy.observations.is_none() {
@@ -58,9 +56,14 @@ async fn switch(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     propose(&api.shard_client, &api.metrics, command).await.map(|_| true.into())
 }
 
-async fn check(api: &Api, input: &Input<'_>) -> Result<Json<EnforcementCheck>, CallError> {
-    let namespace = parse_namespace(input.get("namespaceId").unwrap_or(ALL_NAMESPACES))?.to_owned();
-    let window_s @ 1.. = input.integer("windowSeconds", DEFAULT_WINDOW_S)? else {
+async fn check(
+    api: &Api,
+    _: &Input<'_>,
+    request: CheckEnforcement,
+) -> Result<Json<EnforcementCheck>, CallError> {
+    let namespace = request.namespace_id.as_deref().unwrap_or(ALL_NAMESPACES);
+    let namespace = parse_namespace(namespace)?.to_owned();
+    let window_s @ 1.. = request.window_seconds.unwrap_or(DEFAULT_WINDOW_S) else {
         return Err(CallError::invalid("the window must be at least one second"));
     };
 

@@ -7,14 +7,19 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_api::http_api::{Api, installed_routes};
 use nacre_control::permission_preview;
 use nacre_messages::permissions::PermissionPreview;
+use nacre_messages::requests::PreviewPermission;
 use nacre_shards::auth::Resource;
 use nacre_shards::auth::resource::{ON_CALL, ResourcePattern};
 use nacre_shards::durable::identity::change::RESOURCE_UNITS_MAX;
 use nacre_shards::message::result::CallError;
 use nacre_shards::naming::check::is_longer_than;
 
-pub async fn preview(api: &Api, input: &Input<'_>) -> Result<Json<PermissionPreview>, CallError> {
-    let resource = input.required("resource")?;
+pub async fn preview(
+    api: &Api,
+    input: &Input<'_>,
+    request: PreviewPermission,
+) -> Result<Json<PermissionPreview>, CallError> {
+    let resource = &*request.resource;
     if is_longer_than(resource, RESOURCE_UNITS_MAX) {
         let text = format!("the resource is longer than {RESOURCE_UNITS_MAX} characters");
         return Err(CallError::invalid(text));

@@ -6,6 +6,9 @@ use nacre_api::http_api::operation::AuthRequirement::{
     UserManagement, UserManagementOrOwnPassword,
 };
 use nacre_api::http_api::operation::prelude::*;
+use nacre_messages::requests::{
+    FinishSingleSignOn, GrantAdministrator, ImportUser, PreviewPermission, RevokeAdministrator,
+};
 
 pub static OPERATIONS: &[Operation] = &[
     // Nacos has its OIDC login and callback only under /v1. The callback is the redirect URI.
@@ -22,12 +25,12 @@ pub static OPERATIONS: &[Operation] = &[
     .format(ReplyFormat::Json)
     .takes(&["code state error"])
     .route(Get, "/v1/auth/oidc/callback", NO_PERMISSION),
-    handler!(|api, input| single_sign_on::finish_login(api, require_provider(api)?, input).await)
+    handler!(FinishSingleSignOn => single_sign_on::finish_login)
         .public()
         .effect(AuditEffect::Login)
         .format(ReplyFormat::Json)
-        .takes(&["&code! &state!"])
-        .route(Post, "/v3/auth/oidc/login", NO_PERMISSION),
+        .if_invalid(|api, _| Box::pin(async { Ok(require_provider(api).map(drop)?) }))
+        .access(&[NO_PERMISSION]),
     handler!(accounts::create_first_administrator)
         .on("console/users")
         .public()
@@ -40,21 +43,26 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(accounts::handle_users_request)
         .on("console/users")
         .requires(UserManagementOrOwnPassword)
-        .takes(&["username &password &newPassword", PAGES])
+        .takes(&["username &password &newPassword search", PAGES])
         .legacy_route(Any, "/v1/auth", Console, WRITE)
         .legacy_route(Any, "/v1/auth/users", Console, WRITE)
         .route(Any, "/v3/auth/user", WRITE),
-    handler!(accounts::set_administrator)
-        .on("console/roles")
-        .requires(UserManagement)
-        .takes(&["username!"])
-        .route(Put, "/v3/auth/administrator", WRITE)
-        .route(Delete, "/v3/auth/administrator", WRITE),
-    handler!(user_import::import_user)
+    handler!(GrantAdministrator => |api, input, request| {
+        accounts::set_administrator(api, input, &request.username, true).await
+    })
+    .on("console/roles")
+    .requires(UserManagement)
+    .access(&[WRITE]),
+    handler!(RevokeAdministrator => |api, input, request| {
+        accounts::set_administrator(api, input, &request.username, false).await
+    })
+    .on("console/roles")
+    .requires(UserManagement)
+    .access(&[WRITE]),
+    handler!(ImportUser => user_import::import_user)
         .on("console/users")
         .requires(UserManagement)
-        .takes(&["username! &passwordHash overwrite:b dryRun:b"])
-        .route(Post, "/v3/auth/user/import", WRITE),
+        .access(&[WRITE]),
     handler!(accounts::list_users)
         .on("console/users")
         .requires(UserManagement)
@@ -70,7 +78,7 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(accounts::handle_roles_request)
         .on("console/roles")
         .requires(UserManagement)
-        .takes(&["role username", PAGES])
+        .takes(&["role username search", PAGES])
         .legacy_route(Any, "/v1/auth/roles", Console, WRITE)
         .route(Any, "/v3/auth/role", WRITE),
     handler!(accounts::list_roles)
@@ -87,15 +95,14 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(accounts::handle_permissions_request)
         .on("console/permissions")
         .requires(UserManagement)
-        .takes(&["role resource action", PAGES])
+        .takes(&["role resource action search", PAGES])
         .legacy_route(Any, "/v1/auth/permissions", Console, WRITE)
         .route(Any, "/v3/auth/permission", WRITE),
-    handler!(permission_preview::preview)
+    handler!(PreviewPermission => permission_preview::preview)
         .on("console/permissions")
         .requires(UserManagement)
         .exceeds_target()
-        .takes(&["resource!"])
-        .route(Get, "/v3/auth/permission/preview", READ),
+        .access(&[READ]),
     handler!(accounts::list_permissions)
         .on("console/permissions")
         .requires(UserManagement)

@@ -10,6 +10,7 @@ use nacre_api::http_api::{Api, Outcome};
 use nacre_auth::oidc::attempt::LoginAttempt;
 use nacre_auth::oidc::client::CodeGrant;
 use nacre_auth::oidc::{OidcProvider, url_encode};
+use nacre_messages::requests::FinishSingleSignOn;
 use nacre_proto::code::Code;
 use nacre_shards::auth::Denial;
 use nacre_shards::message::result::{CallError, ErrorKind};
@@ -62,8 +63,12 @@ pub(super) fn handle_callback(input: &Input<'_>) -> Outcome {
     Ok(redirect(&address))
 }
 
-pub(super) async fn finish_login(api: &Api, oidc: &OidcProvider, input: &Input<'_>) -> Outcome {
-    let (code, state) = (input.required("code")?, input.required("state")?);
+pub(super) async fn finish_login(
+    api: &Api,
+    input: &Input<'_>,
+    FinishSingleSignOn { code, state }: FinishSingleSignOn,
+) -> Outcome {
+    let oidc = require_provider(api)?;
     let name = login_cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();
     let mut cookies = cookies.filter_map(|line| line.to_str().ok()).flat_map(|it| it.split(';'));
@@ -75,7 +80,7 @@ pub(super) async fn finish_login(api: &Api, oidc: &OidcProvider, input: &Input<'
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     };
     let (verifier, nonce) = (attempt.pkce_verifier(), attempt.nonce());
-    let exchange = CodeGrant { code: code.to_owned(), verifier, nonce };
+    let exchange = CodeGrant { code, verifier, nonce };
     let login = api.authenticator.exchange_code(exchange, input.source).await.map_err(
         |denial| match denial {
             Denial::InvalidToken | Denial::BadAlgorithm | Denial::Expired => {

@@ -5,6 +5,7 @@ use nacre_api::http_api::identity::{propose_as_administrator, validate_identity_
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_auth::password::{self, IMPORT_PLACEHOLDER_PREFIX};
+use nacre_messages::requests::ImportUser;
 use nacre_shards::auth::identities::{FIRST_ADMINISTRATOR, Secret};
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::message::result::CallError;
@@ -54,21 +55,17 @@ impl Stored {
 
 /// Creates the user or replaces its placeholder; with `overwrite`, also replaces a password that is
 /// not an administrator's. Responds with the resulting state of the password.
-pub async fn import_user(api: &Api, input: &Input<'_>) -> Outcome {
-    let name = input.required("username")?;
+pub async fn import_user(api: &Api, input: &Input<'_>, request: ImportUser) -> Outcome {
+    let name = &*request.username;
     validate_identity_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
-    if input.form.get("passwordHash").is_none() {
-        return Err(CallError::invalid("passwordHash is missing; it is empty for no password"));
-    }
-    let hash = input.get("passwordHash");
+    let hash = Some(&*request.password_hash).filter(|hash| !hash.trim().is_empty());
     if hash.is_some_and(|hash| !password::is_usable_hash(hash)) {
         return Err(CallError::invalid("passwordHash is not a bcrypt hash of a supported cost"));
     }
-    let overwrite = input.flag("overwrite")?.unwrap_or(false);
 
-    if input.flag("dryRun")? != Some(true) {
+    if !request.dry_run {
         let hash = hash.filter(|_| !api.authenticator.is_external_user(name));
-        store(api, input, name, hash, overwrite).await?;
+        store(api, input, name, hash, request.overwrite).await?;
     }
 
     let body = json!({ "password": Stored::find(api, name, hash).name() });

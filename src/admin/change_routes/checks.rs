@@ -1,6 +1,6 @@
 //! The route through which a runner reports a rollout's check, and learns what to test.
 
-use super::{change_id_param, json, open_session};
+use super::{json, open_session};
 use crate::controllers::control;
 use nacre_api::changes::parse_digest;
 use nacre_api::http_api::Api;
@@ -8,6 +8,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::rollout::survey;
 use nacre_messages::changes::{CheckInstance, CheckRequest, CheckResponse, CheckTarget};
+use nacre_messages::requests::ReportCheck;
 use nacre_node::jobs;
 use nacre_proto::code::Code;
 use nacre_shards::auth::Action;
@@ -22,11 +23,15 @@ use nacre_shards::durable::changes::request::ChangeRef;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use std::collections::BTreeMap;
 
-pub async fn report(api: &Api, input: &Input<'_>) -> Result<Json<CheckResponse>, CallError> {
-    let session = open_session(api, input, Action::Write).await?;
+pub async fn report(
+    api: &Api,
+    input: &Input<'_>,
+    ReportCheck { change }: ReportCheck,
+) -> Result<Json<CheckResponse>, CallError> {
+    let session = open_session(api, input, &change.namespace, Action::Write).await?;
     let request = input.json_body::<CheckRequest>()?;
     let report = parse_report(&request)?;
-    let target = ChangeRef { id: change_id_param(input)?, digest: parse_digest(&request.digest)? };
+    let target = ChangeRef { id: change.id, digest: parse_digest(&request.digest)? };
     let stored = session.get_for_check(target).await?;
 
     let CheckRequest { name, failure, output, .. } = &request;

@@ -5,6 +5,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_api::names::{self, NameList};
 use nacre_auth::Scope;
 use nacre_messages::policies::{self, PolicyRequest, SavedPolicy};
+use nacre_messages::requests::{DeletePolicy, ListPolicies, SetPolicy};
 use nacre_node::jobs;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::identities::ROLE_ADMIN;
@@ -31,14 +32,19 @@ fn to_message(policy: &Policy) -> policies::Policy {
 pub async fn list_policies(
     api: &Api,
     input: &Input<'_>,
+    request: ListPolicies,
 ) -> Result<Json<Vec<policies::Policy>>, CallError> {
-    let session = open_session(api, input, Action::Read).await?;
+    let session = open_session(api, input, &request.namespace, Action::Read).await?;
     let changes = api.tables.changes();
     Ok(Json::new(&changes.policies(session.namespace).iter().map(to_message).collect()))
 }
 
-pub async fn set_policy(api: &Api, input: &Input<'_>) -> Result<Json<SavedPolicy>, CallError> {
-    let session = open_session(api, input, Action::Write).await?;
+pub async fn set_policy(
+    api: &Api,
+    input: &Input<'_>,
+    request: SetPolicy,
+) -> Result<Json<SavedPolicy>, CallError> {
+    let session = open_session(api, input, &request.namespace, Action::Write).await?;
     let body = input.json_body::<PolicyRequest>()?;
     let stages = body.minimum_stages.iter().flatten().map(json::parse_stage);
     let mut policy = Policy {
@@ -153,9 +159,13 @@ fn effect_json(
     })
 }
 
-pub async fn delete_policy(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
-    let session = open_session(api, input, Action::Write).await?;
-    let name = input.required("name")?.to_owned();
+pub async fn delete_policy(
+    api: &Api,
+    input: &Input<'_>,
+    request: DeletePolicy,
+) -> Result<Value, CallError> {
+    let session = open_session(api, input, &request.namespace, Action::Write).await?;
+    let name = request.name;
     if name.len() > NAME_BYTES_MAX {
         return Err(CallError::invalid(format!("the name exceeds {NAME_BYTES_MAX} bytes")));
     }

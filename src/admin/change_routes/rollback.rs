@@ -7,7 +7,6 @@ mod planner;
 mod submit;
 
 use super::open_session;
-use crate::config::batch::namespace;
 use crate::config::history::query_state;
 use futures_util::future::try_join_all;
 use nacre_api::http_api::Api;
@@ -15,6 +14,7 @@ use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::config::search::scan_configs;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_messages::requests::{PreviewRollback, SubmitRollback};
 use nacre_messages::rollback::{RollbackPlan, RollbackRequest, RollbackResult};
 use nacre_node::jobs;
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -43,12 +43,17 @@ struct Candidates {
     deletions_unknown_before_ms: Option<u64>,
 }
 
-pub(super) async fn preview(api: &Api, input: &Input<'_>) -> HandlerResult<Json<RollbackPlan>> {
-    let session = open_session(api, input, Action::Read).await?;
-    let planner = Planner::open(api, input).await?;
-    let group = input.get("groupName").map(str::trim);
+pub(super) async fn preview(
+    api: &Api,
+    input: &Input<'_>,
+    request: PreviewRollback,
+) -> HandlerResult<Json<RollbackPlan>> {
+    let session = open_session(api, input, &request.rollback.namespace, Action::Read).await?;
+    let planner = Planner::open(api, input, &request.rollback).await?;
+    let group = request.group_name.as_deref().map(str::trim);
     api.validate_name_params(&Params { group, ..Params::default() })?;
-    let from = input.get("from").map(|from| parse_cursor(from, session.namespace)).transpose()?;
+    let from =
+        request.from.as_deref().map(|from| parse_cursor(from, session.namespace)).transpose()?;
 
     let candidates = find_candidates(&planner).await?;
     let reader = planner.reader.clone();
@@ -74,9 +79,13 @@ pub(super) async fn preview(api: &Api, input: &Input<'_>) -> HandlerResult<Json<
     }))
 }
 
-pub(super) async fn submit(api: &Api, input: &Input<'_>) -> HandlerResult<Json<RollbackResult>> {
-    let session = open_session(api, input, Action::Write).await?;
-    let planner = Planner::open(api, input).await?;
+pub(super) async fn submit(
+    api: &Api,
+    input: &Input<'_>,
+    SubmitRollback { rollback }: SubmitRollback,
+) -> HandlerResult<Json<RollbackResult>> {
+    let session = open_session(api, input, &rollback.namespace, Action::Write).await?;
+    let planner = Planner::open(api, input, &rollback).await?;
     let request = input.json_body::<RollbackRequest>()?;
     let plan_size =
         request.plan.as_ref().map(|it| (it.stages.len(), it.services.len(), it.conditions.len()));
@@ -100,8 +109,7 @@ fn parse_cursor(text: &str, namespace: &str) -> Result<ConfigKey, CallError> {
 }
 
 async fn find_candidates(planner: &Planner<'_>) -> Result<Candidates, CallError> {
-    let Planner { api, lookback, .. } = *planner;
-    let namespace = namespace(planner.input);
+    let Planner { api, namespace, lookback, .. } = *planner;
 
     // These include the configs whose history is gone.
     let scanned_namespace = namespace.to_owned();

@@ -8,6 +8,7 @@ use nacre_api::http_api::input::{Input, missing_param};
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::{Api, Outcome, response};
+use nacre_messages::requests::{ExportHistograms, ResetHistograms};
 use nacre_node::audit;
 use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::telemetry::counter::Counter;
@@ -22,91 +23,87 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub static OPERATIONS: &[Operation] =
-    &[
-        naming!(|_, input| set_log_level(input))
-            .on("naming/switches")
-            .v1_format(ReplyFormat::Text)
-            .takes(&["logName! logLevel!"])
-            .legacy_route(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
-            .legacy_route(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
-            .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
-            .auth_resource("/v3/admin/ns/ops"),
-        config!(|_, input| set_log_level(input))
-            .on("/v1/cs/ops")
-            .v1_format(ReplyFormat::Text)
-            .takes(&["logName! logLevel!"])
-            .legacy_route(Put, "/v1/cs/ops/log", Admin, WRITE)
-            .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
-            .auth_resource("/v3/admin/cs/ops"),
-        handler!(|_, input| set_log_level(input))
-            .v1_format(ReplyFormat::Text)
-            .with_v2_format(ReplyFormat::RestResult)
-            .takes(&["1/logName! 1/logLevel! 23/{}"])
-            .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
-            .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
-            .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
-        handler!(run_raft_command)
-            .v1_format(ReplyFormat::RestResult)
-            .with_v2_format(ReplyFormat::RestResult)
-            .takes(&["{}"])
-            .legacy_route(Post, "/v1/core/ops/raft", Admin, WRITE)
-            .legacy_route(Post, "/v2/core/ops/raft", Admin, WRITE)
-            .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
-        handler!(|_, input| get_id_generators(input))
-            .v1_format(ReplyFormat::RestResult)
-            .with_v2_format(ReplyFormat::RestResult)
-            .legacy_route(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
-            .legacy_route(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
-            .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
-        naming!(|api, input| get_push_state(api, input))
-            .describes_node()
-            .on("naming/switches")
-            .takes(&["detail:b reset:b"])
-            .legacy_route(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
-            .legacy_route(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
-        handler!(|api, _| histograms::export_histograms(api).await)
-            .format(ReplyFormat::Text)
-            .route(Get, "/v3/admin/core/ops/histograms", READ_ADMIN),
-        handler!(|api, _| histograms::reset_histograms(api).await).route(
-            Delete,
-            "/v3/admin/core/ops/histograms",
-            WRITE_ADMIN,
-        ),
-        config!(|_, input| reject_derby_query(input))
-            .on("/v1/cs/ops")
-            .v1_format(ReplyFormat::RestResult)
-            .takes(&["sql!"])
-            .legacy_route(Get, "/v1/cs/ops/derby", Admin, READ)
-            .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
-            .auth_resource("/v3/admin/cs/ops"),
-        config!(|_, input| response::error_reply_with_200(
-            input.version,
-            "Limited to embedded storage mode"
-        ))
+pub static OPERATIONS: &[Operation] = &[
+    naming!(|_, input| set_log_level(input))
+        .on("naming/switches")
+        .v1_format(ReplyFormat::Text)
+        .takes(&["logName! logLevel!"])
+        .legacy_route(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
+        .legacy_route(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
+        .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
+        .auth_resource("/v3/admin/ns/ops"),
+    config!(|_, input| set_log_level(input))
+        .on("/v1/cs/ops")
+        .v1_format(ReplyFormat::Text)
+        .takes(&["logName! logLevel!"])
+        .legacy_route(Put, "/v1/cs/ops/log", Admin, WRITE)
+        .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
+        .auth_resource("/v3/admin/cs/ops"),
+    handler!(|_, input| set_log_level(input))
+        .v1_format(ReplyFormat::Text)
+        .with_v2_format(ReplyFormat::RestResult)
+        .takes(&["1/logName! 1/logLevel! 23/{} logName logLevel"])
+        .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
+        .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
+        .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
+    handler!(run_raft_command)
+        .v1_format(ReplyFormat::RestResult)
+        .with_v2_format(ReplyFormat::RestResult)
+        .takes(&["{} command groupId value"])
+        .legacy_route(Post, "/v1/core/ops/raft", Admin, WRITE)
+        .legacy_route(Post, "/v2/core/ops/raft", Admin, WRITE)
+        .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
+    handler!(|_, input| get_id_generators(input))
+        .v1_format(ReplyFormat::RestResult)
+        .with_v2_format(ReplyFormat::RestResult)
+        .legacy_route(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
+        .legacy_route(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
+        .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
+    naming!(|api, input| get_push_state(api, input))
+        .describes_node()
+        .on("naming/switches")
+        .takes(&["detail:b reset:b"])
+        .legacy_route(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
+        .legacy_route(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
+    handler!(ExportHistograms => |api, _, _| histograms::export_histograms(api).await)
+        .format(ReplyFormat::Text)
+        .access(&[READ_ADMIN]),
+    handler!(ResetHistograms => |api, _, _| histograms::reset_histograms(api).await)
+        .access(&[WRITE_ADMIN]),
+    config!(|_, input| reject_derby_query(input))
         .on("/v1/cs/ops")
         .v1_format(ReplyFormat::RestResult)
-        .takes(&["%file"])
-        .legacy_route(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
-        .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
+        .takes(&["sql!"])
+        .legacy_route(Get, "/v1/cs/ops/derby", Admin, READ)
+        .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
         .auth_resource("/v3/admin/cs/ops"),
-        // The announcement and the guide are public, because the login page shows them.
-        handler!(|_, input| get_announcement(input))
-            .public()
-            .v1_format(ReplyFormat::RestResult)
-            .takes(&["language"])
-            .legacy_route(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
-            .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
-        handler!(|_, input| empty_result(input))
-            .public()
-            .v1_format(ReplyFormat::RestResult)
-            .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
-            .route(Get, "/v3/console/server/guide", NO_PERMISSION),
-        handler!(|_, input| get_cmdb_label(input))
-            .v1_format(ReplyFormat::Text)
-            .takes(&["entry! label!"])
-            .route(Any, "/v1/cmdb/ops/label", NO_PERMISSION),
-    ];
+    config!(|_, input| response::error_reply_with_200(
+        input.version,
+        "Limited to embedded storage mode"
+    ))
+    .on("/v1/cs/ops")
+    .v1_format(ReplyFormat::RestResult)
+    .takes(&["%file"])
+    .legacy_route(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
+    .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
+    .auth_resource("/v3/admin/cs/ops"),
+    // The announcement and the guide are public, because the login page shows them.
+    handler!(|_, input| get_announcement(input))
+        .public()
+        .v1_format(ReplyFormat::RestResult)
+        .takes(&["language"])
+        .legacy_route(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
+        .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
+    handler!(|_, input| empty_result(input))
+        .public()
+        .v1_format(ReplyFormat::RestResult)
+        .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
+        .route(Get, "/v3/console/server/guide", NO_PERMISSION),
+    handler!(|_, input| get_cmdb_label(input))
+        .v1_format(ReplyFormat::Text)
+        .takes(&["entry! label!"])
+        .route(Any, "/v1/cmdb/ops/label", NO_PERMISSION),
+];
 
 fn get_id_generators(input: &Input<'_>) -> Reply {
     match input.version {

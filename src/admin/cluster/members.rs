@@ -41,7 +41,7 @@ pub static OPERATIONS: &[Operation] = &[
     handler!(|api, input| list_nodes(api, input))
         .or_on_call()
         .v1_format(ReplyFormat::RestResult)
-        .takes(&["23/address 23/state keyword"])
+        .takes(&["address state keyword"])
         .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
         .auth_resource("/v1/core/cluster")
         .legacy_route(Get, "/v1/core/cluster/nodes", Console, READ)

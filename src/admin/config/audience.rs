@@ -4,14 +4,15 @@ use crate::coded_error::coded_error_reply;
 use crate::controllers::control;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::namespace_param;
-use nacre_api::http_api::config::{HandlerError, HandlerResult, NameParams};
-use nacre_api::http_api::input::Input;
+use nacre_api::http_api::config::{HandlerError, HandlerResult};
+use nacre_api::http_api::input::{Input, missing_param};
+use nacre_api::http_api::route::Version;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::audience::counts::{ClusterCounts, ListenerCountsQuery, count_listeners};
 use nacre_control::audience::gray::{AudienceQuery, find_audience};
 use nacre_messages::audience::{ConfigAudience, ListenerCounts};
 use nacre_messages::reason;
+use nacre_messages::requests::{CountListeners, GetAudience};
 use nacre_proto::code::Code;
 use nacre_runtime::executor::run_blocking;
 use nacre_shards::auth::ResourceKind;
@@ -28,13 +29,14 @@ const NAMES_MAX: usize = 500;
 pub async fn get_listener_counts(
     api: &Api,
     input: &Input<'_>,
+    request: CountListeners,
 ) -> HandlerResult<Json<ListenerCounts>> {
-    let namespace = namespace_param(input);
+    let namespace = request.namespace.id();
     let reader = ReadAccess::new(api, input);
     reader.require_configs(input, namespace)?;
 
     let mut names = BTreeSet::new();
-    for (index, name) in input.required("configs")?.split(',').enumerate() {
+    for (index, name) in request.configs.split(',').enumerate() {
         let Some((group, data_id)) = name.split_once('/').filter(|_| index < NAMES_MAX) else {
             let text = format!("invalid configs: expected up to {NAMES_MAX} of group/dataId");
             return Err(CallError::invalid(text).into());
@@ -50,21 +52,14 @@ pub async fn get_listener_counts(
     Ok(Json::new(&ListenerCounts { counts, silent: found.silent }))
 }
 
-/// The counts for the filter `withoutListeners`, if the request has it. Fails unless all nodes
-/// respond, because people delete what this filter finds.
-pub async fn counts_for_filter(
-    api: &Api,
-    input: &Input<'_>,
-) -> HandlerResult<Option<ClusterCounts>> {
-    if input.flag("withoutListeners")? != Some(true) {
-        return Ok(None);
-    }
-
+/// The counts for the filter `withoutListeners`. Fails unless all nodes respond, because people
+/// delete what this filter finds.
+pub async fn counts_for_filter(api: &Api, namespace: &str) -> HandlerResult<ClusterCounts> {
     let _searching = api.searches.acquire()?;
-    let query = ListenerCountsQuery { namespace: namespace_param(input).to_owned(), names: None };
+    let query = ListenerCountsQuery { namespace: namespace.to_owned(), names: None };
     let counts = count_listeners(control(api), query).await?;
     if counts.silent.is_empty() {
-        return Ok(Some(counts));
+        return Ok(counts);
     }
 
     let node = counts.silent.join(", ");
@@ -76,15 +71,22 @@ pub async fn counts_for_filter(
 }
 
 /// Groups a config's listeners by gray release. With a rule, also lists those that match it.
-pub async fn get_audience(api: &Api, input: &Input<'_>) -> HandlerResult<Json<ConfigAudience>> {
-    let parts = NameParams::from_input(input)?.to_array();
+pub async fn get_audience(
+    api: &Api,
+    _: &Input<'_>,
+    request: GetAudience,
+) -> HandlerResult<Json<ConfigAudience>> {
+    let parts = request.config.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = ResourceName::new(name.namespace, name.group, name.data_id);
 
     let mut rule = None;
-    if let Some(expression) = input.get("grayRuleExp") {
-        let kind = input.get("grayType").unwrap_or(LABEL_RULE_TYPE);
-        let version = input.required("grayVersion")?;
+    if let Some(expression) = request.gray_rule_exp.as_deref() {
+        let kind = request.gray_type.as_deref().unwrap_or(LABEL_RULE_TYPE);
+        let version = request
+            .gray_version
+            .as_deref()
+            .ok_or_else(|| missing_param("grayVersion", Version::V3))?;
         rule = Some([kind, version, expression].map(|it| it.trim().to_owned()));
     }
 

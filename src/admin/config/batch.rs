@@ -10,6 +10,7 @@ use nacre_api::http_api::document::Document;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::{Api, permissions};
 use nacre_messages::changes::{ApplyLogEntry, ItemAction, ItemRequest};
+use nacre_messages::requests::{ApplyBatch, GetBaselines};
 use nacre_node::audit;
 use nacre_node::audit::action::{Action as AuditAction, ConfigAction, Object};
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -22,7 +23,6 @@ use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies;
 use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::query::{StateQuery, StateReply};
-use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{self, BatchAction, BatchItem, ConfigBatchRequest};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
@@ -108,12 +108,12 @@ pub fn parse_item(item: ItemRequest, namespace: &str) -> BatchItem {
     BatchItem { action, base_md5: item.base_md5, request }
 }
 
-pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
-    input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
-}
-
-pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let result = submit_batch(api, input).await;
+pub(super) async fn apply_batch(
+    api: &Api,
+    input: &Input<'_>,
+    request: ApplyBatch,
+) -> HandlerResult {
+    let result = submit_batch(api, input, request).await;
     if matches!(&result, Err(HandlerError::Rejected(error)) if error.reason == ErrorKind::TooLarge)
     {
         api.metrics.inc(Counter::LimitConfigBatch);
@@ -121,29 +121,23 @@ pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     result
 }
 
-async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let namespace = namespace(input);
+async fn submit_batch(api: &Api, input: &Input<'_>, request: ApplyBatch) -> HandlerResult {
+    let (namespace, dry_run) = (request.namespace.id(), request.dry_run);
     if input.body.is_empty() {
-        // Without a body, authorize the config named in the query, as other routes do.
-        authorize_config_write(api, input, [&input.string("groupName"), &input.string("dataId")])
-            .await?;
+        // A denial precedes the rejection of the body, as on other routes.
+        authorize_config_write(api, input, [namespace, "", ""]).await?;
     }
-    let dry_run = match input.form.get("dryRun") {
-        None | Some("false") => false,
-        Some("true") => true,
-        Some(_) => return Err(CallError::invalid("invalid dryRun: expected true or false").into()),
-    };
     // Check the number of items before allocating them.
     validate::batch::check_item_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
     let BatchBody { items, apply } = input.json_body::<BatchBody<ItemRequest>>()?;
     for item in &items {
-        authorize_config_write(api, input, [&item.group_name, &item.data_id]).await?;
+        authorize_config_write(api, input, [namespace, &item.group_name, &item.data_id]).await?;
     }
     let action = ConfigAction::BatchRequest { items: items.len(), is_dry_run: dry_run };
     audit::describe_change(AuditAction::Config(action), Object::Namespace(namespace.to_string()));
     let mut batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
-        source: input.string("source"),
+        source: request.source.clone().unwrap_or_default(),
         apply: apply.map(parse_apply).transpose()?,
         dry_run,
         items: items.into_iter().map(|item| parse_item(item, namespace)).collect(),
@@ -163,10 +157,9 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
 async fn authorize_config_write(
     api: &Api,
     input: &Input<'_>,
-    [group, name]: [&str; 2],
+    [namespace, group, name]: [&str; 3],
 ) -> Result<(), HandlerError> {
-    let resource =
-        Resource::Item { namespace: namespace(input), group, kind: ResourceKind::Config, name };
+    let resource = Resource::Item { namespace, group, kind: ResourceKind::Config, name };
     let claims = input.claims.as_deref();
     let allowed: Result<(), Denial> = async {
         claims.map_or(Ok(()), |claims| {
@@ -189,8 +182,12 @@ async fn authorize_config_write(
 
 /// Returns the baselines (last applied versions) of a namespace's readable configs and the apply
 /// log of one source. If the store does not support baselines, returns the reason.
-pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
+pub(super) async fn get_baselines(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetBaselines,
+) -> HandlerResult {
+    let (namespace, group) = (request.namespace_id.trim(), request.group_name.as_deref());
     api.validate_name_params(&Params { namespace: Some(namespace), group, ..Params::default() })?;
     let query = StateQuery::Baselines { namespace: namespace.into() };
     let StateReply::Baselines(all) = history::query_state(api, query).await? else {
@@ -208,7 +205,11 @@ pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult
         }
     })
     .await;
-    let log = all.applies.get(&*input.string("source")).into_iter().flat_map(|log| log.iter());
+    let log = all
+        .applies
+        .get(request.source.as_deref().unwrap_or_default())
+        .into_iter()
+        .flat_map(|log| log.iter());
     let applies = log.filter(|apply| apply.overlaps(group.unwrap_or_default())).map(|apply| {
         let applies::ApplyLogEntry { number, group, digest, revision } = apply;
         json!({ "number": number, "group": group, "digest": digest.to_hex(), "revision": revision })

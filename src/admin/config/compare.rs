@@ -6,10 +6,11 @@
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::{capped_page_params, namespace_param};
+use nacre_api::http_api::config::search::capped_page;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
 use nacre_messages::configs::{ComparedConfig, Comparison, ConfigDifference};
+use nacre_messages::requests::{CompareNamespaces, PageParams};
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::ResourceKind;
@@ -40,13 +41,17 @@ enum Compared {
     Different(Box<ConfigDifference>),
 }
 
-pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<Comparison>> {
+pub async fn compare(
+    api: &Api,
+    input: &Input<'_>,
+    request: CompareNamespaces,
+) -> HandlerResult<Encoded<Comparison>> {
     let reader = ReadAccess::new(api, input);
-    reader.require_configs(input, namespace_param(input))?;
-    let namespaces = [namespace_param(input).to_owned(), input.required("with")?.trim().to_owned()];
+    reader.require_configs(input, request.namespace.id())?;
+    let namespaces = [request.namespace.id().to_owned(), request.with.trim().to_owned()];
     reader.require_configs(input, &namespaces[1])?;
-    let (_, rows_max) = capped_page_params(input)?;
-    let from = input.get("from").map(|from| {
+    let (_, rows_max) = capped_page(&PageParams::first(request.page_size))?;
+    let from = request.from.as_deref().map(|from| {
         let parts = from.split_once('/').map(|(group, name)| (group.to_owned(), name.to_owned()));
         parts.ok_or_else(|| {
             CallError::invalid(format!(
@@ -57,7 +62,7 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<Comp
     });
     let from = from.transpose()?;
     check_ready(&api.tables)?;
-    let group = input.get("groupName").map(|group| group.trim().to_owned());
+    let group = request.group_name.as_deref().map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
     let comparison =
         NamespaceComparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };

@@ -9,11 +9,12 @@ mod addresses;
 use super::history::query_state;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::capped_page_params;
+use nacre_api::http_api::config::search::capped_page;
 use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_messages::configs::{ConfigMatch, ContentMatch, SearchResult};
+use nacre_messages::requests::{Find, PageParams};
 use nacre_messages::services::ServiceRef;
 use nacre_node::hooks::encryption;
 use nacre_node::jobs;
@@ -59,14 +60,15 @@ struct ConfigSearch {
 pub async fn find_in_all_namespaces(
     api: &Api,
     input: &Input<'_>,
+    request: Find,
 ) -> HandlerResult<Json<SearchResult>> {
-    let text = input.required("text")?.trim().to_ascii_lowercase();
-    let in_contents = input.flag("contents")?.unwrap_or(false);
-    let (_, rows_max) = capped_page_params(input)?;
-    let from = input.get("from").map(parse_cursor).transpose()?;
+    let text = request.text.trim().to_ascii_lowercase();
+    let in_contents = request.contents;
+    let (_, rows_max) = capped_page(&PageParams::first(request.page_size))?;
+    let from = request.from.as_deref().map(parse_cursor).transpose()?;
     check_ready(&api.tables)?;
     let reader = ReadAccess::new(api, input);
-    let namespace = input.get("namespaceId").map(|id| id.trim().to_owned());
+    let namespace = request.namespace_id.as_deref().map(|id| id.trim().to_owned());
 
     let mut services = Vec::new();
     let mut instances = Vec::new();

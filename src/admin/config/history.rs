@@ -2,12 +2,13 @@
 
 use super::history_json;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::{self, capped_page_params, page_params};
+use nacre_api::http_api::config::search::{capped_page, check_page};
 use nacre_api::http_api::config::{HandlerError, HandlerResult, NameParams, required_param};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
 use nacre_api::http_api::route::Version;
 use nacre_api::http_api::{Api, response};
+use nacre_messages::requests::{ListRecentChanges, PageParams};
 use nacre_node::memory::out_of_memory_error;
 use nacre_node::reactor::shard_client::{unexpected_reply, unexpected_result};
 use nacre_proto::code::Code;
@@ -38,7 +39,7 @@ pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Returns one page of a config's history, newest first, without the contents.
 pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
-    let (number, size) = capped_page_params(input)?;
+    let (number, size) = capped_page(&input.parameters()?)?;
     match query_history(api, input, StateQuery::Page { key, number, size }).await? {
         StateReply::Page { total, rows } => {
             let mut items = ListEncoder::new(api);
@@ -53,10 +54,14 @@ pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// The latest changes of all configs of a namespace, newest first, without contents; with
 /// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
-pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let namespace = search::namespace_param(input);
-    let (_, size) = page_params(input)?;
-    let deleted = match input.get("opType").map(str::trim) {
+pub async fn list_recent_changes(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListRecentChanges,
+) -> HandlerResult {
+    let namespace = request.namespace.id();
+    let (_, size) = check_page(&PageParams::first(request.page_size))?;
+    let deleted = match request.op_type.as_deref().map(str::trim) {
         None => false,
         Some("D") => true,
         Some(other) => {

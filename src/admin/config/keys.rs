@@ -11,62 +11,63 @@ mod leftovers;
 mod scan;
 mod source;
 
+use super::readable::require_configs;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::report;
-use nacre_messages::keys::{KeyDiffRequest, KeyEditRequest, KeyList, KeyReplaceRequest, KeySource};
+use nacre_messages::keys::KeyList;
+use nacre_messages::requests::{
+    CompareKeys, DiffKeys, GetKeyHistory, ListKeys, PreviewKeyEdits, PreviewKeyReplacement,
+    SearchKeys,
+};
 use source::{authorize, run_job};
 
 pub static OPERATIONS: &[Operation] = &[
-    reader!(list_keys)
-        .accepts::<KeySource>()
+    reader!(ListKeys => list_keys)
         .authenticated()
         .content()
         .effect(AuditEffect::Read)
-        .takes(&["{} showSecrets:b"])
-        .route(Post, "/v3/console/nacre/keys/list", READ_CONSOLE),
-    reader!(compare::compare_configs)
-        .accepts::<KeyDiffRequest>()
+        .access(&[READ_CONSOLE]),
+    reader!(DiffKeys => compare::compare_configs)
         .authenticated()
         .content()
         .effect(AuditEffect::Read)
-        .takes(&["{} showSecrets:b"])
-        .route(Post, "/v3/console/nacre/keys/diff", READ_CONSOLE),
-    reader!(compare::compare_namespaces)
+        .access(&[READ_CONSOLE]),
+    reader!(CompareKeys => compare::compare_namespaces)
         .authenticated()
-        .takes(&["namespaceId with! groupName dataId from showSecrets:b"])
-        .route(Get, "/v3/console/nacre/keys/compare", READ_CONSOLE),
-    reader!(edit::preview_edits)
-        .accepts::<KeyEditRequest>()
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
+    reader!(PreviewKeyEdits => edit::preview_edits)
         .authenticated()
         .content()
         .effect(AuditEffect::Read)
-        .takes(&["{} showSecrets:b"])
-        .route(Post, "/v3/console/nacre/keys/edit", READ_CONSOLE),
-    reader!(history::list_revisions)
+        .access(&[READ_CONSOLE]),
+    reader!(GetKeyHistory => history::list_revisions)
         .authenticated()
-        .takes(&["dataId! groupName! namespaceId key! from showSecrets:b"])
-        .route(Get, "/v3/console/nacre/keys/history", READ_CONSOLE),
-    reader!(scan::search)
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
+    reader!(SearchKeys => scan::search)
         .authenticated()
-        .takes(&["key! namespaceId groupName from showSecrets:b"])
-        .route(Get, "/v3/console/nacre/keys/search", READ_CONSOLE),
-    reader!(scan::preview_replacement)
-        .accepts::<KeyReplaceRequest>()
+        .if_invalid(scan::require_scope)
+        .access(&[READ_CONSOLE]),
+    reader!(PreviewKeyReplacement => scan::preview_replacement)
         .authenticated()
         .body_limit(64 * 1024)
         .effect(AuditEffect::Read)
-        .takes(&["{} showSecrets:b"])
-        .route(Post, "/v3/console/nacre/keys/replace", READ_CONSOLE),
+        .access(&[READ_CONSOLE]),
 ];
 
-async fn list_keys(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyList>> {
+async fn list_keys(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListKeys,
+) -> HandlerResult<Encoded<KeyList>> {
     let source = authorize(api, input, input.json_body()?).await?;
 
-    run_job(api, input, move |job| {
+    run_job(api, input, request.show_secrets, move |job| {
         let source = job.load(source)?;
         let config = source.parse();
         let masking = job.masking(&[&source]);

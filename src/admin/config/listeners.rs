@@ -11,6 +11,7 @@ use nacre_api::http_api::typed_reply::Encoded;
 use nacre_api::http_api::{Api, pages};
 use nacre_control::query::NodeQuery;
 use nacre_messages::delivery::DeliveryStatus;
+use nacre_messages::requests::GetConfigDelivery;
 use nacre_node::memory;
 use nacre_node::reactor::scan::{self, PagedQuery};
 use nacre_runtime::executor::for_each;
@@ -36,13 +37,14 @@ pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResul
 pub async fn get_delivery_status(
     api: &Api,
     input: &Input<'_>,
+    request: GetConfigDelivery,
 ) -> HandlerResult<Encoded<DeliveryStatus>> {
-    let parts = NameParams::from_input(input)?.to_array();
+    let parts = request.config.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let extras = Extras {
-        with_polls: input.flag("outdatedPolls")?.unwrap_or(false),
-        with_names: input.flag("withNames")?.unwrap_or(true),
+        with_polls: request.outdated_polls,
+        with_names: request.with_names.unwrap_or(true),
     };
     Ok(delivery_status(api, input, WatchKind::Config, parts, extras).await?)
 }

@@ -8,12 +8,14 @@ use crate::archive::MetadataFormat;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::config::search::{
-    export_filter, page_params, page_reply, parse_filter, scan_configs,
+    check_page, export_filter, page_reply, parse_filter, scan_configs,
 };
 use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
+use nacre_api::http_api::typed_request::CheckFuture;
 use nacre_messages::configs::ConfigPage;
+use nacre_messages::requests::{ExportConfigs, ListConfigs, NamespaceParam};
 use nacre_node::jobs;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::search::Filter;
@@ -30,8 +32,8 @@ enum SortField {
 }
 
 impl SortField {
-    fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
-        match input.get("sort") {
+    fn parse(name: Option<&str>) -> Result<Self, CallError> {
+        match name {
             None => Ok(Self::Id),
             Some("dataId") => Ok(Self::DataId),
             Some("groupName") => Ok(Self::Group),
@@ -59,19 +61,32 @@ impl SortField {
     }
 }
 
+/// Fails if nothing in the request's namespace is readable.
+pub fn require_configs<'a>(api: &'a Api, input: &'a Input<'a>) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let namespace: NamespaceParam = input.parameters()?;
+        ReadAccess::new(api, input).require_configs(input, namespace.id())
+    })
+}
+
 /// Restricts a filter to readable configs. Fails if nothing in its namespace is readable.
 async fn restrict_to_readable(
     api: &Api,
     input: &Input<'_>,
     mut filter: Filter,
+    ignores_case: bool,
+    without_listeners: bool,
 ) -> Result<impl Fn(&Entry) -> bool + Send + use<>, HandlerError> {
     let reader = ReadAccess::new(api, input);
     reader.require_configs(input, &filter.namespace)?;
-    if input.flag("ignoreCase")? == Some(true) {
+    if ignores_case {
         filter = filter.ignoring_case();
     }
 
-    let counts = audience::counts_for_filter(api, input).await?;
+    let counts = match without_listeners {
+        true => Some(audience::counts_for_filter(api, &filter.namespace).await?),
+        false => None,
+    };
     Ok(move |entry: &Entry| {
         filter.matches(entry)
             && reader.may_read_config(&entry.key)
@@ -79,11 +94,23 @@ async fn restrict_to_readable(
     })
 }
 
-pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<ConfigPage>> {
-    let matches = restrict_to_readable(api, input, parse_filter(api, input, false)?).await?;
-    let (number, size) = page_params(input)?;
-    let field = SortField::from_input(input)?;
-    let is_descending = input.flag("descending")? == Some(true);
+pub async fn list_readable(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListConfigs,
+) -> HandlerResult<Encoded<ConfigPage>> {
+    let filter = parse_filter(api, input, &request.filter, false);
+    let matches = restrict_to_readable(
+        api,
+        input,
+        filter,
+        request.filter.ignore_case,
+        request.without_listeners,
+    )
+    .await?;
+    let (number, size) = check_page(&request.page)?;
+    let field = SortField::parse(request.sort.as_deref())?;
+    let is_descending = request.descending;
     let all = scan_configs(api, matches).await?;
     let total = all.len();
     let select = move || {
@@ -96,10 +123,25 @@ pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult<Encode
         rows.into_iter().skip(skipped).take(size).cloned().collect::<Vec<_>>()
     };
     let _searching = api.searches.acquire()?;
-    page_reply(input, total, jobs::run("search", select).await?).await.map(Encoded::new)
+    let page = jobs::run("search", select).await?;
+    page_reply(input, request.filter.namespace.id(), (number, size), total, page)
+        .await
+        .map(Encoded::new)
 }
 
-pub async fn export_readable(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let matches = restrict_to_readable(api, input, export_filter(api, input)?).await?;
+pub async fn export_readable(
+    api: &Api,
+    input: &Input<'_>,
+    request: ExportConfigs,
+) -> HandlerResult {
+    let filter = export_filter(api, input, &request.filter, request.ids.as_deref())?;
+    let matches = restrict_to_readable(
+        api,
+        input,
+        filter,
+        request.filter.ignore_case,
+        request.without_listeners,
+    )
+    .await?;
     transfer::export_matching_configs(api, input, MetadataFormat::New, matches).await
 }

@@ -40,8 +40,8 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     request.cas_md5 = Some(owned_text(&formal.md5.to_hex()));
 
     let mut attributes = formal.details().attributes();
-    attributes.tags = input.form.get("configTags").unwrap_or(attributes.tags);
-    attributes.description = input.form.get("desc").unwrap_or(attributes.description);
+    attributes.tags = input.verbatim("configTags").unwrap_or(attributes.tags);
+    attributes.description = input.verbatim("desc").unwrap_or(attributes.description);
     request.addition = attributes.map(Some).into_addition_map();
 
     let call =

@@ -8,9 +8,10 @@ mod hunks;
 use super::history::{query_history, query_state};
 use super::history_json;
 use nacre_api::http_api::Api;
-use nacre_api::http_api::config::{HandlerResult, NameParams, required_param};
+use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::{Encoded, Json};
+use nacre_messages::requests::ReviewPublish;
 use nacre_messages::review::{ConfigWrite, FormatProblem, MergePiece, PublishedVersion, Review};
 use nacre_node::hooks::{encryption, format};
 use nacre_node::jobs::{self, Deadline};
@@ -58,19 +59,21 @@ struct ReviewInput {
 /// Previews a publish. `content` is compared with `before` if given, else with the published text.
 /// The merge base is the text `base`, the version `baseMd5`, or the version at the start of the
 /// gray release `grayName`.
-pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<Review>> {
-    let parts = NameParams::from_input(input)?.to_array();
+pub async fn review_publish(
+    api: &Api,
+    input: &Input<'_>,
+    request: ReviewPublish,
+) -> HandlerResult<Encoded<Review>> {
+    let parts = request.config.to_array();
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
-    let content = input.form.get("content");
-    let draft =
-        check_size(content.map_or_else(|| required_param(input, "content", None), Ok)?, "content")?;
+    let draft = check_size(&request.content, "content")?;
     validate::read::check_ready(&api.tables)?;
     let key = ConfigKey::new(name).map_err(CallError::from)?;
     let entry = api.tables.get(key.name()).filter(|entry| entry.formal.is_some());
     let published = entry.as_deref().map(plaintext_content).transpose()?.unwrap_or_default();
     let mut base = None;
     let mut deleted = None;
-    let base_md5 = input.get("baseMd5").filter(|md5| !Md5::digest("").eq_hex(md5));
+    let base_md5 = request.base_md5.as_deref().filter(|md5| !Md5::digest("").eq_hex(md5));
     if entry.is_none() || base_md5.is_some_and(|md5| !is_published_md5(entry.as_deref(), md5)) {
         let mut versions = read_history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
@@ -80,16 +83,16 @@ pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult<Encod
             base = load_history_content(api, &key, base_row.number).await?.map(MergeBase::new);
         }
     }
-    if let (Some(name), Some(entry)) = (input.get("grayName"), &entry) {
+    if let (Some(name), Some(entry)) = (request.gray_name.as_deref(), &entry) {
         base = gray_release_merge_base(api, input, entry, name, draft).await?;
     }
-    if let Some(text) = input.form.get("base") {
+    if let Some(text) = &request.base {
         base = Some(MergeBase::new(check_size(text, "base")?.to_owned()));
     }
     let sources = ReviewInput {
-        config_type: input.string("type"),
+        config_type: request.r#type.clone().unwrap_or_default(),
         draft: draft.to_owned(),
-        before: match input.form.get("before") {
+        before: match &request.before {
             Some(before) => check_size(before, "before")?.to_owned(),
             None => published,
         },

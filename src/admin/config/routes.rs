@@ -1,19 +1,23 @@
 //! The table of the operators' config routes.
 
+use super::readable::require_configs;
 use super::{
     audience, batch, bulk, capacity, compare, find, gray, history, listeners, metrics, readable,
     republish, review, transfer,
 };
 use crate::archive::MetadataFormat;
-use nacre_api::http_api::config::routes::CONFIG;
+use nacre_api::http_api::config::routes::{CONFIG, FILTER};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::operation::prelude::*;
 use nacre_api::http_api::response;
 use nacre_api::http_api::route::Version;
+use nacre_messages::requests::{
+    ApplyBatch, CompareNamespaces, CountListeners, ExportConfigs, Find, GetAudience, GetBaselines,
+    GetConfigDelivery, ListConfigs, ListRecentChanges, PreviewImport, ReviewPublish,
+};
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 
-const FILTER: &str = "namespaceId dataId groupName appName configTags type ignoreCase:b";
 const SCOPE_PARAMS: &str = "1/group 1/tenant 3/groupName 3/namespaceId";
 
 pub static OPERATIONS: &[Operation] = &[
@@ -26,21 +30,15 @@ pub static OPERATIONS: &[Operation] = &[
         "/v3/admin/cs/config/metadata",
         WRITE_ADMIN,
     ),
-    config!(batch::apply_batch)
+    config!(ApplyBatch => batch::apply_batch)
         .authenticated()
         .content()
         .point(Point::ConfigPublish)
         .reads_configs()
-        .takes(&["{} namespaceId source dryRun:b"])
-        .route(Post, "/v3/admin/cs/config/batch", WRITE_ADMIN)
-        .route(Post, "/v3/console/cs/config/batch", WRITE_CONSOLE),
-    reader!(batch::get_baselines).takes(&["namespaceId! groupName source"]).route(
-        Get,
-        "/v3/console/cs/config/baselines",
-        READ_CONSOLE,
-    ),
+        .access(&[WRITE_ADMIN, WRITE_CONSOLE]),
+    reader!(GetBaselines => batch::get_baselines).access(&[READ_CONSOLE]),
     reader!(bulk::remove_by_ids)
-        .takes(&["ids! namespaceId"])
+        .takes(&["ids! namespaceId groupName dataId"])
         .route(Delete, "/v3/admin/cs/config/batch", WRITE_ADMIN)
         .route(Delete, "/v3/console/cs/config/batchDelete", WRITE_CONSOLE),
     reader!(|api, input| gray::get_beta(api, input))
@@ -64,6 +62,7 @@ pub static OPERATIONS: &[Operation] = &[
             CONFIG,
             "&content! grayName! grayRuleExp! grayVersion! grayMatchRuleExp grayType",
             "grayPriority:i type appName srcUser encryptedDataKey comment @casMd5",
+            "configTags desc use effect schema tag",
         ])
         .route(Post, "/v3/admin/cs/config/gray", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/gray", WRITE_CONSOLE),
@@ -80,24 +79,26 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/console/cs/history/configs", READ_CONSOLE),
     reader!(|api, input| transfer::export_configs(api, input, MetadataFormat::New).await)
         .format(ReplyFormat::Zip)
-        .takes(&["dataId groupName namespaceId appName ids ignoreCase:b"])
+        .takes(&[FILTER, "ids"])
         .route(Get, "/v3/admin/cs/config/export", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/export2", READ_CONSOLE),
     reader!(transfer::import)
         .target(AuthTarget::ImportedConfigs)
         .content()
-        .takes(&["%file namespaceId policy src_user casMd5s"])
+        .takes(&["%file namespaceId namespace policy src_user casMd5s"])
         .route(Post, "/v3/admin/cs/config/import", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/import", WRITE_CONSOLE),
-    reader!(transfer::preview_import)
+    reader!(PreviewImport => transfer::preview_import)
         .target(AuthTarget::ImportedConfigs)
         .content()
         .effect(AuditEffect::Read)
-        .takes(&["%file namespaceId"])
-        .route(Post, "/v3/console/nacre/preview/import", WRITE_CONSOLE),
+        .access(&[WRITE_CONSOLE]),
     reader!(transfer::clone_configs)
         .target(AuthTarget::ClonedConfigs)
-        .takes(&["{} namespaceId sourceNamespaceId targetNamespaceId policy src_user"])
+        .takes(&[
+            "{} namespaceId sourceNamespaceId targetNamespaceId policy src_user",
+            "groupName dataId",
+        ])
         .route(Post, "/v3/admin/cs/config/clone", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/config/clone", WRITE_CONSOLE),
     config!(listeners::list_config_listeners)
@@ -109,16 +110,14 @@ pub static OPERATIONS: &[Operation] = &[
     config!(listeners::list_listened_configs)
         .filters_rows()
         .exceeds_target()
-        .takes(&["ip! all:b 1/tenant 3/namespaceId"])
+        .takes(&["ip! all:b aggregation:b 1/tenant 3/namespaceId"])
         .legacy_route(Get, "/v1/cs/listener", Console, READ)
         .auth_resource("/v1/cs/listener")
         .route(Get, "/v3/admin/cs/listener", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/listener/ip", READ_CONSOLE),
-    config!(listeners::get_delivery_status).exceeds_target().takes(&[CONFIG, "withNames:b"]).route(
-        Get,
-        "/v3/console/cs/config/delivery",
-        READ_CONSOLE,
-    ),
+    config!(GetConfigDelivery => listeners::get_delivery_status)
+        .exceeds_target()
+        .access(&[READ_CONSOLE]),
     config!(metrics::collect_client_metrics)
         .on("/v1/cs/metrics")
         .exceeds_target()
@@ -155,45 +154,40 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v2/cs/history/previous", Admin, READ)
         .route(Get, "/v3/admin/cs/history/previous", READ_ADMIN)
         .route(Get, "/v3/console/cs/history/previous", READ_CONSOLE),
-    reader!(history::list_recent_changes)
+    reader!(ListRecentChanges => history::list_recent_changes)
         .filters_rows()
-        .takes(&["namespaceId opType pageSize:i"])
-        .route(Get, "/v3/console/cs/history/recent", READ_CONSOLE),
-    reader!(review::review_publish)
+        .access(&[READ_CONSOLE]),
+    reader!(ReviewPublish => review::review_publish)
         .content()
         .effect(AuditEffect::Read)
-        .takes(&[CONFIG, "&content! &before &base type baseMd5"])
-        .route(Post, "/v3/console/nacre/review", READ_CONSOLE),
+        .access(&[READ_CONSOLE]),
     // This route belongs to no single module, and searches whichever modules are enabled.
-    handler!(find::find_in_all_namespaces)
+    handler!(Find => find::find_in_all_namespaces)
         .authenticated()
         .exceeds_target()
         .reads_configs()
-        .takes(&["text! namespaceId contents:b from pageSize:i"])
-        .route(Get, "/v3/console/nacre/find", READ_CONSOLE),
-    reader!(readable::list_readable)
+        .access(&[READ_CONSOLE]),
+    reader!(ListConfigs => readable::list_readable)
         .authenticated()
-        .takes(&[FILTER, "configDetail sort descending:b withoutListeners:b", PAGES])
-        .route(Get, "/v3/console/nacre/configs", READ_CONSOLE),
-    reader!(audience::get_listener_counts)
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
+    reader!(CountListeners => audience::get_listener_counts)
         .authenticated()
         .effect(AuditEffect::Read)
-        .takes(&["namespaceId configs!"])
-        .route(Post, "/v3/console/nacre/configs/listeners", READ_CONSOLE),
-    reader!(audience::get_audience)
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
+    reader!(GetAudience => audience::get_audience)
         .effect(AuditEffect::Read)
-        .takes(&[CONFIG, "grayType grayVersion grayRuleExp"])
-        .route(Get, "/v3/console/nacre/configs/audience", READ_CONSOLE)
-        .route(Post, "/v3/console/nacre/configs/audience", READ_CONSOLE),
-    reader!(readable::export_readable)
+        .access(&[READ_CONSOLE, READ_CONSOLE]),
+    reader!(ExportConfigs => readable::export_readable)
         .authenticated()
         .format(ReplyFormat::Zip)
-        .takes(&[FILTER, "ids withoutListeners:b"])
-        .route(Get, "/v3/console/nacre/configs/export", READ_CONSOLE),
-    reader!(compare::compare)
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
+    reader!(CompareNamespaces => compare::compare)
         .authenticated()
-        .takes(&["namespaceId with! groupName from pageSize:i"])
-        .route(Get, "/v3/console/nacre/compare", READ_CONSOLE),
+        .if_invalid(require_configs)
+        .access(&[READ_CONSOLE]),
     reader!(capacity::get_quota)
         .on("/v1/cs/capacity")
         .v1_format(ReplyFormat::RestResult)

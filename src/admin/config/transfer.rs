@@ -22,6 +22,7 @@ use nacre_api::http_api::route::Version;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_api::http_api::{Api, response};
 use nacre_messages::configs::{ArchivePreview, ImportPreview, ImportedConfig};
+use nacre_messages::requests::PreviewImport;
 use nacre_messages::to_json;
 use nacre_node::audit;
 use nacre_node::hooks::encryption;
@@ -87,7 +88,7 @@ impl ConflictPolicy {
 /// Exports configs as a zip file, which the core's helper thread generates as it is streamed. The
 /// export permit is held until the client has read the file.
 pub async fn export_configs(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
-    let filter = export_filter(api, input)?;
+    let filter = export_filter(api, input, &input.parameters()?, input.get("ids"))?;
     export_matching_configs(api, input, form, move |entry| filter.matches(entry)).await
 }
 
@@ -217,17 +218,16 @@ fn to_archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     }
 }
 
-/// Unpacks an upload. Returns the target namespace, the importable configs, and the permit to hold
-/// while they are in memory.
+/// Unpacks an upload. Returns the configs that the namespace `target` can import, and the permit to
+/// hold while they are in memory.
 async fn read_archive(
     api: &Api,
     input: &Input<'_>,
-) -> Result<(String, UnpackedArchive, Permit), HandlerError> {
+    target: &str,
+) -> Result<(UnpackedArchive, Permit), HandlerError> {
     let fail = |reply| Err(HandlerError::Response(Box::new(reply)));
-    let target =
-        input.get("namespace").map_or_else(|| namespace_param(input), str::trim).to_owned();
-    if !namespace_exists(api, &target).await? {
-        return fail(failure_reply(input, TransferError::NoNamespace, &target));
+    if !namespace_exists(api, target).await? {
+        return fail(failure_reply(input, TransferError::NoNamespace, target));
     }
     let Some(file) = input.file("file") else {
         let reason = "expected a multipart/form-data body with a part named 'file'";
@@ -267,22 +267,24 @@ async fn read_archive(
         add_unrecognized(input, &mut report, unrecognized);
         return fail(failure_reply_with_data(input, TransferError::Empty, &reason, report));
     }
-    Ok((target, UnpackedArchive { items, unrecognized }, permit))
+    Ok((UnpackedArchive { items, unrecognized }, permit))
 }
 
 /// Lists an archive's configs, with the new version of those that exist. Writes nothing.
 pub async fn preview_import(
     api: &Api,
     input: &Input<'_>,
+    request: PreviewImport,
 ) -> HandlerResult<Encoded<ArchivePreview>> {
-    let (target, archive, _permit) = read_archive(api, input).await?;
+    let target = request.namespace.as_deref().map_or(request.target.id(), str::trim);
+    let (archive, _permit) = read_archive(api, input, target).await?;
     let mut rows = Vec::new();
     let mut shown = 0;
 
     for Item { data_id, group, content, config_type, app_name, description, tags } in archive.items
     {
         nacre_runtime::executor::yield_if_slice_ended().await;
-        let name = ConfigName { data_id: &data_id, group: &group, namespace: &target };
+        let name = ConfigName { data_id: &data_id, group: &group, namespace: target };
         authorize(api, input, Action::Write, name)?;
         let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
         let current = entry.as_ref().and_then(|entry| entry.formal.as_ref());
@@ -319,8 +321,9 @@ pub async fn preview_import(
 
 pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = ConflictPolicy::from_input(input)?;
-    let (target, UnpackedArchive { items, unrecognized }, _permit) =
-        read_archive(api, input).await?;
+    let target = input.get("namespace").map_or_else(|| namespace_param(input), str::trim);
+    let (UnpackedArchive { items, unrecognized }, _permit) =
+        read_archive(api, input, target).await?;
 
     // A nacre extension: the MD5 that each target had in the preview, or `-` for any.
     let md5s = input.get("casMd5s").map(str::split_whitespace);
@@ -334,7 +337,7 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
         let cas_md5 = md5s.next().filter(|md5| *md5 != "-").map(str::to_owned);
         Ok((item, PublishOptions { data_key: None, cas_md5, cloned_details: None }))
     });
-    let mut report = publish_configs(api, input, &target, (names, items), policy).await?;
+    let mut report = publish_configs(api, input, target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
     Ok(transfer_report_reply(input, &report))
 }

@@ -7,13 +7,16 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::applications::list::has_client;
 use nacre_control::problems::{Selection, collect, concerns_client};
 use nacre_messages::problems::{ClientProblem, ClientProblems};
+use nacre_messages::requests::ListClientProblems;
 use nacre_shards::message::result::CallError;
 
 pub async fn list_problems(
     api: &Api,
     input: &Input<'_>,
+    request: ListClientProblems,
 ) -> Result<Json<ClientProblems>, CallError> {
-    let (namespace, client) = (input.get("namespaceId"), input.get("client").map(str::trim));
+    let (namespace, client) =
+        (request.namespace_id.as_deref(), request.client.as_deref().map(str::trim));
     let selection = Selection {
         namespace,
         is_candidate: &|problem| namespace.is_none_or(|it| concerns_namespace(problem, it)),
@@ -24,7 +27,7 @@ pub async fn list_problems(
     let problems = collect(control(api), &caller, selection).await?;
 
     let is_all_clear = problems.total == 0 && problems.silent.is_empty();
-    if input.flag("strict")? == Some(true) && is_all_clear {
+    if request.strict && is_all_clear {
         check_selection(&caller, namespace, client).await?;
     }
     Ok(Json::new(&problems))

@@ -20,6 +20,7 @@ use nacre_messages::clients::{
     ClientDetails, ClientEdit, ClientPage, ClientPageRow, ClientSummary, ConfigUsage,
     ConnectionDetails, FoundClient, ServiceUsage,
 };
+use nacre_messages::requests::{GetClient, ListClients, PageParams, SetClientEnabled};
 use nacre_messages::services::ServiceRef;
 use nacre_node::memory;
 use nacre_node::reactor::scan;
@@ -60,10 +61,14 @@ fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
 
 /// One page of the clients whose id, address or application contains `text`; with `doesNotRead`,
 /// only those that have stopped reading their socket.
-pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPage>, CallError> {
-    let (_, page_size) = input.paging(PAGE_SIZE_MAX)?;
+pub async fn list_clients(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListClients,
+) -> Result<Json<ClientPage>, CallError> {
+    let (_, page_size) = input.page(&PageParams::first(request.page_size), PAGE_SIZE_MAX)?;
     let size = usize::try_from(page_size.min(PAGE_SIZE_MAX)).unwrap_or(1);
-    let stuck = input.flag("doesNotRead")?.unwrap_or_default();
+    let stuck = request.does_not_read;
     // The order of nodes must be the same on every node.
     let members = api.info.members.snapshot();
     let mut addresses: Vec<&str> = members.iter().map(|member| member.address.as_str()).collect();
@@ -71,7 +76,7 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPag
     if addresses.is_empty() {
         addresses.push("");
     }
-    let from = input.get("from").map(|text| {
+    let from = request.from.as_deref().map(|text| {
         parse_cursor(text).ok_or_else(|| {
             CallError::invalid(
                 "invalid cursor 'from': expected the 'next' value of a previous page",
@@ -79,17 +84,17 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPag
         })
     });
     let (start, mut at) = from.transpose()?.unwrap_or((addresses[0], (0, 0)));
-    let ids = find_by_application(api, input).await?;
+    let text = request.text.unwrap_or_default();
+    let ids = find_by_application(api, input, &text).await?;
     let (mut clients, mut unreachable, mut next) = (Vec::new(), Vec::new(), None);
     for address in addresses.into_iter().filter(|address| *address >= start) {
         if clients.len() >= size {
             next = Some(format!("0.0.{address}"));
             break;
         }
-        let text = input.string("text");
         let from = std::mem::take(&mut at);
         let rows = size - clients.len();
-        let page = ClientPageQuery { text, ids: ids.clone(), stuck, from, rows };
+        let page = ClientPageQuery { text: text.clone(), ids: ids.clone(), stuck, from, rows };
         let reply = list_visible(api, input, address, page).await?;
         let Some(reply) = reply else {
             unreachable.push(address.to_owned());
@@ -104,7 +109,7 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Json<ClientPag
         }
     }
 
-    if let Some(namespace) = input.get("namespaceId") {
+    if let Some(namespace) = request.namespace_id.as_deref() {
         clients.retain(|row| namespace_of(&row.client) == Some(namespace));
     }
     name_applications(api, input, clients.iter_mut().map(|it| &mut it.client)).await;
@@ -118,8 +123,12 @@ fn namespace_of(client: &ClientSummary) -> Option<&str> {
 }
 
 /// The connections that `text` finds only by the derived name of their application.
-async fn find_by_application(api: &Api, input: &Input<'_>) -> Result<BTreeSet<String>, CallError> {
-    let text = input.string("text").trim().to_owned();
+async fn find_by_application(
+    api: &Api,
+    input: &Input<'_>,
+    text: &str,
+) -> Result<BTreeSet<String>, CallError> {
+    let text = text.trim().to_owned();
     if !text.contains(char::is_alphabetic) {
         return Ok(BTreeSet::new());
     }
@@ -245,8 +254,12 @@ async fn list_local_clients<Q: scan::PagedQuery<Page = Vec<ClientRow>, Cursor = 
     Ok(NodeClients { rows, next: pages.position() })
 }
 
-pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Json<FoundClient>, CallError> {
-    let mut client = find_readable_details(api, input).await?;
+pub async fn get_client(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetClient,
+) -> Result<Json<FoundClient>, CallError> {
+    let mut client = find_readable_details(api, input, &request.client_id).await?;
 
     let ClientDetails { client_id, ip, connection, .. } = &mut client.client;
     let fields = connection.iter_mut().map(|it| (&**client_id, &**ip, &mut it.app_name)).collect();
@@ -255,8 +268,11 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Json<FoundClient
 }
 
 /// Returns a client's publications, subscriptions and listeners, filtered by read permission.
-async fn find_readable_details(api: &Api, input: &Input<'_>) -> Result<FoundClient, CallError> {
-    let id = input.required("clientId")?;
+async fn find_readable_details(
+    api: &Api,
+    input: &Input<'_>,
+    id: &str,
+) -> Result<FoundClient, CallError> {
     let query = ClientQuery { id: id.to_owned() };
     let (replies, missing) = gather(api, &query).await?.into_parts();
     let matching = replies.into_iter().find_map(|(node, reply)| Some((node, reply?)));
@@ -429,10 +445,9 @@ async fn get_listened_configs(
 pub async fn set_instances_enabled(
     api: &Api,
     input: &Input<'_>,
+    request: SetClientEnabled,
 ) -> Result<Json<ClientEdit>, CallError> {
-    input.required("enabled")?;
-    let enabled = input.flag("enabled")?.unwrap_or_default();
-    let client = find_readable_details(api, input).await?.client;
+    let client = find_readable_details(api, input, &request.client_id).await?.client;
     let mut services: BTreeMap<ResourceName, Vec<InstanceAddr>> = BTreeMap::new();
     for usage in client.publishes {
         let ServiceRef { namespace_id, group_name, service_name } = usage.service;
@@ -460,7 +475,7 @@ pub async fn set_instances_enabled(
             denied.push(summary);
             continue;
         }
-        let edit = Edit { enabled: Some(enabled), ..Edit::default() };
+        let edit = Edit { enabled: Some(request.enabled), ..Edit::default() };
         let name = RawName { namespace, group, service };
         set_fields(api, &name, &addresses, edit).await?;
         changed.push(summary);

@@ -28,8 +28,8 @@ use std::net::IpAddr;
 const CLIENTS_MAX: usize = 100;
 
 /// The parameter `client`, in the form in which nodes write addresses.
-fn client_param(input: &Input<'_>) -> Result<Option<String>, CallError> {
-    let address = input.get("client").map(|text| text.trim().parse::<IpAddr>()).transpose();
+fn parse_client(client: Option<&str>) -> Result<Option<String>, CallError> {
+    let address = client.map(|text| text.trim().parse::<IpAddr>()).transpose();
     let address = address.map_err(|_| CallError::invalid("invalid client: expected an IP address"));
     Ok(address?.map(|address| address.to_canonical().to_string()))
 }

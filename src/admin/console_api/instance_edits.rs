@@ -1,10 +1,12 @@
 //! Edits several instances of a service: `/v3/console/nacre/instances`.
 
 use crate::controllers::control;
-use nacre_api::http_api::input::Input;
+use nacre_api::http_api::input::{Input, parse_metadata};
 use nacre_api::http_api::typed_reply::Json;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_api::http_api::{Api, instance};
 use nacre_control::drain::stored;
+use nacre_messages::requests::EditInstances;
 use nacre_messages::services::InstancesEdited;
 use nacre_node::reactor::proposal::needs_upgrade;
 use nacre_proto::text::Pairs;
@@ -20,20 +22,23 @@ use std::collections::BTreeSet;
 /// registered. `reset` does the same for whole fields.
 pub async fn edit_instances(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: EditInstances,
 ) -> Result<Json<InstancesEdited>, CallError> {
-    let (name, addresses) = (input.service_name()?, instance::parse_instances(input)?);
+    let (name, addresses) =
+        (raw_name(&request.service), instance::parse_instances(Some(&request.instances))?);
     if addresses.is_empty() {
         return Err(CallError::invalid("Param 'instances' is illegal: the list is empty"));
     }
-    let (weight, enabled) = (input.float("weight")?, input.flag("enabled")?);
-    let removed = input.get("removeMetadata").map(serde_json::from_str::<BTreeSet<String>>);
+    let (weight, enabled) = (request.weight, request.enabled);
+    let removed = request.remove_metadata.as_deref().map(serde_json::from_str::<BTreeSet<String>>);
     let removed = removed.transpose().map_err(|_| {
         CallError::invalid("Param 'removeMetadata' is illegal: expected a JSON array of keys")
     })?;
-    let edit = Edit { weight, enabled, metadata: input.metadata()? };
+    let metadata = request.metadata.as_deref().map(parse_metadata).transpose()?;
+    let edit = Edit { weight, enabled, metadata };
     let sets = weight.is_some() || enabled.is_some() || edit.metadata.is_some();
-    let reset = input.get("reset").map(parse_fields).transpose()?;
+    let reset = request.reset.as_deref().map(parse_fields).transpose()?;
     if !sets && removed.is_none() && reset.is_none() {
         return Err(CallError::invalid(
             "nothing to change: specify 'weight', 'enabled', 'metadata', 'removeMetadata' or \

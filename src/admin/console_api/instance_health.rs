@@ -9,7 +9,9 @@ use crate::naming_clients::find::fetch_ids_and_activity;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_control::query::{InstanceKey, NodeQuery};
+use nacre_messages::requests::GetInstanceHealth;
 use nacre_messages::services::{InstanceHealth, InstanceHealthPage};
 use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -50,14 +52,16 @@ struct HealthDetail {
 pub async fn get_health_page(
     api: &Api,
     input: &Input<'_>,
+    request: GetInstanceHealth,
 ) -> Result<Json<InstanceHealthPage>, CallError> {
-    let (clusters, name) = (input.string("clusterName"), input.service_name()?);
-    let (page_no, page_size) = input.paging(100)?;
+    let (clusters, name) =
+        (request.cluster_name.clone().unwrap_or_default(), raw_name(&request.service));
+    let (page_no, page_size) = input.page(&request.page, 100)?;
     let page_size = page_size.min(PAGE_SIZE_MAX);
     let key = nacre_shards::validate::call::validated_key(&name, false)?;
     let (start, items) = Page { page_no, page_size }.offset_and_count();
-    let (count, hosts, summary) = if input.flag("withInstances")? == Some(true) {
-        let page = listing::get_instance_page(api, input, start, items).await?;
+    let (count, hosts, summary) = if request.with_instances {
+        let page = listing::get_instance_page(api, &request, start, items).await?;
         (page.match_count, page.instances, Some((page.counts, page.status)))
     } else {
         let (needs, poller) = (ExistenceCheck::Service, None);

@@ -6,6 +6,7 @@ use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_messages::locks::{LockHolder, LockPage, LockStatus, LockWaiter};
+use nacre_messages::requests::ListLocks;
 use nacre_messages::to_json;
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_runtime::executor::for_each;
@@ -24,10 +25,14 @@ const LOCKS_PER_CALL: usize = 500;
 const WAITERS_MAX: usize = 20;
 
 /// Returns one page of the locks that the caller may read.
-pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Encoded<LockPage>, CallError> {
-    let (page_no, page_size) = input.paging(PAGE_SIZE_DEFAULT)?;
+pub async fn list_locks(
+    api: &Api,
+    input: &Input<'_>,
+    request: ListLocks,
+) -> Result<Encoded<LockPage>, CallError> {
+    let (page_no, page_size) = input.page(&request.page, PAGE_SIZE_DEFAULT)?;
     let LockReply::Keys(all) =
-        send_lock_call(api, LockCall::Search(input.string("search").into())).await?
+        send_lock_call(api, LockCall::Search(request.search.unwrap_or_default().into())).await?
     else {
         return Err(unavailable_error());
     };

@@ -10,6 +10,7 @@ use nacre_auth::Scope;
 use nacre_control::enforcement::unenforced_namespaces;
 use nacre_control::lookups;
 use nacre_messages::problems::Permission;
+use nacre_messages::requests::GetSession;
 use nacre_messages::session::{NamespaceAccess, NamespaceGrants, UserSession};
 use nacre_proto::code::Code;
 use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
@@ -17,10 +18,15 @@ use nacre_shards::message::result::{CallError, ErrorKind};
 use std::collections::BTreeMap;
 
 /// Describes the caller's permissions. An administrator may name another user in `username`.
-pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Json<UserSession>, CallError> {
+pub async fn describe_user(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetSession,
+) -> Result<Json<UserSession>, CallError> {
     let caller = input.claims.as_ref().map(|claims| &claims.user);
     let caller_name = caller.map(|caller| &*caller.name);
-    let other = input.get("username").map(str::trim).filter(|other| Some(*other) != caller_name);
+    let other =
+        request.username.as_deref().map(str::trim).filter(|other| Some(*other) != caller_name);
     let identities = api.authenticator.identities().load_full();
     if let Some(other) = other {
         // If authentication is off, only loopback clients may query other users.

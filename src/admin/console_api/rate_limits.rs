@@ -9,6 +9,7 @@ use nacre_control::query::{NodeQuery, gather_from_peers, local_address};
 use nacre_messages::limits::{
     ConnectionLimit, LimitChange, LimitRejection, Limits, NodeLimits, NodeRules, RateLimit,
 };
+use nacre_messages::requests::{RemoveRateLimit, SetConnectionLimit, SetRateLimit};
 use nacre_node::rate_limit::{Point, RateLimitRule, RuleStatus, RuleTarget, apply_rule};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_proto::list;
@@ -82,19 +83,16 @@ fn rate_limit(status: &RuleStatus) -> RateLimit {
     }
 }
 
-pub async fn set_rate_limit(api: &Api, input: &Input<'_>) -> Result<Json<LimitChange>, CallError> {
-    let point = parse_point(input)?;
-    let max = input.required("maxCount")?;
-    let max = max.parse::<u32>().map_err(|_| {
-        CallError::invalid(
-            "Param 'maxCount' is illegal: expected a non-negative integer; use DELETE to remove a \
-             rule",
-        )
-    })?;
+pub async fn set_rate_limit(
+    api: &Api,
+    _: &Input<'_>,
+    request: SetRateLimit,
+) -> Result<Json<LimitChange>, CallError> {
+    let point = parse_point(&request.point_name)?;
     let mut rule = Map::new();
-    rule.insert("maxCount".to_owned(), max.into());
-    for name in ["period", "monitorType"] {
-        if let Some(text) = input.get(name) {
+    rule.insert("maxCount".to_owned(), request.max_count.into());
+    for (name, text) in [("period", request.period), ("monitorType", request.monitor_type)] {
+        if let Some(text) = text {
             rule.insert(name.to_owned(), text.into());
         }
     }
@@ -104,26 +102,21 @@ pub async fn set_rate_limit(api: &Api, input: &Input<'_>) -> Result<Json<LimitCh
 
 pub async fn remove_rate_limit(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: RemoveRateLimit,
 ) -> Result<Json<LimitChange>, CallError> {
-    put_cluster_rule(api, Some(parse_point(input)?), String::new()).await
+    put_cluster_rule(api, Some(parse_point(&request.point_name)?), String::new()).await
 }
 
 /// Replaces the cluster's connection limit rule. Limits that the request omits are disabled.
 pub async fn set_connection_limit(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: SetConnectionLimit,
 ) -> Result<Json<LimitChange>, CallError> {
-    let max = input.get("countLimit").map(|text| {
-        text.parse::<i64>().map_err(|_| {
-            CallError::invalid(
-                "Param 'countLimit' is illegal: expected an integer, negative for no limit",
-            )
-        })
-    });
-    let watched = input.get("monitorIpList").unwrap_or_default();
+    let watched = request.monitor_ip_list.as_deref().unwrap_or_default();
     let watched: Vec<_> = list::words(watched).collect();
-    let file = json!({ "countLimit": max.transpose()?.unwrap_or(-1), "monitorIpList": watched });
+    let file = json!({ "countLimit": request.count_limit.unwrap_or(-1), "monitorIpList": watched });
     put_cluster_rule(api, None, file.to_string()).await
 }
 
@@ -131,8 +124,7 @@ pub async fn remove_connection_limit(api: &Api) -> Result<Json<LimitChange>, Cal
     put_cluster_rule(api, None, String::new()).await
 }
 
-fn parse_point(input: &Input<'_>) -> Result<Point, CallError> {
-    let name = input.required("pointName")?;
+fn parse_point(name: &str) -> Result<Point, CallError> {
     Point::from_name(name).ok_or_else(|| {
         let all: Vec<_> = Point::ALL.iter().map(|point| point.name()).collect();
         CallError::invalid(format!(

@@ -14,6 +14,7 @@ use nacre_control::admin_channel::{
 };
 use nacre_control::query::query_node;
 use nacre_messages::admin::Request;
+use nacre_messages::requests::RunCommand;
 use nacre_node::audit::action::{Action, Object, ServerAction};
 use nacre_node::audit::{self, RequestSource};
 use nacre_node::telemetry::members::MemberStatus;
@@ -31,12 +32,12 @@ const REVOKED_LINE: &str = concat!(
 );
 
 /// Runs a request on this node, or a read on the member that the parameter `node` names.
-pub async fn run(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn run(api: &Api, input: &Input<'_>, RunCommand { node }: RunCommand) -> Outcome {
     // The node that runs a request audits it, so only a rejection is recorded here.
-    respond(api, input).await.inspect_err(|_| audit::require_record())
+    respond(api, input, node.as_deref()).await.inspect_err(|_| audit::require_record())
 }
 
-async fn respond(api: &Api, input: &Input<'_>) -> Outcome {
+async fn respond(api: &Api, input: &Input<'_>, node: Option<&str>) -> Outcome {
     let Some(claims) = input.claims.clone() else {
         let text = "remote administration is unavailable while authentication is off; run the \
                     command on a node's host, with --data";
@@ -53,7 +54,7 @@ async fn respond(api: &Api, input: &Input<'_>) -> Outcome {
     let source = RequestSource { api: "http", from, ..RequestSource::default() };
     let caller = AdminCaller { user: claims.user.name.to_string(), source };
 
-    let forwarded = forward(api, input.get("node"), &request).await?;
+    let forwarded = forward(api, node, &request).await?;
     if let Some(redact) = on_call::redaction(api, input, &request).await {
         let response = match forwarded {
             Some(response) => response,

@@ -11,6 +11,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::query::{self, NodeQuery};
 use nacre_control::timeline::outages::state::{OutageState, State};
 use nacre_messages::overview::{TroubledService, TroubledServices};
+use nacre_messages::requests::ListTroubledServices;
 use nacre_node::memory;
 use nacre_node::reactor::scan;
 use nacre_runtime::executor::for_each;
@@ -270,8 +271,9 @@ async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
 pub async fn list_problems(
     api: &Api,
     input: &Input<'_>,
+    request: ListTroubledServices,
 ) -> Result<Json<TroubledServices>, CallError> {
-    let requested = input.get("namespaceId").unwrap_or(PUBLIC);
+    let requested = request.namespace_id.as_deref().unwrap_or(PUBLIC);
     let cache = control(api).state::<ProblemCache>();
     let scan = cached_scan(api, &cache.cluster, scan_cluster(api)).await?;
     let (mut worst, mut counts) = (TopK::new(ROWS_MAX), BTreeMap::<&str, u64>::new());

@@ -3,7 +3,9 @@
 use futures_lite::future;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_api::http_api::{Api, identity};
+use nacre_messages::requests::WatchService;
 use nacre_messages::services::ServiceRevision;
 use nacre_node::reactor::shard_client::unexpected_result;
 use nacre_shards::message::call::Call;
@@ -21,13 +23,10 @@ const GRACE_SECONDS: u16 = 5;
 pub async fn wait_for_change(
     api: &Api,
     input: &Input<'_>,
+    request: WatchService,
 ) -> Result<Json<ServiceRevision>, CallError> {
-    let invalid = |_| {
-        CallError::invalid("invalid cursor 'since': expected the value from a previous response")
-    };
-    let since =
-        input.get("since").map_or(Ok(0), |text| text.trim().parse::<u64>().map_err(invalid))?;
-    let name = input.service_name()?;
+    let since = request.since.unwrap_or(0);
+    let name = raw_name(&request.service);
     if let Some(deadline) = input.deadline {
         deadline.extend_to(HOLD_SECONDS + GRACE_SECONDS);
     }

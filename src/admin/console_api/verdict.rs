@@ -9,13 +9,13 @@ use nacre_control::health::monitor::current_health;
 use nacre_messages::health::ClusterHealth;
 use nacre_shards::message::result::CallError;
 
-pub async fn get_summary(api: &Api, _: &Input<'_>) -> Result<Json<ClusterHealth>, CallError> {
+pub async fn get_summary(api: &Api) -> Result<Json<ClusterHealth>, CallError> {
     Ok(Json::new(&current_health(control(api)).await.without_details()))
 }
 
 pub async fn get_details(api: &Api, input: &Input<'_>) -> Result<Json<ClusterHealth>, CallError> {
     match ReadAccess::new(api, input).is_on_call() {
         true => Ok(Json::new(&current_health(control(api)).await)),
-        false => get_summary(api, input).await,
+        false => get_summary(api).await,
     }
 }

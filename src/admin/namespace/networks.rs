@@ -10,6 +10,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_control::caller::Caller;
 use nacre_control::network_preview;
 use nacre_messages::networks::{ALL_NETWORKS, NamespaceNetworks, NetworkPreview};
+use nacre_messages::requests::{GetNetworks, PreviewNetworks, SetNetworks};
 use nacre_node::reactor::proposal::propose;
 use nacre_proto::code::Code;
 use nacre_proto::list::words_or_whole_input;
@@ -19,21 +20,12 @@ use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::networks::AllowedNetworks;
 
 pub static OPERATIONS: &[Operation] = &[
-    handler!(get).authenticated().exceeds_target().takes(&["namespaceId!"]).route(
-        Get,
-        "/v3/console/nacre/networks",
-        READ_CONSOLE,
-    ),
-    handler!(preview)
+    handler!(GetNetworks => get).authenticated().exceeds_target().access(&[READ_CONSOLE]),
+    handler!(PreviewNetworks => preview)
         .on("console/namespaces")
         .exceeds_target()
-        .takes(&["namespaceId! networks!"])
-        .route(Get, "/v3/console/nacre/networks/preview", READ_CONSOLE),
-    handler!(set)
-        .on("console/namespaces")
-        .exceeds_target()
-        .takes(&["namespaceId! networks!"])
-        .route(Put, "/v3/console/nacre/networks", WRITE_CONSOLE),
+        .access(&[READ_CONSOLE]),
+    handler!(SetNetworks => set).on("console/namespaces").exceeds_target().access(&[WRITE_CONSOLE]),
 ];
 
 /// Rejects a mistyped ID, whose rule would protect nothing. A rule outlives its namespace.
@@ -49,8 +41,8 @@ async fn check_namespace(api: &Api, id: &str) -> Result<(), CallError> {
     ))
 }
 
-fn parse_networks(input: &Input<'_>) -> Result<AllowedNetworks, CallError> {
-    match input.required("networks")? {
+fn parse_networks(networks: &str) -> Result<AllowedNetworks, CallError> {
+    match networks {
         ALL_NETWORKS => Ok(AllowedNetworks::default()),
         list => {
             let list = Vec::from_iter(words_or_whole_input(list)).join(",");
@@ -59,8 +51,12 @@ fn parse_networks(input: &Input<'_>) -> Result<AllowedNetworks, CallError> {
     }
 }
 
-async fn get(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, CallError> {
-    let id = input.required("namespaceId")?.trim();
+async fn get(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetNetworks,
+) -> Result<Json<NamespaceNetworks>, CallError> {
+    let id = request.namespace_id.trim();
     let caller = RequestCaller { api, input };
     if !caller.may_read_in(id) && !caller.is_on_call() {
         let services =
@@ -73,18 +69,26 @@ async fn get(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, Ca
     Ok(Json::new(&NamespaceNetworks { namespace_id: id.to_owned(), networks }))
 }
 
-async fn preview(api: &Api, input: &Input<'_>) -> Result<Json<NetworkPreview>, CallError> {
-    let id = input.required("namespaceId")?.trim();
-    let allowed = parse_networks(input)?;
+async fn preview(
+    api: &Api,
+    input: &Input<'_>,
+    request: PreviewNetworks,
+) -> Result<Json<NetworkPreview>, CallError> {
+    let id = request.namespace_id.trim();
+    let allowed = parse_networks(&request.networks)?;
     check_namespace(api, id).await?;
 
     let caller = RequestCaller { api, input };
     Ok(Json::new(&network_preview::preview(control(api), &caller, id, &allowed).await?))
 }
 
-async fn set(api: &Api, input: &Input<'_>) -> Result<Json<NamespaceNetworks>, CallError> {
-    let id = input.required("namespaceId")?.trim();
-    let networks = parse_networks(input)?.to_strings();
+async fn set(
+    api: &Api,
+    _: &Input<'_>,
+    request: SetNetworks,
+) -> Result<Json<NamespaceNetworks>, CallError> {
+    let id = request.namespace_id.trim();
+    let networks = parse_networks(&request.networks)?.to_strings();
     check_namespace(api, id).await?;
 
     let command = Command::SetNetworks { namespace: id, networks: &networks.join(",") }.encode();

@@ -16,6 +16,7 @@ use nacre_api::http_api::service_detail::ServiceFormat;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_api::http_api::{Api, Outcome, response};
 use nacre_control::service_status::StatusRules;
+use nacre_messages::requests::ListServices;
 use nacre_messages::resource_status::ResourceStatus;
 use nacre_messages::services::ServicePage;
 use nacre_messages::to_json;
@@ -34,38 +35,53 @@ use nacre_shards::naming::view::{Filter, HostState, View};
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
+#[derive(Clone, Copy)]
+struct ListScope {
+    readable_only: bool,
+    /// Includes the services that are down and have been cleaned up.
+    with_outages: bool,
+}
+
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
-    let namespace = input.get("namespaceId").unwrap_or_default();
-    let reads_all = ReadAccess::new(api, input).is_granted_all(ResourceKind::Naming, namespace);
-    list_services(api, input, !reads_all).await
+    let mut request: ListServices = input.parameters()?;
+    if input.version != Version::V3 {
+        request.ignore_empty_service = input.flag("hasIpCount")? == Some(true);
+    }
+
+    let namespace = request.namespace_id.as_deref().unwrap_or_default();
+    let scope = ListScope {
+        readable_only: !ReadAccess::new(api, input).is_granted_all(ResourceKind::Naming, namespace),
+        with_outages: input.flag("withOutages")? == Some(true),
+    };
+    list_services(api, input, &request, scope).await
 }
 
 /// Handles `/v3/console/nacre/services`, which omits the services that the caller may not read.
 pub async fn get_readable_services(
     api: &Api,
     input: &Input<'_>,
+    request: ListServices,
 ) -> Result<Encoded<ServicePage>, CallError> {
-    list_services(api, input, true).await.map(Encoded::new)
+    let scope = ListScope { readable_only: true, with_outages: true };
+    list_services(api, input, &request, scope).await.map(Encoded::new)
 }
 
 async fn find_services(
     api: &Api,
     input: &Input<'_>,
-    readable_only: bool,
+    request: &ListServices,
+    ListScope { readable_only, with_outages }: ListScope,
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
-    let version = input.version;
     let mut name = RawName {
-        namespace: input.string("namespaceId"),
-        group: input.string("groupNameParam"),
-        service: input.string("serviceNameParam"),
+        namespace: request.namespace_id.clone().unwrap_or_default(),
+        group: request.group_name_param.clone().unwrap_or_default(),
+        service: request.service_name_param.clone().unwrap_or_default(),
     };
-    let (page_no, page_size) = input.paging(20)?;
-    let skip_param = if version == Version::V3 { "ignoreEmptyService" } else { "hasIpCount" };
-    let skips_empty = input.flag(skip_param)?.unwrap_or(false);
-    let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
-    let case = match input.flag("ignoreCase")? {
-        Some(true) => CaseSensitivity::Insensitive,
-        _ => CaseSensitivity::Sensitive,
+    let (page_no, page_size) = input.page(&request.page, 20)?;
+    let (skips_empty, has_unhealthy) = (request.ignore_empty_service, request.has_unhealthy);
+    let case = match request.ignore_case {
+        true => CaseSensitivity::Insensitive,
+        false => CaseSensitivity::Sensitive,
     };
     let pattern = ServicePattern::take_from(&mut name, case);
     // The search also validates the names, so it runs even if its result is replaced below.
@@ -77,10 +93,8 @@ async fn find_services(
     let size = usize::try_from(page_size).unwrap_or_default();
     let from = usize::try_from(page_no.saturating_sub(1)).unwrap_or_default().saturating_mul(size);
     let by_health = skips_empty || has_unhealthy;
-    let hidden = items_hidden_from_caller(api, input);
-    let wants_dead =
-        input.path.ends_with("/nacre/services") || input.flag("withOutages")? == Some(true);
-    let shows_dead = wants_dead && !by_health;
+    let hidden = items_hidden_from_caller(api, input, &name.namespace);
+    let shows_dead = with_outages && !by_health;
     let dead = if shows_dead { dead_services::search(api, &name, case) } else { BTreeSet::new() };
     if pattern.is_none() && !readable_only && hidden.is_none() && dead.is_empty() {
         return match by_health {
@@ -112,11 +126,15 @@ async fn find_services(
     }
 }
 
-async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Outcome {
-    let version = input.version;
-    let (page_no, page_size) = input.paging(20)?;
-    let with_instances = input.flag("withInstances")?.unwrap_or(false);
-    let (count, services) = find_services(api, input, readable_only).await?;
+async fn list_services(
+    api: &Api,
+    input: &Input<'_>,
+    request: &ListServices,
+    scope: ListScope,
+) -> Outcome {
+    let (version, with_instances) = (input.version, request.with_instances);
+    let (page_no, page_size) = input.page(&request.page, 20)?;
+    let (count, services) = find_services(api, input, request, scope).await?;
     let form = match (with_instances, version) {
         (false, _) if input.path.contains("/v3/console/") => ServiceFormat::ConsoleSummary,
         (false, _) => ServiceFormat::Summary,

@@ -3,7 +3,7 @@
 use super::{catalog, provenance, switches};
 use crate::{delivery, naming_clients};
 use nacre_api::http_api::operation::prelude::*;
-use nacre_api::http_api::table::naming::ADDRESS;
+use nacre_messages::requests::{GetProvenance, GetServiceDelivery, RemoveOverrideValues};
 
 pub static OPERATIONS: &[Operation] = &[
     naming!(naming_clients::list_instance_statuses)
@@ -11,13 +11,11 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["key!"])
         .legacy_route(Any, "/v1/ns/instance/statuses", Admin, NO_PERMISSION)
         .legacy_route(Any, "/v2/ns/instance/statuses/{key}", Admin, NO_PERMISSION),
-    naming!(|api, input| provenance::get_provenance(api, input))
-        .takes(&[SERVICE, "ip port:i"])
-        .route(Get, "/v3/admin/ns/instance/provenance", READ_ADMIN),
-    naming!(|api, input| provenance::remove_override_values(api, input).await)
+    naming!(GetProvenance => |api, _, request| provenance::get_provenance(api, &request))
+        .access(&[READ_ADMIN]),
+    naming!(RemoveOverrideValues => provenance::remove_override_values)
         .point(Point::NamingInstanceUpdate)
-        .takes(&[ADDRESS, "weight:n enabled:b"])
-        .route(Delete, "/v3/admin/ns/instance/provenance", WRITE_ADMIN),
+        .access(&[WRITE_ADMIN]),
     naming!(naming_clients::list_service_names)
         .exceeds_target()
         .takes(&["namespaceId expr"])
@@ -29,11 +27,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/ns/service/subscribers", Admin, READ)
         .route(Get, "/v3/admin/ns/service/subscribers", READ_ADMIN)
         .route(Get, "/v3/console/ns/service/subscribers", READ_CONSOLE),
-    naming!(delivery::get_service_delivery).takes(&[SERVICE]).route(
-        Get,
-        "/v3/console/ns/service/delivery",
-        READ_CONSOLE,
-    ),
+    naming!(GetServiceDelivery => delivery::get_service_delivery).access(&[READ_CONSOLE]),
     naming!(catalog::get_services)
         .filters_rows()
         .exceeds_target_if(|input| input.is_for_console())
@@ -41,7 +35,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&[
             "namespaceId serviceNameParam groupNameParam withInstances:b",
             PAGES,
-            "3/ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
+            "ignoreEmptyService:b 1/hasIpCount:b hasUnhealthy:b ignoreCase:b",
             "requireComplete:b withOutages:b",
         ])
         .legacy_route(Get, "/v1/ns/catalog/services", Console, READ)

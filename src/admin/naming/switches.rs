@@ -27,7 +27,7 @@ pub(super) fn get_switches(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     let entry = input.required("entry")?;
     // Accept a blank value, which clears some switches.
-    let value = input.form.get("value").ok_or_else(|| missing_param("value", input.version))?;
+    let value = input.verbatim("value").ok_or_else(|| missing_param("value", input.version))?;
     if input.flag("debug")?.unwrap_or(false) {
         api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {

@@ -88,10 +88,10 @@ fn describe_dependents(dependents: &Dependents) -> String {
 /// Runs `commit`, unless `find_risk` finds one and the request has `force=false`.
 pub async fn commit_with_risk(
     input: &Input<'_>,
+    force: Option<bool>,
     find_risk: impl Future<Output = Option<Risk>>,
     commit: impl Future<Output = Result<Value, CallError>>,
 ) -> Outcome {
-    let force = input.flag("force")?;
     let risk = if force == Some(true) { None } else { find_risk.await };
     let Some(risk) = risk else { return commit.await.into_outcome(input) };
     if force == Some(false) {

@@ -1,6 +1,6 @@
 //! Lists, writes and deletes exports and links, the rules for sharing between namespaces.
 
-use super::{coverage, namespace_param};
+use super::{coverage, valid_namespace};
 use crate::controllers::control;
 use bytes::Bytes;
 use nacre_api::http_api::input::Input;
@@ -9,6 +9,9 @@ use nacre_api::http_api::{Api, Outcome, identity};
 use nacre_api::names;
 use nacre_control::link_problems::link_problem;
 use nacre_control::mirrors::gather_sites;
+use nacre_messages::requests::{
+    AddConsumers, GetSharing, PutExport, PutLink, RemoveConsumers, RuleParams,
+};
 use nacre_messages::sharing::{self as message, ExportRequest, LinkRequest, SharingRule};
 use nacre_messages::sites::ExportReader;
 use nacre_node::jobs;
@@ -36,12 +39,17 @@ pub fn user_name(input: &Input<'_>) -> String {
     input.claims.as_ref().map(|claims| claims.user.name.to_string()).unwrap_or_default()
 }
 
-fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, CallError> {
+fn header(
+    api: &Api,
+    input: &Input<'_>,
+    rule: &RuleParams,
+    fields: [String; 4],
+) -> Result<Header, CallError> {
     let [kind, group, pattern, comment] = fields;
     let invalid = || CallError::invalid("invalid kind: expected service or config");
     Ok(Header {
-        namespace: namespace_param(input)?.to_owned(),
-        name: input.required("name")?.to_owned(),
+        namespace: valid_namespace(&rule.namespace)?.to_owned(),
+        name: rule.name.clone(),
         kind: Kind::from_name(&kind).ok_or_else(invalid)?,
         group,
         pattern,
@@ -52,9 +60,10 @@ fn header(api: &Api, input: &Input<'_>, fields: [String; 4]) -> Result<Header, C
     })
 }
 
-pub async fn put_export(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn put_export(api: &Api, input: &Input<'_>, PutExport { rule }: PutExport) -> Outcome {
     let body: ExportRequest = input.json_body()?;
-    let header = header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?;
+    let header =
+        header(api, input, &rule, [body.kind, body.group_name, body.pattern, body.comment])?;
     let namespaces = body.consumers.iter().flat_map(|it| names::split(it)).map(str::to_owned);
     let roles = body.roles.iter().flat_map(|it| names::split(it));
     let consumers: BTreeSet<_> =
@@ -66,30 +75,36 @@ pub async fn put_export(api: &Api, input: &Input<'_>) -> Outcome {
         includes_dubbo: TrailingFlag(body.dubbo),
         dubbo_interfaces: TrailingText(body.dubbo_interfaces),
     };
-    commit_edit(api, input, Edit::PutExport { export }).await
+    commit_edit(api, input, &rule, Edit::PutExport { export }).await
 }
 
-pub async fn add_consumers(api: &Api, input: &Input<'_>) -> Outcome {
-    change_consumers(api, input, input.required("consumers")?, "").await
+pub async fn add_consumers(api: &Api, input: &Input<'_>, request: AddConsumers) -> Outcome {
+    change_consumers(api, input, &request.rule, &request.consumers, "").await
 }
 
-pub async fn remove_consumers(api: &Api, input: &Input<'_>) -> Outcome {
-    change_consumers(api, input, "", input.required("consumers")?).await
+pub async fn remove_consumers(api: &Api, input: &Input<'_>, request: RemoveConsumers) -> Outcome {
+    change_consumers(api, input, &request.rule, "", &request.consumers).await
 }
 
-async fn change_consumers(api: &Api, input: &Input<'_>, added: &str, removed: &str) -> Outcome {
+async fn change_consumers(
+    api: &Api,
+    input: &Input<'_>,
+    rule: &RuleParams,
+    added: &str,
+    removed: &str,
+) -> Outcome {
     let change = ConsumerChange {
-        namespace: namespace_param(input)?.to_owned(),
-        name: input.required("name")?.to_owned(),
+        namespace: valid_namespace(&rule.namespace)?.to_owned(),
+        name: rule.name.clone(),
         added: names::split(added).map(str::to_owned).collect(),
         removed: names::split(removed).map(str::to_owned).collect(),
         user: user_name(input),
         modified_ms: api.authenticator.now().unix_ms,
     };
-    commit_edit(api, input, Edit::ChangeConsumers { change }).await
+    commit_edit(api, input, rule, Edit::ChangeConsumers { change }).await
 }
 
-pub async fn put_link(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn put_link(api: &Api, input: &Input<'_>, PutLink { rule }: PutLink) -> Outcome {
     let body: LinkRequest = input.json_body()?;
     let mode = body.mode.map_or(Some(Mode::Fallback), |mode| Mode::from_name(&mode));
     let sources = body.sources.into_iter().map(|source| LinkSource {
@@ -98,7 +113,12 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> Outcome {
         group: source.group_name.unwrap_or_default(),
     });
     let link = Link {
-        header: header(api, input, [body.kind, body.group_name, body.pattern, body.comment])?,
+        header: header(
+            api,
+            input,
+            &rule,
+            [body.kind, body.group_name, body.pattern, body.comment],
+        )?,
         sources: sources.collect(),
         mode: mode.ok_or_else(|| CallError::invalid("invalid mode: expected fallback or merge"))?,
         min_available: body.min_available.unwrap_or(1),
@@ -106,23 +126,27 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> Outcome {
         bypasses_approval: body.bypass_approval,
         includes_dubbo: body.dubbo,
     };
-    commit_edit(api, input, Edit::PutLink { link }).await
+    commit_edit(api, input, &rule, Edit::PutLink { link }).await
 }
 
-pub async fn delete_export_or_link(api: &Api, input: &Input<'_>, side: Side) -> Outcome {
-    let (namespace, name) =
-        (namespace_param(input)?.to_owned(), input.required("name")?.to_owned());
-    commit_edit(api, input, Edit::Delete { side, namespace, name }).await
+pub async fn delete_export_or_link(
+    api: &Api,
+    input: &Input<'_>,
+    rule: &RuleParams,
+    side: Side,
+) -> Outcome {
+    let (namespace, name) = (valid_namespace(&rule.namespace)?.to_owned(), rule.name.clone());
+    commit_edit(api, input, rule, Edit::Delete { side, namespace, name }).await
 }
 
-async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> Outcome {
+async fn commit_edit(api: &Api, input: &Input<'_>, rule: &RuleParams, edit: Edit) -> Outcome {
     if api.info.database.is_some() {
         return Err(CallError::invalid(
             "exports and links require the embedded store, not an external database",
         ));
     }
     let all = Resource::Item {
-        namespace: namespace_param(input)?,
+        namespace: valid_namespace(&rule.namespace)?,
         group: "",
         kind: ResourceKind::Config,
         name: "",
@@ -136,16 +160,14 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> Outcome {
     if let Edit::PutExport { export } = &edit {
         export.check_dubbo_interfaces().map_err(CallError::invalid)?;
     }
-    let revision = input.get("revision").map(str::parse).transpose();
-    let revision =
-        revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
+    let RuleParams { revision, force, .. } = *rule;
 
     // A request to create an export replaces none.
     let is_new_export = edit.target_record().0 == Side::Export && revision == Some(0);
     let risk = async { if is_new_export { None } else { coverage::find_risk(api, &edit).await } };
 
     let command = sharing::edit_command(revision, edit.clone());
-    coverage::commit_with_risk(input, risk, commit_sharing_command(api, command)).await
+    coverage::commit_with_risk(input, force, risk, commit_sharing_command(api, command)).await
 }
 
 /// Commits an edit of an export, link, site or mirror.
@@ -172,11 +194,12 @@ pub async fn commit_sharing_command(api: &Api, command: Bytes) -> JsonResult {
 
 pub async fn list_exports_and_links(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: GetSharing,
 ) -> Result<Json<message::Sharing>, CallError> {
     check_ready(&api.tables)?;
     let sharing = api.tables.sharing().load_full();
-    let namespace = namespace_param(input)?.to_owned();
+    let namespace = valid_namespace(&request.namespace)?.to_owned();
 
     let has_roles = sharing.rules.exports_of(&namespace).iter().any(|it| it.roles().count() > 0);
     let sites = match has_roles && control(api).sites.is_some() {

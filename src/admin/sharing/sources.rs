@@ -1,12 +1,14 @@
 //! Shows operators the linked names of a namespace, and the sources of one service or config.
 
-use super::namespace_param;
+use super::valid_namespace;
 use crate::controllers::control;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::pages::{self, ListEncoder};
 use nacre_api::http_api::typed_reply::{Encoded, Json};
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_control::lookups::service_sources;
+use nacre_messages::requests::{GetConfigSources, GetServiceSources, LinkedFilter};
 use nacre_messages::sharing::{self as message, LinkedName, Source};
 use nacre_node::hooks::encryption;
 use nacre_node::{jobs, memory};
@@ -75,15 +77,17 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<LinkedResou
 pub async fn list_linked_names(
     api: &Api,
     input: &Input<'_>,
+    filter: LinkedFilter,
     kind: Kind,
 ) -> Result<Encoded<message::LinkedNames>, CallError> {
     validate::read::check_ready(&api.tables)?;
-    let (page_no, page_size) = input.paging(100)?;
+    let (page_no, page_size) = input.page(&filter.page, 100)?;
     let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
     let granted =
         input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
-    let (namespace, search) = (namespace_param(input)?.to_owned(), input.string("search"));
+    let namespace = valid_namespace(&filter.namespace)?.to_owned();
+    let search = filter.search.unwrap_or_default();
     let find = move || {
         let mut names = linked_names(&tables, kind, &namespace);
         let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
@@ -121,9 +125,11 @@ pub async fn list_linked_names(
 
 pub async fn get_service_sources(
     api: &Api,
-    input: &Input<'_>,
+    _: &Input<'_>,
+    request: GetServiceSources,
 ) -> Result<Json<message::ServiceSources>, CallError> {
-    let key = validate::call::validated_key(&input.service_name()?, api.info.config.param_check)?;
+    let key =
+        validate::call::validated_key(&raw_name(&request.service), api.info.config.param_check)?;
     let (found, rules) =
         (service_sources(control(api), key.parts()).await?, api.tables.sharing().rules());
     let hosts = found.selection.included_sources().iter().flat_map(|source| source.hosts());
@@ -177,9 +183,9 @@ fn service_json(
 
 pub fn get_config_sources(
     api: &Api,
-    input: &Input<'_>,
+    request: &GetConfigSources,
 ) -> Result<Json<message::ConfigSources>, CallError> {
-    let parts = [input.required("dataId")?, input.required("groupName")?, namespace_param(input)?];
+    let parts = [&request.data_id, &request.group_name, valid_namespace(&request.namespace)?];
     let name = validate::config::check_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());

@@ -8,6 +8,10 @@ use nacre_api::http_api::{Api, Outcome};
 use nacre_api::names;
 use nacre_control::mirrors::{dependent_links, local_status};
 use nacre_control::site_replication::Origin;
+use nacre_messages::requests::{
+    DeleteMirror, DeleteSite, PendingChanges, PutMirror, PutSite, ReleaseMirrorConfig,
+    SetMirrorInstance,
+};
 use nacre_messages::sites::{MirrorRequest, MirrorStatus, SiteRequest};
 use nacre_proto::code::Code;
 use nacre_runtime::executor;
@@ -18,6 +22,7 @@ use nacre_shards::config::sharing::sites::{
 };
 use nacre_shards::durable::sites::edit_command;
 use nacre_shards::key::DEFAULT_GROUP;
+use nacre_shards::message::call::RawName;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::validate;
 use nacre_shards::validate::read::check_ready;
@@ -33,14 +38,14 @@ const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 type JsonResult = Result<Value, CallError>;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
+#[derive(Debug, Clone, Copy)]
+pub enum Decision<'a> {
     /// Resumes the config changes that are paused.
     Confirm,
     /// Ends the delay of the pending config changes.
     Release,
     /// Ends the delay of the config that the request names.
-    ReleaseOne,
+    ReleaseOne(&'a ReleaseMirrorConfig),
 }
 
 fn not_found(text: String) -> CallError {
@@ -105,9 +110,9 @@ fn check_same_role(api: &Api, site: &Site, role: &str) -> Result<(), CallError> 
     )))
 }
 
-pub async fn put_site(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn put_site(api: &Api, input: &Input<'_>, request: PutSite) -> JsonResult {
     check_store(api)?;
-    let name = input.required("name")?.trim();
+    let name = request.name.trim();
     // The parser's error may quote the token.
     let body: SiteRequest = input.json_body().map_err(|_| {
         CallError::invalid("invalid body: expected JSON with servers (a list), ca and token")
@@ -157,9 +162,9 @@ pub async fn put_site(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_sharing_command(api, edit_command(&SiteEdit::PutSite { site })).await
 }
 
-pub async fn delete_site(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn delete_site(api: &Api, _: &Input<'_>, request: DeleteSite) -> JsonResult {
     check_store(api)?;
-    let name = input.required("name")?.trim().to_owned();
+    let name = request.name.trim().to_owned();
     commit_sharing_command(api, edit_command(&SiteEdit::DeleteSite { name })).await
 }
 
@@ -231,9 +236,9 @@ async fn commit_mirror(api: &Api, input: &Input<'_>, mirror: Mirror) -> JsonResu
     commit_sharing_command(api, edit_command(&SiteEdit::PutMirror { mirror })).await
 }
 
-pub async fn put_mirror(api: &Api, input: &Input<'_>) -> Outcome {
+pub async fn put_mirror(api: &Api, input: &Input<'_>, request: PutMirror) -> Outcome {
     check_store(api)?;
-    let namespace = input.required("namespaceId")?.trim();
+    let namespace = request.namespace_id.trim();
     let body: MirrorRequest = input.json_body()?;
 
     let old = api.tables.sharing().rules().mirror(namespace).cloned();
@@ -258,18 +263,25 @@ pub async fn put_mirror(api: &Api, input: &Input<'_>) -> Outcome {
     let rules = api.tables.sharing().rules();
     let risk = coverage::find_dependents(&rules, namespace, &Vec::from_iter(&mirror.exports()))
         .filter(|_| mirror.revision > 0);
-    coverage::commit_with_risk(input, async { risk }, commit_mirror(api, input, mirror)).await
+    coverage::commit_with_risk(
+        input,
+        request.force,
+        async { risk },
+        commit_mirror(api, input, mirror),
+    )
+    .await
 }
 
 /// Disables an instance of the origin at this site only, or ends that.
-pub async fn put_instance(api: &Api, input: &Input<'_>) -> JsonResult {
-    let mut mirror = Mirror::clone(&*find_mirror(api, input.required("namespaceId")?.trim())?);
-    let key = validate::call::validated_key(&input.service_name()?, api.info.config.param_check)?;
-    let ip = input.required("ip")?;
-    let port = u16::try_from(input.required_int("port")?);
-    let port = port.map_err(|_| CallError::invalid("invalid port: expected 0 to 65535"))?;
-    let is_enabled = input.flag("enabled")?;
-    let is_enabled = is_enabled.ok_or_else(|| CallError::invalid("enabled is required"))?;
+pub async fn put_instance(api: &Api, input: &Input<'_>, request: SetMirrorInstance) -> JsonResult {
+    let mut mirror = Mirror::clone(&*find_mirror(api, request.namespace_id.trim())?);
+    let name = RawName {
+        namespace: request.namespace_id,
+        group: request.group_name.unwrap_or_default(),
+        service: request.service_name,
+    };
+    let key = validate::call::validated_key(&name, api.info.config.param_check)?;
+    let (ip, port, is_enabled) = (&*request.ip, request.port, request.enabled);
 
     let instance = DisabledInstance {
         group: key.group().to_owned(),
@@ -292,11 +304,11 @@ pub async fn put_instance(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_mirror(api, input, mirror).await
 }
 
-pub async fn delete_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
-    let namespace = find_mirror(api, input.required("namespaceId")?.trim())?.namespace.clone();
+pub async fn delete_mirror(api: &Api, input: &Input<'_>, request: DeleteMirror) -> JsonResult {
+    let namespace = find_mirror(api, request.namespace_id.trim())?.namespace.clone();
 
     let links = dependent_links(&api.tables.sharing().rules(), &namespace).join(", ");
-    if !links.is_empty() && input.flag("force")? != Some(true) {
+    if !links.is_empty() && !request.force {
         return Err(conflict(format!(
             "these links use mirror {namespace} and would lose their source: {links:.400}; \
              delete them first, or use force"
@@ -309,8 +321,13 @@ pub async fn delete_mirror(api: &Api, input: &Input<'_>) -> JsonResult {
 }
 
 /// Records an operator's decision on the config changes that are pending now.
-pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonResult {
-    let mut mirror = Mirror::clone(&*find_mirror(api, input.required("namespaceId")?.trim())?);
+pub async fn decide(
+    api: &Api,
+    input: &Input<'_>,
+    pending: &PendingChanges,
+    decision: Decision<'_>,
+) -> JsonResult {
+    let mut mirror = Mirror::clone(&*find_mirror(api, pending.namespace_id.trim())?);
     let namespace = mirror.namespace.clone();
 
     let status = local_status(control(api), &namespace);
@@ -318,7 +335,7 @@ pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonRes
     let status = status.ok_or_else(|| {
         conflict(format!("mirror {namespace} cannot read its origin, so its changes are unknown"))
     })?;
-    if input.get("listing").is_some_and(|listing| listing != status.listing) {
+    if pending.listing.as_ref().is_some_and(|listing| *listing != status.listing) {
         return Err(conflict("the origin's configs have changed: review them again".to_owned()));
     }
 
@@ -329,7 +346,7 @@ pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonRes
             mirror.origin_cluster_id = status.origin_cluster_id;
         }
         Decision::Confirm => return Err(conflict(format!("mirror {namespace} is not paused"))),
-        Decision::ReleaseOne => release_config(api, input, &status, &mut mirror)?,
+        Decision::ReleaseOne(request) => release_config(api, request, &status, &mut mirror)?,
         Decision::Release => mirror.releases += 1,
     }
     commit_mirror(api, input, mirror).await
@@ -337,12 +354,12 @@ pub async fn decide(api: &Api, input: &Input<'_>, decision: Decision) -> JsonRes
 
 fn release_config(
     api: &Api,
-    input: &Input<'_>,
+    request: &ReleaseMirrorConfig,
     status: &MirrorStatus,
     mirror: &mut Mirror,
 ) -> Result<(), CallError> {
-    let group = input.get("groupName").unwrap_or(DEFAULT_GROUP);
-    let data_id = input.required("dataId")?;
+    let group = request.group_name.as_deref().unwrap_or(DEFAULT_GROUP);
+    let data_id = &*request.data_id;
     validate::config::check_name([data_id, group, &mirror.namespace].map(Some), &api.info.config)?;
 
     // The status lists only the first pending configs.

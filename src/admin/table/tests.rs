@@ -5,7 +5,9 @@ mod routing;
 
 use super::ROWS;
 use nacre_api::http_api::consul::routes;
+use nacre_api::http_api::describe::describe_route;
 use nacre_api::http_api::route::CompatibilityLabel::None as Unlabelled;
+use nacre_api::http_api::route::Route;
 use nacre_api::http_api::route::Verb::Any;
 use std::collections::HashSet;
 
@@ -38,6 +40,17 @@ fn only_client_naming_reads_require_complete_instance_lists() {
         /v2/ns/instance/statuses/{key} /v2/ns/service /v2/ns/service/list \
         /v3/client/ns/instance/list";
     assert_eq!(paths, Vec::from_iter(expected.split(' ')));
+}
+
+#[test]
+fn own_routes_are_exactly_those_of_the_request_types() {
+    let (own, nacos): (Vec<_>, Vec<_>) = ROWS.iter().partition(|it| it.operation.request.is_some());
+    let served: HashSet<_> = own.iter().flat_map(|row| describe_route(row).routes).collect();
+    let declared = nacre_messages::requests::all().into_iter().flat_map(|it| it.routes);
+
+    assert_eq!(served, declared.collect());
+    assert!(own.iter().all(|row: &&Route| row.operation.parameters.is_empty()));
+    assert!(nacos.iter().all(|row| !row.path.contains("/nacre/")));
 }
 
 /// See `http-api.md` 1.7.

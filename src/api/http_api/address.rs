@@ -237,7 +237,7 @@ async fn create_list(api: &Api, key: ServerListKey<'_>) -> Result<(), CallError>
 
 pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     let key = ServerListKey::from_input(input);
-    if input.form.get("ips").is_some() && !product_exists(api, key).await? {
+    if input.verbatim("ips").is_some() && !product_exists(api, key).await? {
         return Err(key.product_not_found_error());
     }
     let addresses = match parse_addresses(input)? {
@@ -261,7 +261,7 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
 /// `ips` is blank, too long, or contains an invalid address. If it is missing, the inner error is
 /// the response of Nacos' web framework.
 fn parse_addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply>, CallError> {
-    let Some(text) = input.form.get("ips") else {
+    let Some(text) = input.verbatim("ips") else {
         const MESSAGE: &str =
             "Required request parameter 'ips' for method parameter type String is not present";
         return Ok(Err(response::framework_error(StatusCode::BAD_REQUEST, MESSAGE, input.path)));

@@ -13,7 +13,7 @@ pub mod write;
 
 use super::identity::{denial_to_error, forbidden_reply, missing_permission};
 use super::input::{self, Input};
-use super::operation::{ConfigReadKind, IntoOutcome, SchemaFn};
+use super::operation::{ConfigReadKind, IntoOutcome};
 use super::response;
 use super::route::{CompatibilityLabel, Version};
 use super::{Api, CallError, Outcome};
@@ -67,7 +67,7 @@ impl From<JobError> for HandlerError {
 pub type HandlerResult<T = Reply> = Result<T, HandlerError>;
 
 impl<T: IntoOutcome> IntoOutcome for HandlerResult<T> {
-    const SCHEMA: Option<SchemaFn> = T::SCHEMA;
+    type Data = T::Data;
 
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         match self {
@@ -245,7 +245,7 @@ pub fn required_param<'a>(
     if input.version != Version::V1 {
         return Err(input::missing_param(name, input.version).into());
     }
-    match input.form.get(name) {
+    match input.verbatim(name) {
         Some(blank) => Ok(blank),
         None => Err(missing_parameter(input, name)),
     }

@@ -1,14 +1,18 @@
 //! Generates `PATHS.md` and the OpenAPI document (`/nacos/openapi.json`) from the route table.
 //!
-//! An operation lists its parameters in a short notation, which `README.md` explains.
+//! An operation of Nacos lists its parameters in a short notation, which `README.md` explains.
 
 pub mod openapi;
 
 use super::admission::disabled_module;
-use super::route::Route;
+use super::route::{Route, Verb};
 use super::{Api, Reply};
 use bytes::Bytes;
+use nacre_messages::Message;
+use nacre_messages::requests::Description;
+use nacre_messages::requests::form::{ParamLocation, ParamType, Parameter};
 use nacre_transport::http1::{StatusCode, reply};
+use serde_json::Value;
 use std::sync::OnceLock;
 
 /// The OpenAPI document, generated once per process, because the settings do not change.
@@ -23,61 +27,31 @@ pub(super) fn openapi_response(api: &Api) -> Reply {
     reply::json(StatusCode::OK, DOCUMENT.get_or_init(make).clone())
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ParamType {
-    Text,
-    Integer,
-    Number,
-    Flag,
-    File,
+fn parse_parameter(word: &'static str) -> Parameter {
+    let (location, word) = match word.split_at(1) {
+        ("@", name) => (ParamLocation::Header, name),
+        ("&" | "%", name) => (ParamLocation::Form, name),
+        _ => (ParamLocation::Query, word),
+    };
+    let (word, kind) = match word.split_once(':') {
+        Some((word, "i")) => (word, ParamType::Integer),
+        Some((word, "n")) => (word, ParamType::Number),
+        Some((word, _)) => (word, ParamType::Flag),
+        None if word.starts_with("file") => (word, ParamType::File),
+        None => (word, ParamType::Text),
+    };
+    let name = word.trim_end_matches('!');
+    Parameter { name, location, kind, required: name.len() < word.len() }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ParamLocation {
-    /// Documented as a query parameter, but also accepted in a form.
-    Query,
-    Path,
-    Header,
-    /// Documented as a form field, but also accepted in the query.
-    Form,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Parameter {
-    pub name: &'static str,
-    pub location: ParamLocation,
-    pub kind: ParamType,
-    pub required: bool,
-}
-
-impl Parameter {
-    fn parse(word: &'static str) -> Self {
-        let (location, word) = match word.split_at(1) {
-            ("@", name) => (ParamLocation::Header, name),
-            ("&" | "%", name) => (ParamLocation::Form, name),
-            _ => (ParamLocation::Query, word),
-        };
-        let (word, kind) = match word.split_once(':') {
-            Some((word, "i")) => (word, ParamType::Integer),
-            Some((word, "n")) => (word, ParamType::Number),
-            Some((word, _)) => (word, ParamType::Flag),
-            None if word.starts_with("file") => (word, ParamType::File),
-            None => (word, ParamType::Text),
-        };
-        let name = word.trim_end_matches('!');
-        Self { name, location, kind, required: name.len() < word.len() }
+/// Describes a route by its request type, or else by its parameter notation.
+pub fn describe_route(route: &Route) -> Description {
+    let routes = http_methods(route.verb).iter().map(|method| (*method, route.path)).collect();
+    if let Some(request) = route.operation.request {
+        return Description { routes, ..(request.describe)() };
     }
-}
 
-#[derive(Debug, Clone, Default)]
-pub struct RouteInput {
-    pub parameters: Vec<Parameter>,
-    pub json: bool,
-}
-
-/// Parses a route's parameter notation. The parameters are in the order in which they are read.
-pub fn parse_route_input(route: &Route) -> RouteInput {
-    let mut input = RouteInput::default();
+    let mut input = Description { routes, parameters: Vec::new(), body: None, response: None };
     let braced = |part: &'static str| part.strip_prefix('{')?.strip_suffix('}');
     for name in route.path.split('/').filter_map(braced) {
         let name = name.trim_start_matches('*');
@@ -92,9 +66,9 @@ pub fn parse_route_input(route: &Route) -> RouteInput {
     };
     for word in words.filter_map(in_version) {
         match word {
-            "{}" => input.json = true,
+            "{}" => input.body = Some(Value::schema()),
             word => {
-                let parameter = Parameter::parse(word);
+                let parameter = parse_parameter(word);
                 if input.parameters.iter().all(|existing| existing.name != parameter.name) {
                     input.parameters.push(parameter);
                 }
@@ -102,4 +76,15 @@ pub fn parse_route_input(route: &Route) -> RouteInput {
         }
     }
     input
+}
+
+fn http_methods(verb: Verb) -> &'static [&'static str] {
+    match verb {
+        Verb::Get => &["GET"],
+        Verb::Post => &["POST"],
+        Verb::Put => &["PUT"],
+        Verb::Delete => &["DELETE"],
+        Verb::Patch => &["PATCH"],
+        Verb::Any => &["GET", "POST", "PUT", "DELETE"],
+    }
 }

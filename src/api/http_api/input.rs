@@ -4,10 +4,12 @@
 
 use super::origin_check::CONSOLE_HEADER;
 use super::request::CLIENT_VERSION;
-use super::route::Version;
+use super::route::{Route, Version};
 use nacre_auth::Credentials;
 use nacre_auth::ext_authz::NamespaceAccess;
 use nacre_auth::token::Claims;
+use nacre_messages::requests::form::{self, ParameterError};
+use nacre_messages::requests::{PageParams, Parameters};
 use nacre_node::jobs::Tenant;
 use nacre_proto::code::Code;
 use nacre_proto::open_api;
@@ -21,6 +23,7 @@ use nacre_transport::http1::form::{Form, MultipartPart};
 use nacre_transport::http1::header::HeaderMap;
 use nacre_transport::http1::{DeadlineExtension, Method};
 use serde::de::DeserializeOwned;
+use std::cell::Cell;
 use std::fmt::Display;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -50,6 +53,9 @@ pub struct Input<'a> {
     pub claims: Option<Rc<Claims>>,
     /// Namespaces allowed by the policy service, for operations that span more than one resource.
     pub namespace_access: NamespaceAccess,
+    pub(super) route: &'static Route,
+    /// Whether each parameter that is read is logged. A test compares that with the declarations.
+    pub(super) logs_reads: Cell<bool>,
 }
 
 impl Input<'_> {
@@ -97,8 +103,7 @@ impl Input<'_> {
     /// The tenant that the request's jobs are charged to.
     pub fn tenant(&self) -> Tenant {
         let user = self.claims.as_ref().map_or("", |claims| &claims.user.name);
-        let namespace =
-            self.get_or_alias("namespaceId", "tenant").or_else(|| self.get("namespace"));
+        let namespace = ["namespaceId", "tenant", "namespace"].iter().find_map(|it| self.peek(it));
         Tenant::new(user, namespace.unwrap_or_default())
     }
 
@@ -110,13 +115,50 @@ impl Input<'_> {
         self.source.is_loopback() && !self.forwarded
     }
 
-    pub fn get(&self, name: &str) -> Option<&str> {
+    /// Called when the checks that all routes share are done, and the handler starts.
+    pub(super) fn start_logging_reads(&self) {
+        self.logs_reads.set(tracing::enabled!(target: "nacre::parameters", tracing::Level::TRACE));
+    }
+
+    #[cold]
+    fn log_read(&self, parameter: &str) {
+        let (method, route) = (&self.method, self.route.path);
+        tracing::trace!(target: "nacre::parameters", %method, route, parameter, "read a parameter");
+    }
+
+    /// Like [`Self::get`], for a parameter that every route accepts, and none has to declare.
+    fn peek(&self, name: &str) -> Option<&str> {
         self.form.get(name).filter(|value| !value.trim().is_empty())
+    }
+
+    /// The first value of a parameter, even if it is blank.
+    pub fn verbatim(&self, name: &str) -> Option<&str> {
+        if self.logs_reads.get() {
+            self.log_read(name);
+        }
+        self.form.get(name)
+    }
+
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.verbatim(name).filter(|value| !value.trim().is_empty())
+    }
+
+    /// Parses a struct of parameters. Each has the value that [`Self::get`] returns, and so the one
+    /// that the request was authorized and audited for.
+    pub fn parameters<T: Parameters>(&self) -> Result<T, CallError> {
+        T::parse(&|name| self.verbatim(name)).map_err(|error| self.rejection(error))
+    }
+
+    fn rejection(&self, error: ParameterError) -> CallError {
+        match error {
+            ParameterError::Missing(name) => missing_param(name, self.version),
+            ParameterError::Invalid(text) => CallError::invalid(text),
+        }
     }
 
     /// The sender, as reports about clients name it.
     pub fn client(&self) -> Client<&str> {
-        let app = self.header("client-appname").ok().flatten().or_else(|| self.get("app"));
+        let app = self.header("client-appname").ok().flatten().or_else(|| self.peek("app"));
         let user = self.claims.as_ref().map_or("", |claims| &claims.user.name);
         Client { app: app.unwrap_or_default(), user, ..Client::at(self.source) }
     }
@@ -168,8 +210,16 @@ impl Input<'_> {
     /// # Errors
     /// In v3, if either value is below 1. The other API versions have no format for this error.
     pub fn paging(&self, default_size: i64) -> Result<(i64, i64), CallError> {
-        let (page_no, page_size) =
-            (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);
+        self.check_page(self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?)
+    }
+
+    /// Like [`Self::paging`], for the parameters of a typed request.
+    pub fn page(&self, page: &PageParams, default_size: i64) -> Result<(i64, i64), CallError> {
+        let page_size = page.page_size.map_or(default_size, i64::from);
+        self.check_page(page.page_no.map_or(1, i64::from), page_size)
+    }
+
+    fn check_page(&self, page_no: i64, page_size: i64) -> Result<(i64, i64), CallError> {
         for (name, value) in [("pageNo", page_no), ("pageSize", page_size)] {
             if self.version == Version::V3 && value < 1 {
                 let text = format!(
@@ -188,12 +238,7 @@ impl Input<'_> {
 
     /// Parses a boolean parameter in any spelling that clients use, such as `True`, `on` or `1`.
     pub fn flag(&self, name: &str) -> Result<Option<bool>, CallError> {
-        let Some(text) = self.get(name) else { return Ok(None) };
-        match text.trim().to_ascii_lowercase().as_str() {
-            "true" | "on" | "yes" | "1" | "t" | "y" => Ok(Some(true)),
-            "false" | "off" | "no" | "0" | "f" | "n" => Ok(Some(false)),
-            _ => Err(CallError::invalid(format!("Invalid boolean value [{text}]"))),
-        }
+        self.get(name).map(form::parse_flag).transpose().map_err(|error| self.rejection(error))
     }
 
     /// The service name. In v1, `serviceName` may be `group@@service`, which overrides `groupName`.
@@ -235,17 +280,20 @@ impl Input<'_> {
     }
 
     pub fn metadata(&self) -> Result<Option<Pairs<'static>>, CallError> {
-        let Some(text) = self.get("metadata") else { return Ok(None) };
-        // Java clients send the string "null" for missing metadata.
-        if text.trim() == "null" {
-            return Ok(Some(Pairs::default()));
-        }
-        let pairs = open_api::parse_metadata(text).ok_or_else(|| {
-            let text = format!("metadata format incorrect:{text}");
-            CallError::new(ErrorKind::Invalid, Code::InstanceMetadataError, text)
-        })?;
-        Ok(Some(pairs.into_owned()))
+        self.get("metadata").map(parse_metadata).transpose()
     }
+}
+
+pub fn parse_metadata(text: &str) -> Result<Pairs<'static>, CallError> {
+    // Java clients send the string "null" for missing metadata.
+    if text.trim() == "null" {
+        return Ok(Pairs::default());
+    }
+    let pairs = open_api::parse_metadata(text).ok_or_else(|| {
+        let text = format!("metadata format incorrect:{text}");
+        CallError::new(ErrorKind::Invalid, Code::InstanceMetadataError, text)
+    })?;
+    Ok(pairs.into_owned())
 }
 
 /// Nacos' error for a missing parameter, in the words of this API version.
@@ -263,9 +311,8 @@ fn parse_int(text: &str) -> Result<i64, CallError> {
     text.parse::<i32>().map(i64::from).map_err(|_| invalid_number(text))
 }
 
-/// The error for an invalid number, worded as in Java.
 fn invalid_number(text: &str) -> CallError {
-    CallError::invalid(format!("For input string: \"{text}\""))
+    CallError::invalid(ParameterError::invalid_number(text).to_string())
 }
 
 #[cfg(test)]
@@ -294,6 +341,8 @@ mod tests {
             forwarded: false,
             claims: None,
             namespace_access: NamespaceAccess::default(),
+            route: &crate::http_api::table::OWN_ROUTES[0],
+            logs_reads: Cell::new(false),
         }
     }
 
@@ -301,6 +350,27 @@ mod tests {
         let name =
             test_input(query, version).service_name().map_err(|error| error.text.into_owned())?;
         Ok((name.group, name.service))
+    }
+
+    #[test]
+    fn typed_parameters_have_the_values_that_authorization_reads() {
+        use nacre_messages::requests::ConfigParams;
+
+        for query in [
+            "dataId=a&dataId=b&groupName=g&groupName=h&namespaceId=m&namespaceId=n",
+            "dataId=a&group=g&groupName=h&tenant=m&namespaceId=n",
+            "dataId=a&groupName=&groupName=h&group=g&namespaceId=+&namespaceId=n&tenant=m",
+            "dataId=+a&group=g+&tenant=+m&tenant=n",
+            "dataId=a&groupName=g&tenant=",
+        ] {
+            let input = test_input(query, Version::V3);
+            let config: ConfigParams = input.parameters().unwrap();
+
+            let namespace = input.get_or_alias("namespaceId", "tenant");
+            let read = [input.get("dataId"), input.get_or_alias("groupName", "group"), namespace];
+            assert_eq!(config.to_array(), read, "{query}");
+            assert_eq!(config.namespace.id(), namespace.map_or(PUBLIC, str::trim), "{query}");
+        }
     }
 
     #[test]

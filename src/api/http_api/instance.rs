@@ -369,7 +369,7 @@ pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) 
         Some("ephemeral") => Some(true),
         _ => None,
     };
-    let requested = parse_instances(input)?;
+    let requested = parse_instances(input.get("instances"))?;
     let call = Call::InstanceRefs { name: name.clone(), addresses: requested, ephemeral };
     let addresses = match api.call_shard(call).await? {
         CallResult::InstanceRefs(addresses) => addresses,
@@ -394,8 +394,8 @@ pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) 
 }
 
 /// Parses the addresses in the `instances` parameter. An empty result means all instances.
-pub fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, CallError> {
-    let Some(text) = input.get("instances") else { return Ok(Vec::new()) };
+pub fn parse_instances(text: Option<&str>) -> Result<Vec<InstanceAddr>, CallError> {
+    let Some(text) = text else { return Ok(Vec::new()) };
     let invalid = |reason: &dyn std::fmt::Display| {
         CallError::invalid(format!("Param 'instances' is illegal: {reason}"))
     };

@@ -5,9 +5,10 @@
 use super::document::Document;
 use super::input::Input;
 use super::route::{Access, CompatibilityLabel, Route, Verb};
+use super::typed_request::PriorCheck;
 use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
 use super::{CallError, Reply};
-use nacre_messages::Message;
+use nacre_messages::requests::{ApiRequest, Description, Method};
 use nacre_node::rate_limit::Point;
 use nacre_node::telemetry::histogram::HttpRequestKind;
 use nacre_shards::config::function_mode::Module;
@@ -18,8 +19,12 @@ use std::pin::Pin;
 pub type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
 pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> HandlerFuture<'a> + Sync;
 
-/// Returns the JSON schema of a [`Message`].
-pub type SchemaFn = fn() -> Value;
+/// The [`ApiRequest`] of an operation of nacre's own API.
+#[derive(Clone, Copy)]
+pub struct RequestType {
+    routes: &'static [(Method, &'static str)],
+    pub describe: fn() -> Description,
+}
 
 #[derive(Clone, Copy)]
 pub enum Handler {
@@ -172,13 +177,14 @@ pub struct Operation {
     pub is_search: bool,
     /// Whether the operation responds even if the memory budget is exhausted.
     pub is_essential: bool,
-    /// The parameters, in the notation of the `describe` module.
+    /// The parameters of a route of Nacos, in the notation of the `describe` module.
     pub parameters: &'static [&'static str],
     /// The response formats of v1, v2 and v3.
     pub formats: [ReplyFormat; 3],
-    /// The schemas of the body and of the response's data, if they are messages.
-    pub request_schema: Option<SchemaFn>,
-    pub response_schema: Option<SchemaFn>,
+    pub request: Option<RequestType>,
+    /// Runs if the parameters do not parse as `request`. A handler that authorizes the caller
+    /// itself repeats that here, so that a denial precedes the rejection, as on other routes.
+    pub prior_check: Option<PriorCheck>,
 }
 
 macro_rules! setters {
@@ -218,8 +224,8 @@ impl Operation {
             is_essential: false,
             parameters: &[],
             formats: [ReplyFormat::Json, ReplyFormat::Envelope, ReplyFormat::Envelope],
-            request_schema: None,
-            response_schema: None,
+            request: None,
+            prior_check: None,
         }
     }
 
@@ -260,20 +266,31 @@ impl Operation {
         search() { is_search: true }
         essential() { is_essential: true }
         takes(parameters: &'static [&'static str]) { parameters: parameters }
+        if_invalid(check: PriorCheck) { prior_check: Some(check) }
         format(format: ReplyFormat) { formats: [format; 3] }
     }
 
-    /// Documents the request's JSON body.
-    pub const fn accepts<T: Message>(self) -> Self {
-        Self { request_schema: Some(T::schema), ..self }
+    pub const fn for_request<R: ApiRequest>(handler: Handler) -> Self {
+        let request = RequestType { routes: R::ROUTES, describe: R::describe };
+        Self { request: Some(request), ..Self::new(handler) }
     }
 
-    /// Takes the response's schema from the return type of a handler, which is not called.
-    pub const fn with_schema_of<T: IntoOutcome, F: Future<Output = Result<T, CallError>>>(
-        self,
-        _: fn(&'static Api, &'static Input<'static>) -> F,
-    ) -> Self {
-        Self { response_schema: T::SCHEMA, ..self }
+    /// Adds the routes of the request type, each with its permission.
+    pub const fn access(mut self, permissions: &[Access]) -> Self {
+        let routes = self.request.expect("the operation has a request type").routes;
+        assert!(routes.len() == permissions.len(), "expected one permission for each route");
+
+        while self.binding_count < routes.len() {
+            let (method, path) = routes[self.binding_count];
+            let verb = match method {
+                Method::Get => Verb::Get,
+                Method::Post => Verb::Post,
+                Method::Put => Verb::Put,
+                Method::Delete => Verb::Delete,
+            };
+            self = self.route(verb, path, permissions[self.binding_count]);
+        }
+        self
     }
 
     pub const fn v1_format(mut self, format: ReplyFormat) -> Self {
@@ -335,32 +352,38 @@ impl fmt::Debug for Operation {
 
 /// A handler's return value. JSON is sent in an envelope, and streamed if it is long.
 pub trait IntoOutcome {
-    /// The schema of the envelope's data, if the type determines it.
-    const SCHEMA: Option<SchemaFn> = None;
+    /// The message in the envelope, or `Value` if the type does not determine one.
+    type Data;
 
     fn into_outcome(self, input: &Input<'_>) -> Outcome;
 }
 
 impl IntoOutcome for Reply {
+    type Data = Value;
+
     fn into_outcome(self, _: &Input<'_>) -> Outcome {
         Ok(self)
     }
 }
 
 impl IntoOutcome for Value {
+    type Data = Value;
+
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         Document::from(self).into_outcome(input)
     }
 }
 
 impl IntoOutcome for Document {
+    type Data = Value;
+
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         self.in_success_envelope().into_reply(input.deadline)
     }
 }
 
 impl<T: IntoOutcome> IntoOutcome for Result<T, CallError> {
-    const SCHEMA: Option<SchemaFn> = T::SCHEMA;
+    type Data = T::Data;
 
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         self?.into_outcome(input)
@@ -368,7 +391,8 @@ impl<T: IntoOutcome> IntoOutcome for Result<T, CallError> {
 }
 
 /// An operation with a boxed handler: an `async fn(&Api, &Input)`, or `|api, input| expression`,
-/// where the expression may await.
+/// where the expression may await. With the prefix `Request =>`, the handler has that
+/// [`ApiRequest`] as its third argument.
 #[macro_export]
 macro_rules! handler {
     (|$api:pat_param, $input:pat_param| $body:expr) => {{
@@ -379,8 +403,23 @@ macro_rules! handler {
                 IntoOutcome::into_outcome($body, input)
             })
         }))
-        .with_schema_of(|$api, $input| async move { Ok($body) })
     }};
+    ($kind:ty => |$api:pat_param, $input:pat_param, $request:pat_param| $body:expr) => {{
+        use $crate::http_api::operation::{Handler, Operation};
+        use $crate::http_api::typed_request::{parse, respond};
+        Operation::for_request::<$kind>(Handler::Boxed(&|api, input| {
+            Box::pin(async move {
+                let response = async {
+                    let ($api, $input, $request) = (api, input, parse::<$kind>(api, input).await?);
+                    Ok($body)
+                };
+                respond::<$kind>(response.await, input)
+            })
+        }))
+    }};
+    ($kind:ty => $function:path) => {
+        $crate::handler!($kind => |api, input, request| $function(api, input, request).await)
+    };
     ($function:path) => {
         $crate::handler!(|api, input| $function(api, input).await)
     };

@@ -24,6 +24,12 @@ pub(super) fn header_str(head: &Parts, name: header::HeaderName) -> Option<&str>
     head.headers.get(name)?.to_str().ok()
 }
 
+/// Returns `User-Agent`, or `Client-Version` if that is missing.
+pub(super) fn user_agent(head: &Parts) -> &str {
+    let client_version = || head.headers.get(&CLIENT_VERSION)?.to_str().ok();
+    header_str(head, header::USER_AGENT).or_else(client_version).unwrap_or_default()
+}
+
 /// Returns `Accept-Encoding`, unless the client is known to advertise gzip without decoding it.
 pub fn decodable_encodings(headers: &header::HeaderMap) -> Option<&str> {
     let text = |name| headers.get(name)?.to_str().ok();

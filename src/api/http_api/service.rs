@@ -133,9 +133,13 @@ fn restore_password(api: &Api, name: &RawName, cluster: &str, checker: &str) -> 
 }
 
 /// What the caller may not list in the request's namespace; `None` if nothing is hidden.
-pub fn items_hidden_from_caller(api: &Api, input: &Input<'_>) -> Option<HiddenItems> {
+pub fn items_hidden_from_caller(
+    api: &Api,
+    input: &Input<'_>,
+    namespace: &str,
+) -> Option<HiddenItems> {
     let user = &input.claims.as_ref()?.user;
-    api.tables.identities().load().hidden_items(user, &input.string("namespaceId"))
+    api.tables.identities().load().hidden_items(user, namespace)
 }
 
 pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
@@ -148,7 +152,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
         group: input.string("groupName"),
         service: String::new(),
     };
-    let hidden = items_hidden_from_caller(api, input);
+    let hidden = items_hidden_from_caller(api, input, &name.namespace);
     match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Names(page) => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };

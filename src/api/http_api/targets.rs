@@ -102,7 +102,7 @@ pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_
 
 fn instance_filter(scope: TargetScope, input: &Input<'_>) -> InstanceFilter {
     // Path parameters take precedence over query parameters of the same name.
-    let named = |name| Some(input.form.get(name).unwrap_or_default().to_owned());
+    let named = |name| Some(input.verbatim(name).unwrap_or_default().to_owned());
     match scope {
         TargetScope::All => InstanceFilter::default(),
         TargetScope::Namespace => InstanceFilter { namespace: named("namespaceId"), service: None },

@@ -1,9 +1,9 @@
-//! Responses whose data is a message of nacre's own API. A handler's return type thereby selects
-//! the schema of its routes in the OpenAPI document.
+//! Responses whose data is a message of nacre's own API. The compiler compares a handler's
+//! return type with the response that its request declares.
 
 use super::document::Document;
 use super::input::Input;
-use super::operation::{IntoOutcome, SchemaFn};
+use super::operation::IntoOutcome;
 use super::{Outcome, Reply, response};
 use nacre_messages::{Message, to_json};
 use serde_json::Value;
@@ -29,7 +29,7 @@ impl<T: Message> Json<T> {
 }
 
 impl<T: Message> IntoOutcome for Json<T> {
-    const SCHEMA: Option<SchemaFn> = Some(T::schema);
+    type Data = T;
 
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         Document::from(self.value).with_held_bytes(self.held_bytes).into_outcome(input)
@@ -53,7 +53,7 @@ impl<T: Message> Encoded<T> {
 }
 
 impl<T: Message> IntoOutcome for Encoded<T> {
-    const SCHEMA: Option<SchemaFn> = Some(T::schema);
+    type Data = T;
 
     fn into_outcome(self, _: &Input<'_>) -> Outcome {
         Ok(self.0)

@@ -1,11 +1,11 @@
 //! Decides what a rollback does with one config. Previews and submissions both use this.
 
-use crate::config::batch::namespace;
 use crate::config::history::query_state;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerError;
 use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
+use nacre_messages::requests::RollbackParams;
 use nacre_messages::rollback::{KeptGrayRelease, RollbackItem};
 use nacre_node::hooks::encryption;
 use nacre_node::reactor::shard_client::unexpected_reply;
@@ -90,6 +90,7 @@ impl PlannedConfig {
 pub(super) struct Planner<'a> {
     pub api: &'a Api,
     pub input: &'a Input<'a>,
+    pub namespace: &'a str,
     pub reader: ReadAccess,
     pub lookback: Lookback,
     /// The only user whose edits are undone.
@@ -100,14 +101,18 @@ pub(super) struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     /// Validates the parameters, and waits until this node has every acknowledged write.
-    pub async fn open(api: &'a Api, input: &'a Input<'a>) -> Result<Self, HandlerError> {
-        let namespace = namespace(input);
+    pub async fn open(
+        api: &'a Api,
+        input: &'a Input<'a>,
+        request: &'a RollbackParams,
+    ) -> Result<Self, HandlerError> {
+        let namespace = request.namespace.id();
         let reader = ReadAccess::new(api, input);
         reader.require_configs(input, namespace)?;
         check_supported(api, namespace)?;
 
-        let lookback = parse_lookback(api, input)?;
-        let editor = input.get("user");
+        let lookback = parse_lookback(api, request.since)?;
+        let editor = request.user.as_deref();
         if let Some(barrier) = &api.read_barrier {
             barrier.wait().await.map_err(CallError::from)?;
         }
@@ -123,12 +128,12 @@ impl<'a> Planner<'a> {
             changes.in_namespace(namespace).map(|it| &it.change).filter(is_later_rollout);
         let names = rollouts.flat_map(Change::configs);
         let later_rollouts = names.filter_map(|name| ConfigKey::new(name).ok()).collect();
-        Ok(Self { api, input, reader, lookback, editor, later_rollouts })
+        Ok(Self { api, input, namespace, reader, lookback, editor, later_rollouts })
     }
 
     /// Whether the caller may read every config of the group, or else of the namespace.
     pub fn may_read_all(&self, group: Option<&str>) -> bool {
-        let namespace = namespace(self.input);
+        let namespace = self.namespace;
         self.reader.is_granted_all(ResourceKind::Config, namespace)
             || group
                 .is_some_and(|it| self.reader.may_read(ResourceKind::Config, [namespace, it, ""]))
@@ -285,10 +290,7 @@ fn check_supported(api: &Api, namespace: &str) -> Result<(), CallError> {
     })
 }
 
-fn parse_lookback(api: &Api, input: &Input<'_>) -> Result<Lookback, CallError> {
-    let since_ms = input.required("since")?.trim().parse::<u64>();
-    let since_ms =
-        since_ms.map_err(|_| CallError::invalid("invalid since: expected Unix milliseconds"))?;
+fn parse_lookback(api: &Api, since_ms: u64) -> Result<Lookback, CallError> {
     let now_ms = api.authenticator.now().unix_ms;
     if since_ms > now_ms {
         return Err(CallError::invalid("invalid since: the time is in the server's future"));

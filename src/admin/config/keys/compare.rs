@@ -4,12 +4,12 @@ use super::source::{Job, PageBudget, Source, authorize, parse_cursor, run_job};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::namespace_param;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::pairing::{self, Pair, Side};
 use nacre_keys::report;
 use nacre_messages::keys::{KeyComparison, KeyDiff, KeyDiffRequest};
+use nacre_messages::requests::{CompareKeys, DiffKeys};
 use nacre_node::memory;
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::result::CallError;
@@ -27,32 +27,39 @@ struct Scope {
     from: Pair,
 }
 
-pub async fn compare_configs(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyDiff>> {
+pub async fn compare_configs(
+    api: &Api,
+    input: &Input<'_>,
+    request: DiffKeys,
+) -> HandlerResult<Encoded<KeyDiff>> {
     let KeyDiffRequest { before, after } = input.json_body()?;
     let before = authorize(api, input, before).await?;
     let after = authorize(api, input, after).await?;
 
-    run_job(api, input, move |job| Ok(diff(job, &mut job.load(before)?, &mut job.load(after)?)))
-        .await
+    run_job(api, input, request.show_secrets, move |job| {
+        Ok(diff(job, &mut job.load(before)?, &mut job.load(after)?))
+    })
+    .await
 }
 
 pub async fn compare_namespaces(
     api: &Api,
     input: &Input<'_>,
+    request: CompareKeys,
 ) -> HandlerResult<Encoded<KeyComparison>> {
     let reader = ReadAccess::new(api, input);
-    reader.require_configs(input, namespace_param(input))?;
-    let with = input.required("with")?.trim();
+    reader.require_configs(input, request.namespace.id())?;
+    let with = request.with.trim();
     reader.require_configs(input, with)?;
 
-    let [group, source, target] = parse_cursor(input.get("from"))?;
+    let [group, source, target] = parse_cursor(request.from.as_deref())?;
     let scope = Scope {
-        namespaces: [namespace_param(input).to_owned(), with.to_owned()],
-        group: input.get("groupName").map(|it| it.trim().to_owned()),
-        data_id: input.get("dataId").map(|it| it.trim().to_owned()),
+        namespaces: [request.namespace.id().to_owned(), with.to_owned()],
+        group: request.group_name.as_deref().map(|it| it.trim().to_owned()),
+        data_id: request.data_id.as_deref().map(|it| it.trim().to_owned()),
         from: Pair { group, source, target },
     };
-    run_job(api, input, move |job| compare_page(job, &scope)).await
+    run_job(api, input, request.show_secrets, move |job| compare_page(job, &scope)).await
 }
 
 fn diff(job: &Job, before: &mut Source, after: &mut Source) -> KeyDiff {

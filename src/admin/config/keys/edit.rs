@@ -9,6 +9,7 @@ use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::{Config, Error, report};
 use nacre_messages::changes::ItemRequest;
 use nacre_messages::keys::{KeyAction, KeyEdit, KeyEditRequest, KeyEditResult, KeyProblem};
+use nacre_messages::requests::PreviewKeyEdits;
 use nacre_node::hooks::encryption;
 use nacre_node::telemetry::counter::Counter;
 use nacre_shards::config::attributes::ConfigAttributes;
@@ -32,7 +33,11 @@ pub fn refusal(error: Error) -> Vec<KeyProblem> {
     vec![report::problem(&error, None)]
 }
 
-pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyEditResult>> {
+pub async fn preview_edits(
+    api: &Api,
+    input: &Input<'_>,
+    request: PreviewKeyEdits,
+) -> HandlerResult<Encoded<KeyEditResult>> {
     if input.json_body::<RequestSize>()?.edits.len() > EDITS_MAX {
         api.metrics.inc(Counter::LimitConfigKeys);
         return Err(CallError::invalid(format!("too many edits: the limit is {EDITS_MAX}")).into());
@@ -54,7 +59,7 @@ pub async fn preview_edits(api: &Api, input: &Input<'_>) -> HandlerResult<Encode
         None => None,
     };
 
-    run_job(api, input, move |job| {
+    run_job(api, input, request.show_secrets, move |job| {
         let source = source.map(|source| job.load(source)).transpose()?;
         let mut target = job.load(target)?;
         target.adopt_type(source.as_ref());

@@ -9,11 +9,11 @@ use crate::config::history_json::take_config_state;
 use nacre_api::http_api::Api;
 use nacre_api::http_api::config::HandlerResult;
 use nacre_api::http_api::config::reader::ReadAccess;
-use nacre_api::http_api::config::search::namespace_param;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
 use nacre_keys::report;
 use nacre_messages::keys::{KeyHistory, KeyRevision, KeySource};
+use nacre_messages::requests::GetKeyHistory;
 use nacre_node::reactor::shard_client::unexpected_reply;
 use nacre_shards::durable::history::Operation;
 use nacre_shards::durable::query::{HistoryRow, StateQuery, StateReply};
@@ -26,17 +26,21 @@ const LIST_ROWS: usize = 500;
 const PAGE_VERSIONS: usize = 50;
 const PAGE_BYTES: usize = 1024 * 1024;
 
-pub async fn list_revisions(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeyHistory>> {
-    ReadAccess::new(api, input).require_configs(input, namespace_param(input))?;
+pub async fn list_revisions(
+    api: &Api,
+    input: &Input<'_>,
+    request: GetKeyHistory,
+) -> HandlerResult<Encoded<KeyHistory>> {
+    ReadAccess::new(api, input).require_configs(input, request.namespace.id())?;
     let source = KeySource {
-        namespace_id: namespace_param(input).to_owned(),
-        group_name: input.required("groupName")?.to_owned(),
-        data_id: input.required("dataId")?.to_owned(),
+        namespace_id: request.namespace.id().to_owned(),
+        group_name: request.group_name.clone(),
+        data_id: request.data_id.clone(),
         ..KeySource::default()
     };
     let config = authorize(api, input, source).await?.key()?;
-    let name = input.required("key")?.trim().to_owned();
-    let from = input.get("from").map(str::parse::<u64>).transpose().map_err(|_| {
+    let name = request.key.trim().to_owned();
+    let from = request.from.as_deref().map(str::parse::<u64>).transpose().map_err(|_| {
         CallError::invalid(
             "invalid cursor 'from': expected the 'next' value of a previous response",
         )
@@ -66,7 +70,7 @@ pub async fn list_revisions(api: &Api, input: &Input<'_>) -> HandlerResult<Encod
         }
     }
 
-    run_job(api, input, move |job| {
+    run_job(api, input, request.show_secrets, move |job| {
         let mut page = compare_rows(job, &name, newer.as_ref(), &rows)?;
         let last = numbers[..page.searched].last().filter(|_| page.searched < numbers.len());
         page.next = last.map(u64::to_string);

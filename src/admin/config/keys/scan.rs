@@ -10,8 +10,10 @@ use nacre_api::http_api::config::search::scan_configs;
 use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Encoded;
+use nacre_api::http_api::typed_request::CheckFuture;
 use nacre_keys::{Error, Query, Replacement};
 use nacre_messages::keys::{KeyList, KeyReplaceRequest, KeyReplacement, KeySearchResult};
+use nacre_messages::requests::{NamespaceParam, PreviewKeyReplacement, SearchKeys};
 use nacre_shards::auth::resource::{for_all, for_config_name};
 use nacre_shards::auth::{Action, ResourceKind};
 use nacre_shards::key::ConfigKey;
@@ -38,19 +40,6 @@ impl Scope {
             && (self.group.is_empty() || self.group == key.name().group)
             && job.reader.may_read_config(key)
             && job.is_user_config(key)
-    }
-
-    fn authorize(&self, api: &Api, input: &Input<'_>) -> HandlerResult<()> {
-        let reader = ReadAccess::new(api, input);
-        for namespace in &self.namespaces {
-            reader.require_configs(input, namespace)?;
-        }
-
-        let (caller, kind) = (RequestCaller { api, input }, ResourceKind::Config);
-        if !caller.has_any_permission(Action::Read, kind) {
-            return Err(HandlerError::forbidden(input, Action::Read, &for_all(kind, "*")));
-        }
-        Ok(())
     }
 
     /// Visits one page of readable configs, and returns their number and the next cursor. `visit`
@@ -95,16 +84,41 @@ impl Scope {
     }
 }
 
-pub async fn search(api: &Api, input: &Input<'_>) -> HandlerResult<Encoded<KeySearchResult>> {
-    let scope = Scope {
-        namespaces: input.get("namespaceId").iter().map(|id| id.trim().to_owned()).collect(),
-        group: input.string("groupName"),
-        from: parse_cursor::<3>(input.get("from"))?.into(),
-    };
-    scope.authorize(api, input)?;
-    let prefix = input.required("key")?.to_owned();
+/// A search without a namespace covers all.
+pub fn require_scope<'a>(api: &'a Api, input: &'a Input<'a>) -> CheckFuture<'a> {
+    Box::pin(async move {
+        let NamespaceParam { namespace_id } = input.parameters()?;
+        authorize(api, input, &namespace_id.iter().map(|id| id.trim().to_owned()).collect())
+    })
+}
 
-    run_job(api, input, move |job| {
+fn authorize(api: &Api, input: &Input<'_>, namespaces: &BTreeSet<String>) -> HandlerResult<()> {
+    let reader = ReadAccess::new(api, input);
+    for namespace in namespaces {
+        reader.require_configs(input, namespace)?;
+    }
+
+    let (caller, kind) = (RequestCaller { api, input }, ResourceKind::Config);
+    if !caller.has_any_permission(Action::Read, kind) {
+        return Err(HandlerError::forbidden(input, Action::Read, &for_all(kind, "*")));
+    }
+    Ok(())
+}
+
+pub async fn search(
+    api: &Api,
+    input: &Input<'_>,
+    request: SearchKeys,
+) -> HandlerResult<Encoded<KeySearchResult>> {
+    let scope = Scope {
+        namespaces: request.namespace_id.iter().map(|id| id.trim().to_owned()).collect(),
+        group: request.group_name.unwrap_or_default(),
+        from: parse_cursor::<3>(request.from.as_deref())?.into(),
+    };
+    authorize(api, input, &scope.namespaces)?;
+    let prefix = request.key;
+
+    run_job(api, input, request.show_secrets, move |job| {
         let query = Query::new(&prefix);
         let mut page = KeySearchResult::default();
         let (searched, next) =
@@ -143,6 +157,7 @@ fn search_config(
 pub async fn preview_replacement(
     api: &Api,
     input: &Input<'_>,
+    PreviewKeyReplacement { show_secrets }: PreviewKeyReplacement,
 ) -> HandlerResult<Encoded<KeyReplacement>> {
     let request: KeyReplaceRequest = input.json_body()?;
     if request.find.is_empty() {
@@ -156,13 +171,13 @@ pub async fn preview_replacement(
         group: request.group_name,
         from: parse_cursor::<3>(request.from.as_deref().filter(|it| !it.is_empty()))?.into(),
     };
-    scope.authorize(api, input)?;
+    authorize(api, input, &scope.namespaces)?;
     let granted =
         input.claims.as_ref().map(|it| api.tables.identities().load().permissions_of(&it.user));
     let mut with_grays = scan_configs(api, |entry| !entry.grays.is_empty()).await?;
     with_grays.retain(|entry| scope.has_namespace(entry.key.name().namespace));
 
-    run_job(api, input, move |job| {
+    run_job(api, input, show_secrets, move |job| {
         let may_write = |source: &Source| {
             let resource = for_config_name(source.name());
             granted.as_ref().is_none_or(|it| it.authorize(Action::Write, &resource).is_ok())

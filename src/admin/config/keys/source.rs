@@ -120,10 +120,10 @@ pub async fn authorize(
 pub async fn run_job<T: Message>(
     api: &Api,
     input: &Input<'_>,
+    shows_secrets: bool,
     work: impl FnOnce(&Job) -> Result<T, CallError> + Send + 'static,
 ) -> HandlerResult<Encoded<T>> {
     validate::read::check_ready(&api.tables)?;
-    let shows_secrets = input.flag("showSecrets")? == Some(true);
     let tables = api.tables.clone();
     let reader = ReadAccess::new(api, input);
     let namespaces = input.namespace_access.clone();

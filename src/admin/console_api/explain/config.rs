@@ -1,7 +1,6 @@
 //! Explains which version of a config each client receives.
 
-use super::{CLIENTS_MAX, Subject, client_param, watching_client};
-use crate::config::batch::namespace;
+use super::{CLIENTS_MAX, Subject, parse_client, watching_client};
 use crate::controllers::{control, gather};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
@@ -10,6 +9,7 @@ use nacre_control::problems::catalog;
 use nacre_control::query::NodeQuery;
 use nacre_control::watchers;
 use nacre_messages::explain::{ConfigClient, ConfigExplanation, ConfigVersion, GrayRule};
+use nacre_messages::requests::ExplainConfig;
 use nacre_messages::sharing::Source;
 use nacre_shards::auth::ResourceKind;
 use nacre_shards::config::entry::{Entry, Gray};
@@ -24,11 +24,15 @@ use nacre_shards::validate;
 use nacre_types::ResourceName;
 use serde::{Deserialize, Serialize};
 
-pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ConfigExplanation>, CallError> {
-    let parts = [input.required("dataId")?, input.required("groupName")?, namespace(input)];
+pub async fn explain(
+    api: &Api,
+    input: &Input<'_>,
+    request: ExplainConfig,
+) -> Result<Json<ConfigExplanation>, CallError> {
+    let parts = [&*request.data_id, &*request.group_name, request.namespace.id()];
     let key = ConfigKey::new(validate::config::check_name(parts.map(Some), &api.info.config)?)?;
     validate::read::check_ready(&api.tables)?;
-    let (tables, client) = (&*api.tables, client_param(input)?);
+    let (tables, client) = (&*api.tables, parse_client(request.client.as_deref())?);
     let subject = Subject { api, input, kind: ResourceKind::Config, name: key.parts() };
 
     let labels = Labels::new(client.as_deref().unwrap_or_default(), None);

@@ -1,10 +1,11 @@
 //! Explains which instances of a service a client receives.
 
-use super::{CLIENTS_MAX, Subject, client_param, watching_client};
+use super::{CLIENTS_MAX, Subject, parse_client, watching_client};
 use crate::controllers::{RequestCaller, control, gather};
 use nacre_api::http_api::Api;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_control::caller::Caller;
 use nacre_control::drain::stored;
 use nacre_control::failover::dubbo;
@@ -14,6 +15,7 @@ use nacre_control::query::NodeQuery;
 use nacre_control::timeline::outages::state::OutageState;
 use nacre_control::watchers;
 use nacre_messages::explain::{ExplainedInstance, ServiceClient, ServiceExplanation};
+use nacre_messages::requests::ExplainService;
 use nacre_messages::sharing::Source;
 use nacre_node::jobs;
 use nacre_node::reactor::shard_client::unexpected_result;
@@ -39,10 +41,14 @@ use std::collections::HashSet;
 
 const INSTANCES_MAX: usize = 200;
 
-pub async fn explain(api: &Api, input: &Input<'_>) -> Result<Json<ServiceExplanation>, CallError> {
-    let name = input.service_name()?;
+pub async fn explain(
+    api: &Api,
+    input: &Input<'_>,
+    request: ExplainService,
+) -> Result<Json<ServiceExplanation>, CallError> {
+    let name = raw_name(&request.service);
     let key = validate::call::validated_key(&name, api.info.config.param_check)?;
-    let client = client_param(input)?;
+    let client = parse_client(request.client.as_deref())?;
     let owned = ResourceName::from(key.parts());
     let subject = Subject { api, input, kind: ResourceKind::Naming, name: key.parts() };
 

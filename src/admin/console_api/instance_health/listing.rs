@@ -3,8 +3,9 @@
 
 use crate::controllers::control;
 use nacre_api::http_api::Api;
-use nacre_api::http_api::input::Input;
+use nacre_api::http_api::typed_request::raw_name;
 use nacre_control::service_status::StatusRules;
+use nacre_messages::requests::GetInstanceHealth;
 use nacre_messages::resource_status::ResourceStatus;
 use nacre_messages::services::{InstanceCounts, InstanceSettings};
 use nacre_node::jobs;
@@ -49,15 +50,15 @@ struct InstanceFilter {
 }
 
 impl InstanceFilter {
-    fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
-        let text = input.string("text").trim().to_lowercase();
-        Ok(Self {
-            cluster: input.get("clusterName").map(str::to_owned),
-            healthy: input.flag("healthy")?,
-            enabled: input.flag("enabled")?,
+    fn new(request: &GetInstanceHealth) -> Self {
+        let text = request.text.as_deref().unwrap_or_default().trim().to_lowercase();
+        Self {
+            cluster: request.cluster_name.clone(),
+            healthy: request.healthy,
+            enabled: request.enabled,
             pair: text.split_once('=').map(|(key, value)| format!("{key}\":\"{value}")),
             text,
-        })
+        }
     }
 
     fn matches(&self, host: &Host) -> bool {
@@ -75,12 +76,12 @@ impl InstanceFilter {
 
 pub async fn get_instance_page(
     api: &Api,
-    input: &Input<'_>,
+    request: &GetInstanceHealth,
     start: usize,
     items: usize,
 ) -> Result<InstancePage, CallError> {
-    let filter = InstanceFilter::from_input(input)?;
-    let call = Call::Service { name: input.service_name()?, with_instances: true };
+    let filter = InstanceFilter::new(request);
+    let call = Call::Service { name: raw_name(&request.service), with_instances: true };
     let service = match api.call_shard(call).await? {
         CallResult::Service(service) => service,
         other => return Err(unexpected_result(&other)),

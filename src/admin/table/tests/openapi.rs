@@ -1,4 +1,5 @@
 use crate::table::ROWS;
+use nacre_api::http_api::describe::describe_route;
 use nacre_api::http_api::describe::openapi::openapi_document;
 use std::collections::HashSet;
 
@@ -42,7 +43,7 @@ fn operation_ids_are_unique_and_path_parameters_are_declared() {
 #[test]
 fn every_json_route_of_the_console_has_a_response_schema() {
     let own = ROWS.iter().filter(|row| row.path.starts_with("/v3/console/nacre/"));
-    let untyped = own.filter(|row| row.operation.response_schema.is_none());
+    let untyped = own.filter(|row| describe_route(row).response.is_none());
     let paths: Vec<_> = untyped.map(|row| row.path).collect();
 
     // These respond with Prometheus' text, a part of Nacos' untyped server state, an archive, and a

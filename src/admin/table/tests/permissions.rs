@@ -1,5 +1,6 @@
 use crate::table::ROWS;
-use nacre_api::http_api::operation::{AuditEffect, AuthTarget};
+use nacre_api::http_api::describe::describe_route;
+use nacre_api::http_api::operation::{AuditEffect, AuthRequirement, AuthTarget};
 use nacre_api::http_api::permissions::{RequiredAuth, required_auth};
 use nacre_auth::Scope;
 use nacre_shards::auth::Resource;
@@ -62,5 +63,29 @@ fn route_permission_targets_match_the_module_in_their_path() {
             _ => &["/ns/", "/console/nacre/", "/prometheus"],
         };
         assert!(parts.iter().any(|part| row.path.contains(part)), "{row:?}");
+    }
+}
+
+/// Authorization reads these names before the handler parses its request. With another name, the
+/// handler would access a resource that was not authorized.
+#[test]
+fn requests_name_their_resource_as_authorization_does() {
+    let own = ROWS.iter().filter(|row| row.operation.request.is_some());
+    for row in own.filter(|row| row.operation.requirement == AuthRequirement::Permission) {
+        let names: &[&str] = match row.target {
+            AuthTarget::Path | AuthTarget::Named(_) => continue,
+            AuthTarget::Service => &["namespaceId", "groupName", "serviceName"],
+            AuthTarget::ImportedConfigs => &["namespace", "namespaceId"],
+            AuthTarget::Config if !row.operation.filters_rows => match row.path {
+                "/v3/console/cs/config/baselines" => &["namespaceId", "groupName"],
+                _ => &["namespaceId", "groupName", "dataId"],
+            },
+            _ => &["namespaceId"],
+        };
+
+        let parameters = describe_route(row).parameters;
+        for name in names {
+            assert!(parameters.iter().any(|it| it.name == *name), "{} lacks {name}", row.path);
+        }
     }
 }

@@ -59,8 +59,8 @@ fn object_with_content(mut fields: Value, escaped: Bytes) -> Document {
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
 pub fn tenant_as_requested<'a>(input: &Input<'_>, namespace: &'a str) -> &'a str {
-    let named = input.get_or_alias("namespaceId", "tenant").is_some();
-    if input.version == Version::V3 || named || namespace != PUBLIC { namespace } else { "" }
+    let is_named = || input.get_or_alias("namespaceId", "tenant").is_some();
+    if input.version == Version::V3 || is_named() || namespace != PUBLIC { namespace } else { "" }
 }
 
 /// Encodes Nacos' `ConfigInfo`, or its `ConfigInfoWrapper` if the content is omitted.

@@ -10,6 +10,11 @@ const POLL_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 pub const CONFIG: &str = "dataId! 12/group! 3/groupName! 1/tenant 23/namespaceId";
 
+/// The parameters of `ConfigFilter`, under the names that each API version has for them.
+pub const FILTER: &str = "dataId 12/group 3/groupName 12/tenant 3/namespaceId appName 1/types \
+    23/type 12/config_tags 3/configTags 12/config_detail 3/configDetail ignoreCase:b \
+    includeInternal:b";
+
 pub static OPERATIONS: &[Operation] = &[
     Operation::from_inline_handler(InlineHandler::Config(ConfigReadKind::Get))
         .config()
@@ -17,7 +22,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::ConfigQuery)
         .histogram(HttpRequestKind::ConfigQuery)
         .v1_format(ReplyFormat::Text)
-        .takes(&[CONFIG, "tag show search beta export exportV2 @Vipserver-Tag"])
+        .takes(&[CONFIG, "tag show search beta export exportV2 ids @Vipserver-Tag", FILTER, PAGES])
         .console_request_if(is_console_operation)
         .legacy_route(Get, "/v1/cs/configs", Open, READ),
     config!(dispatch_v1_post)
@@ -31,6 +36,7 @@ pub static OPERATIONS: &[Operation] = &[
             CONFIG,
             "&content! tag appName src_user config_tags type desc use effect schema",
             "encryptedDataKey comment import:b clone:b policy @betaIps @casMd5",
+            "namespace targetNamespaceId casMd5s",
         ])
         .console_request_if(is_console_operation)
         .legacy_route(Post, "/v1/cs/configs", Open, WRITE),
@@ -91,12 +97,7 @@ pub static OPERATIONS: &[Operation] = &[
     reader!(|api, input| search::list_configs(api, input, is_exact_search(input)).await)
         .filters_rows()
         .with_v2_format(ReplyFormat::Json)
-        .takes(&[
-            "2/dataId! 2/group! 2/pageNo:i 2/pageSize:i 2/config_detail 2/appName 2/tenant",
-            "2/config_tags 3/dataId 3/groupName 3/namespaceId appName 3/configTags 3/type",
-            "3/configDetail search 3/ignoreCase:b 3/orphanedGrays:b",
-            PAGES,
-        ])
+        .takes(&["2/dataId! 2/group! search 3/orphanedGrays:b", FILTER, PAGES])
         .legacy_route(Get, "/v2/cs/config/searchDetail", Console, READ)
         .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)

@@ -13,6 +13,7 @@ use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, pages};
+use nacre_messages::requests::{ConfigFilter, PageParams};
 use nacre_node::jobs::{self, Deadline};
 use nacre_proto::list;
 use nacre_runtime::executor::for_each;
@@ -172,7 +173,7 @@ async fn search_by_name(
 pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerResult {
     if input.version != Version::V3 {
         for name in ["dataId", "group"] {
-            required_param(input, name, input.form.get(name))?;
+            required_param(input, name, input.verbatim(name))?;
         }
     }
     let (number, size) = page_params(input)?;
@@ -189,17 +190,23 @@ pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerR
         return Ok(pages::respond(input, pages::page(total, number, size, items))?);
     }
 
-    let filter = parse_filter(api, input, exact)?;
+    let requested: ConfigFilter = input.parameters()?;
+    let filter = parse_filter(api, input, &requested, exact);
     let reader = input.is_for_console().then(|| ReadAccess::new(api, input));
     let reader = reader.filter(|it| !it.is_granted_all(ResourceKind::Config, &filter.namespace));
     let (total, page) = find_total_and_page(api, filter, reader, from, size).await?;
-    page_reply(input, total, page).await
+    page_reply(input, requested.namespace.id(), (number, size), total, page).await
 }
 
 /// Contents are shared with the table and encoded while they are sent, so only the largest one is
 /// charged to the memory budget.
-pub async fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> HandlerResult {
-    let (number, size) = page_params(input)?;
+pub async fn page_reply(
+    input: &Input<'_>,
+    namespace: &str,
+    (number, size): (usize, usize),
+    total: usize,
+    page: Vec<Arc<Entry>>,
+) -> HandlerResult {
     let with_content = input.version != Version::V3;
     let bytes = |entry: &Arc<Entry>| entry.formal.as_ref().map_or(0, |f| f.escaped.len());
     let mut largest = 0;
@@ -207,7 +214,7 @@ pub async fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) 
         for_each(&page, |entry| largest = largest.max(bytes(entry))).await;
     }
 
-    let tenant = render::tenant_as_requested(input, namespace_param(input)).to_owned();
+    let tenant = render::tenant_as_requested(input, namespace).to_owned();
     let is_console = input.is_for_console();
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::name_and_formal_variant(&entry)?;
@@ -248,77 +255,78 @@ async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>,
     Ok(all)
 }
 
-/// Like [`page_params`], but caps the size. The response must show whether more rows follow.
-pub fn capped_page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
-    let (number, size) = page_params(input)?;
+/// Like [`check_page`], but caps the size. The response must show whether more rows follow.
+pub fn capped_page(page: &PageParams) -> Result<(usize, usize), CallError> {
+    let (number, size) = check_page(page)?;
     Ok((number, size.min(CAPPED_PAGE_SIZE_MAX)))
 }
 
 /// Returns the page number, which starts at 1, and the page size.
-pub fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
-    let is_required = input.version == Version::V1 && !input.path.contains("/history");
-    let integer = |name: &str, default: i64| -> Result<i64, HandlerError> {
-        if is_required {
-            required_param(input, name, input.get(name))?;
-        }
-        let value = input.integer(name, default)?;
-        match value {
-            1.. => Ok(value),
-            _ => Err(CallError::invalid(format!("'{name}' must be positive: {value}")).into()),
-        }
+pub fn check_page(page: &PageParams) -> Result<(usize, usize), CallError> {
+    let positive = |name: &str, value: i32| match value {
+        1.. => Ok(value as usize),
+        _ => Err(CallError::invalid(format!("'{name}' must be positive: {value}"))),
     };
-    let (number, size) = (integer("pageNo", 1)?, integer("pageSize", 100)?);
-    Ok((number as usize, size as usize))
+    let number = positive("pageNo", page.page_no.unwrap_or(1))?;
+    Ok((number, positive("pageSize", page.page_size.unwrap_or(100))?))
 }
 
-/// Reads the filter of a search. Without `exact`, its names may have wildcards.
-pub fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, CallError> {
+/// Reads the page of a search, which v1 requires.
+fn page_params(input: &Input<'_>) -> Result<(usize, usize), HandlerError> {
+    if input.version == Version::V1 {
+        for name in ["pageNo", "pageSize"] {
+            required_param(input, name, input.get(name))?;
+        }
+    }
+    Ok(check_page(&input.parameters()?)?)
+}
+
+/// Builds the filter of a search. Without `exact`, its names may have wildcards.
+pub fn parse_filter(api: &Api, input: &Input<'_>, requested: &ConfigFilter, exact: bool) -> Filter {
+    fn text(value: &Option<String>) -> &str {
+        value.as_deref().unwrap_or_default()
+    }
+
     let pattern = |text: &str| if exact { Pattern::exact(text) } else { Pattern::wildcard(text) };
-    let list_param = |name: &str, alias: &str| {
-        let raw = input.get_or_alias(name, alias).unwrap_or_default();
-        list::entries(raw)
-    };
-    let content = input.get_or_alias("configDetail", "config_detail").unwrap_or_default();
-    let group = input.get_or_alias("groupName", "group").unwrap_or_default().trim();
+    let namespace = requested.namespace.id();
+    let group = text(&requested.group_name).trim();
     let is_one_group = !group.is_empty() && !group.contains('*');
     let filter = Filter {
-        namespace: namespace_param(input).to_owned(),
-        data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
+        namespace: namespace.to_owned(),
+        data_id: pattern(text(&requested.data_id).trim()),
         group: pattern(group),
-        app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
-        tags: list_param("configTags", "config_tags").map(pattern).collect(),
-        types: list_param("type", "types").map(str::to_owned).collect(),
-        content: Pattern::containing(content),
+        app_name: Pattern::exact(text(&requested.app_name).trim()),
+        tags: list::entries(text(&requested.config_tags)).map(pattern).collect(),
+        types: list::entries(text(&requested.r#type)).map(str::to_owned).collect(),
+        content: Pattern::containing(text(&requested.config_detail)),
         ids: Vec::new(),
-        hides_ai_groups: api.has_ai_routes()
-            && !is_one_group
-            && input.flag("includeInternal")? != Some(true),
+        hides_ai_groups: api.has_ai_routes() && !is_one_group && !requested.include_internal,
         hidden: input.claims.as_ref().and_then(|claims| {
-            api.tables.identities().load().hidden_items(&claims.user, namespace_param(input))
+            api.tables.identities().load().hidden_items(&claims.user, namespace)
         }),
     };
-    if input.flag("ignoreCase")? != Some(true) {
-        return Ok(filter);
+    if !requested.ignore_case {
+        return filter;
     }
-    let all = Resource::Item {
-        namespace: namespace_param(input),
-        group: "",
-        kind: ResourceKind::Config,
-        name: "",
-    };
+    let all = Resource::Item { namespace, group: "", kind: ResourceKind::Config, name: "" };
     if api.is_allowed(input, Action::Read, &all) {
-        return Ok(filter.ignoring_case());
+        return filter.ignoring_case();
     }
     // Name patterns stay case-sensitive: the request was authorized for exactly these names.
     let (data_id, group) = (filter.data_id.clone(), filter.group.clone());
-    Ok(Filter { data_id, group, ..filter.ignoring_case() })
+    Filter { data_id, group, ..filter.ignoring_case() }
 }
 
 /// Builds an export's filter: by `ids` if given, else by the search parameters except content.
-pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
-    let mut filter = parse_filter(api, input, false)?;
+pub fn export_filter(
+    api: &Api,
+    input: &Input<'_>,
+    requested: &ConfigFilter,
+    ids: Option<&str>,
+) -> Result<Filter, CallError> {
+    let mut filter = parse_filter(api, input, requested, false);
     filter.content = Pattern::default();
-    let ids = parse_ids(input.get("ids").unwrap_or_default())?;
+    let ids = parse_ids(ids.unwrap_or_default())?;
     if ids.is_empty() {
         return Ok(filter);
     }

@@ -81,11 +81,11 @@ fn parse_attributes<'a>(input: &'a Input<'_>) -> ConfigAttributes<Option<&'a str
     attributes.tags = attributes.tags.or_else(|| input.get(KEYS.tags));
 
     // For these two, a blank value clears the field; an absent one keeps it.
-    attributes.app_name = attributes.app_name.or_else(|| input.form.get(PARAMETERS.app_name));
+    attributes.app_name = attributes.app_name.or_else(|| input.verbatim(PARAMETERS.app_name));
     attributes.tags = attributes
         .tags
-        .or_else(|| input.form.get(PARAMETERS.tags))
-        .or_else(|| input.form.get(KEYS.tags));
+        .or_else(|| input.verbatim(PARAMETERS.tags))
+        .or_else(|| input.verbatim(KEYS.tags));
 
     // A form saved in a file may end with a line break.
     attributes.config_type = attributes.config_type.map(str::trim);

@@ -1,9 +1,11 @@
 //! Generates the OpenAPI 3.1 document from the route table.
 
-use super::{ParamLocation, ParamType, Parameter, RouteInput, parse_route_input};
+use super::describe_route;
 use crate::http_api::operation::{Handler, ReplyFormat};
 use crate::http_api::permissions::is_public;
-use crate::http_api::route::{Action, CompatibilityLabel, Route, Scope, Verb, Version, WILDCARD};
+use crate::http_api::route::{Action, CompatibilityLabel, Route, Scope, Version, WILDCARD};
+use nacre_messages::requests::Description;
+use nacre_messages::requests::form::{ParamLocation, ParamType, Parameter};
 use nacre_transport::http1::Method;
 use serde_json::{Map, Value, json};
 
@@ -15,8 +17,10 @@ pub fn openapi_document(rows: &[Route], context_path: &str) -> Value {
         if row.ignores_context_path() {
             path["servers"] = json!([{ "url": "/" }]);
         }
-        for method in http_methods(row.verb) {
-            path[method.as_str().to_ascii_lowercase()] = operation_json(row, &method);
+        let input = describe_route(row);
+        for (name, _) in &input.routes {
+            let method = name.parse().expect("the name of a method");
+            path[name.to_ascii_lowercase()] = operation_json(row, &input, &method);
         }
     }
     let url = if context_path.is_empty() { "/" } else { context_path };
@@ -33,17 +37,6 @@ pub fn openapi_document(rows: &[Route], context_path: &str) -> Value {
         "paths": paths,
         "components": { "securitySchemes": security_schemes(), "schemas": component_schemas() },
     })
-}
-
-fn http_methods(verb: Verb) -> Vec<Method> {
-    match verb {
-        Verb::Get => vec![Method::GET],
-        Verb::Post => vec![Method::POST],
-        Verb::Put => vec![Method::PUT],
-        Verb::Delete => vec![Method::DELETE],
-        Verb::Patch => vec![Method::PATCH],
-        Verb::Any => vec![Method::GET, Method::POST, Method::PUT, Method::DELETE],
-    }
 }
 
 fn tag_for_path(path: &str) -> String {
@@ -64,8 +57,7 @@ fn tags_json(rows: &[Route]) -> Value {
     names.into_iter().map(|name| json!({ "name": name })).collect()
 }
 
-fn operation_json(row: &Route, method: &Method) -> Value {
-    let input = parse_route_input(row);
+fn operation_json(row: &Route, input: &Description, method: &Method) -> Value {
     let parameters: Vec<Value> = input
         .parameters
         .iter()
@@ -76,14 +68,14 @@ fn operation_json(row: &Route, method: &Method) -> Value {
         "operationId": operation_id(row.path, method),
         "tags": [tag_for_path(row.path)],
         "parameters": parameters,
-        "responses": responses_json(row),
+        "responses": responses_json(row, input),
         "security": if is_public(row, method) {
             json!([])
         } else {
             json!([{ "accessToken": [] }, { "bearer": [] }])
         },
     });
-    if let Some(body) = request_body_json(row, &input, method) {
+    if let Some(body) = request_body_json(input, method) {
         operation["requestBody"] = body;
     }
     if let Some((action, scope)) = row.access {
@@ -134,6 +126,7 @@ fn type_schema(kind: ParamType) -> Value {
     match kind {
         ParamType::Text => json!({ "type": "string" }),
         ParamType::Integer => json!({ "type": "integer", "format": "int32" }),
+        ParamType::Long => json!({ "type": "integer", "format": "int64" }),
         ParamType::Number => json!({ "type": "number", "format": "double" }),
         ParamType::Flag => json!({ "type": "boolean" }),
         ParamType::File => json!({ "type": "string", "format": "binary" }),
@@ -158,18 +151,16 @@ fn component(name: &str) -> Value {
     json!({ "$ref": format!("#/components/schemas/{name}") })
 }
 
-fn success_json(row: &Route) -> Value {
-    let Some(schema) = row.operation.response_schema else {
+fn success_json(row: &Route, input: &Description) -> Value {
+    let Some(schema) = &input.response else {
         return content_json(row.operation.formats[row.version() as usize]);
     };
-    let data = json!({ "type": "object", "properties": { "data": schema() } });
+    let data = json!({ "type": "object", "properties": { "data": schema } });
     json!({ "application/json": { "schema": { "allOf": [component("Result"), data] } } })
 }
 
-fn request_body_json(row: &Route, input: &RouteInput, method: &Method) -> Option<Value> {
-    if input.json {
-        let schema =
-            row.operation.request_schema.map_or_else(|| component("Any"), |schema| schema());
+fn request_body_json(input: &Description, method: &Method) -> Option<Value> {
+    if let Some(schema) = &input.body {
         return Some(json!({ "content": { "application/json": { "schema": schema } } }));
     }
     let fields: Vec<&Parameter> =
@@ -187,7 +178,7 @@ fn request_body_json(row: &Route, input: &RouteInput, method: &Method) -> Option
     Some(json!({ "required": true, "content": { kind: { "schema": schema } } }))
 }
 
-fn responses_json(row: &Route) -> Value {
+fn responses_json(row: &Route, input: &Description) -> Value {
     let result = content_json(ReplyFormat::Envelope);
     match (row.operation.handler, row.label) {
         (_, CompatibilityLabel::Inner) => {
@@ -207,7 +198,7 @@ fn responses_json(row: &Route) -> Value {
         "application/json": { "schema": { "$ref": "#/components/schemas/Error" } },
     });
     json!({
-        "200": { "description": "Done", "content": success_json(row) },
+        "200": { "description": "Done", "content": success_json(row, input) },
         "400": { "description": "A parameter is missing or invalid", "content": rejected },
         "403": { "description": "Permission denied", "content": error },
         "default": { "description": "Refused", "content": rejected },

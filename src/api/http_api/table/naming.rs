@@ -4,7 +4,7 @@ use crate::http_api::targets::{self, TargetScope};
 use crate::http_api::{domains, instance, node, service};
 use nacre_shards::durable::naming::EditMode;
 
-pub const ADDRESS: &str = "serviceName! ip! port!:i namespaceId groupName clusterName";
+const ADDRESS: &str = "serviceName! ip! port!:i namespaceId groupName clusterName";
 const INSTANCE: &str = "weight:n healthy:b enabled:b ephemeral:b metadata";
 const METADATA: &str = "metadata! consistencyType instances";
 
@@ -23,7 +23,7 @@ pub static OPERATIONS: &[Operation] = &[
         .point(Point::NamingInstanceRegister)
         .histogram(HttpRequestKind::Register)
         .effect(AuditEffect::MaybeDurable)
-        .takes(&[ADDRESS, "weight:n healthy:b enabled:b metadata heartBeat:b"])
+        .takes(&[ADDRESS, INSTANCE, "heartBeat:b"])
         .route(Post, "/v3/client/ns/instance", WRITE),
     naming!(instance::deregister)
         .point(Point::NamingInstanceDeregister)

@@ -3,6 +3,7 @@
 use crate::http_api::operation::prelude::*;
 use crate::http_api::route::PRODUCT_LIST;
 use crate::http_api::{address, describe, node, response};
+use nacre_messages::requests::{GetLoginOptions, GetMetrics};
 use nacre_node::telemetry::health::HealthProbe::{Liveness, Readiness};
 use nacre_node::telemetry::health::ResponseFormat;
 use nacre_transport::http1::{StatusCode, reply};
@@ -19,12 +20,12 @@ pub static OPERATIONS: &[Operation] = &[
         .format(ReplyFormat::Text)
         .route(Get, "/metrics", NO_PERMISSION)
         .route(Get, "/actuator/prometheus", NO_PERMISSION),
-    handler!(|api, input| node::metrics_reply(&api.info, input))
+    handler!(GetMetrics => |api, input, _| node::metrics_reply(&api.info, input))
         .authenticated()
         .essential()
         .format(ReplyFormat::Text)
         .reveals_server()
-        .route(Get, "/v3/console/nacre/metrics", READ_CONSOLE),
+        .access(&[READ_CONSOLE]),
     handler!(|_, input| node::actuator_links(input))
         .public()
         .reveals_server()
@@ -71,11 +72,9 @@ pub static OPERATIONS: &[Operation] = &[
         .format(ReplyFormat::Json)
         .legacy_route(Get, "/v1/console/server/state", Console, NO_PERMISSION)
         .route(Get, "/v3/console/server/state", NO_PERMISSION),
-    handler!(|api, _| node::login_options(api)).public().route(
-        Get,
-        "/v3/console/nacre/login-options",
-        NO_PERMISSION,
-    ),
+    handler!(GetLoginOptions => |api, _, _| node::login_options(api))
+        .public()
+        .access(&[NO_PERMISSION]),
     handler!(|api, _| describe::openapi_response(api)).public().reveals_server().route(
         Get,
         "/openapi.json",

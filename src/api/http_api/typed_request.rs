@@ -1,0 +1,48 @@
+//! Serves the [requests](nacre_messages::requests) of nacre's own API.
+
+use super::config::{HandlerError, HandlerResult};
+use super::input::Input;
+use super::operation::IntoOutcome;
+use super::{Api, Outcome, request_budget};
+use futures_util::future::LocalBoxFuture;
+use nacre_messages::requests::{ApiRequest, ServiceParams};
+use nacre_runtime::heap;
+use nacre_shards::message::call::RawName;
+
+pub type CheckFuture<'a> = LocalBoxFuture<'a, HandlerResult<()>>;
+
+/// Finds an error that takes precedence over an invalid parameter, usually a missing permission.
+pub type PriorCheck = for<'a> fn(&'a Api, &'a Input<'a>) -> CheckFuture<'a>;
+
+/// Parses the parameters of a request that its route has admitted.
+pub async fn parse<R: ApiRequest>(api: &Api, input: &Input<'_>) -> Result<R, HandlerError> {
+    // The request has a copy of each value.
+    let bytes = input.form.iter().map(|(_, value)| value.len()).sum();
+    let reservation = heap::reserve_for_parsing(bytes).map_err(request_budget::memory_error)?;
+    let parsed = input.parameters();
+    drop(reservation);
+
+    if parsed.is_err()
+        && let Some(check) = input.route.operation.prior_check
+    {
+        check(api, input).await?;
+    }
+    Ok(parsed?)
+}
+
+/// Compiles only if a handler returns the response that its request declares.
+pub fn respond<R: ApiRequest>(
+    response: HandlerResult<impl IntoOutcome<Data = R::Response>>,
+    input: &Input<'_>,
+) -> Outcome {
+    response.into_outcome(input)
+}
+
+/// The name of a service, which is not validated yet.
+pub fn raw_name(service: &ServiceParams) -> RawName {
+    RawName {
+        namespace: service.namespace_id.clone().unwrap_or_default(),
+        group: service.group_name.clone().unwrap_or_default(),
+        service: service.service_name.clone(),
+    }
+}
