@@ -41,6 +41,7 @@ mod consul_catalog;
 mod coredns;
 mod curl;
 mod datagrams;
+mod declared_parameters;
 mod described;
 mod dns;
 mod encryption;

@@ -5,7 +5,7 @@
 //! from SDK recordings. `NACRE_BOUNDARY_SEED` selects other values.
 
 mod grpc;
-mod http;
+pub(super) mod http;
 mod largest;
 
 use crate::wire::support::metric;
