@@ -12,18 +12,18 @@ use nacre_admin::commands::wire::{
 };
 use nacre_messages::health::{ClusterHealth, HealthFinding};
 use nacre_messages::lists::{Gaps, ListEnd, ListedClient, ListedConfig, ListedService, RowOrigin};
+use nacre_messages::requests::RunCommand;
 use nacre_messages::status::NodeStatus;
 use nacre_messages::traces::TraceOrigin;
 use nacre_remote::client::Client;
 use nacre_remote::release::Feature;
+use nacre_remote::request::Encoded;
 use nacre_remote::{EXIT_DENIED, Error};
 use nacre_types::ResourceName;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::time::Duration;
-
-const PATH: &str = "/v3/console/nacre/commands";
 
 /// The time limits of a backup, and of other requests except event streams.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(6 * 3_600);
@@ -96,8 +96,8 @@ impl Cluster<'_> {
         };
         let body = json!(request).to_string();
 
-        let response =
-            self.0.call(|http| http.post_stream(PATH, &[("node", node)], &body, timeout));
+        let command = Encoded::with_encoded_body(&RunCommand { node: Some(node.to_owned()) }, body);
+        let response = self.0.call(|http| command.stream_from(http, timeout));
         match response.map_err(command_error)? {
             Some(mut response) => {
                 let done = read_response(&mut response, sink)?;

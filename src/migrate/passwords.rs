@@ -8,10 +8,10 @@ use super::parallel;
 use super::side::Server;
 use super::users::{Accounts, User};
 use nacre_auth::password;
+use nacre_messages::requests::ImportUser;
+use nacre_remote::request::Encoded;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-
-const IMPORT_USER: &str = "/v3/auth/user/import";
 
 /// Nacos gives the users of a directory this prefix, and the hash of a well-known password.
 const LDAP_PREFIX: &str = "LDAP_";
@@ -90,7 +90,9 @@ impl PasswordDiff {
         let states = parallel::map(&users, jobs, |user| {
             match existing.users.iter().any(|other| other.name == user.name) {
                 false => Ok(Stored::Absent),
-                true if target.has_import_api => send(target, user, "dryRun"),
+                true if target.has_import_api => {
+                    send(target, &ImportUser { dry_run: true, ..import_request(user) })
+                }
                 true => Ok(Stored::Other),
             }
         });
@@ -117,7 +119,7 @@ impl PasswordDiff {
 /// Creates a user, or gives it a password if it has none. With `overwrite`, replaces its password.
 pub(crate) fn import_user(target: &Server, user: &User, overwrite: bool) -> Result<(), HttpError> {
     if target.has_import_api {
-        return send(target, user, if overwrite { "overwrite" } else { "" }).map(drop);
+        return send(target, &ImportUser { overwrite, ..import_request(user) }).map(drop);
     }
 
     // This server accepts no hash, so a random password blocks logins until a new one is set.
@@ -126,15 +128,16 @@ pub(crate) fn import_user(target: &Server, user: &User, overwrite: bool) -> Resu
     target.http.call_raw(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
 }
 
-/// Sends a user and its hash. `flag` names a parameter to set, unless it is empty.
-fn send(target: &Server, user: &User, flag: &str) -> Result<Stored, HttpError> {
-    let hash = user.hash.as_deref().unwrap_or_default();
-    let mut pairs = vec![("username", user.name.as_str()), ("passwordHash", hash)];
-    pairs.extend((!flag.is_empty()).then_some((flag, "true")));
+fn import_request(user: &User) -> ImportUser {
+    let password_hash = user.hash.clone().unwrap_or_default();
+    ImportUser { username: user.name.clone(), password_hash, ..ImportUser::default() }
+}
 
-    let response = target.http.json(Method::Post, IMPORT_USER, &pairs, &[])?;
+fn send(target: &Server, request: &ImportUser) -> Result<Stored, HttpError> {
+    let request = Encoded::new(request);
+    let response = request.send_to(&target.http)?;
     Stored::deserialize(&response["password"])
-        .map_err(|_| HttpError::permanent(format!("{IMPORT_USER} returned an unknown state")))
+        .map_err(|_| HttpError::permanent(format!("{} returned an unknown state", request.path)))
 }
 
 #[cfg(test)]

@@ -6,15 +6,15 @@
 use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
 use super::side::{Paths, Server, array, string};
+use nacre_messages::requests::{GetProvenance, RemoveOverrideValues, ServiceParams};
 use nacre_reconcile::instance::RegistrationStamp;
+use nacre_remote::request::Encoded;
 use nacre_shards::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 use std::{fmt, thread};
-
-const PROVENANCE: &str = "/v3/admin/ns/instance/provenance";
 
 /// The client detail endpoint, available since Nacos 2.2.
 const CLIENT: Paths<'_> = Paths { v1: "/v2/ns/client", v3: "/v3/admin/ns/client" };
@@ -101,6 +101,14 @@ fn null_if_unavailable(response: Result<Value, HttpError>) -> Result<Value, Http
     }
 }
 
+fn service_params(name: &ServiceName) -> ServiceParams {
+    ServiceParams::new(&name.namespace, &name.group, &name.service)
+}
+
+fn port_param((_, port, _): &InstanceKey) -> i32 {
+    i32::try_from(*port).unwrap_or(i32::MAX)
+}
+
 impl Server {
     fn get_provenance(
         &self,
@@ -110,12 +118,13 @@ impl Server {
         if !self.is_nacre() {
             return Ok(Value::Null);
         }
-        let (grouped, port) = (name.grouped_name(), key.map(|it| it.1.to_string()));
-        let mut pairs = self.service_params(name, &grouped);
-        if let Some((key, port)) = key.zip(port.as_ref()) {
-            pairs.extend([("ip", key.0.as_str()), ("port", port)]);
-        }
-        null_if_unavailable(self.get_if_ready(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
+        let request = Encoded::new(&GetProvenance {
+            service: service_params(name),
+            ip: key.map(|key| key.0.clone()),
+            port: key.map(port_param),
+        });
+        let paths = Paths { v1: request.path, v3: request.path };
+        null_if_unavailable(self.get_if_ready(paths, &request.pairs()))
     }
 
     /// The instance overrides of a service; empty if the server does not report overrides.
@@ -189,10 +198,15 @@ impl Server {
         key: &InstanceKey,
         values: Override,
     ) -> Result<(), HttpError> {
-        let (grouped, port, params) = (name.grouped_name(), key.1.to_string(), values.to_params());
-        let mut pairs = self.instance_params(name, &grouped, key, &port, true);
-        pairs.extend(params.iter().map(|(name, value)| (*name, value.as_str())));
-        self.http.call_raw(Method::Delete, PROVENANCE, &pairs, &[]).map(drop)
+        let request = RemoveOverrideValues {
+            service: service_params(name),
+            ip: key.0.clone(),
+            port: port_param(key),
+            cluster_name: Some(key.2.clone()),
+            weight: values.weight,
+            enabled: values.enabled,
+        };
+        Encoded::new(&request).send_to(&self.http).map(drop)
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.

@@ -9,13 +9,13 @@ use crate::namespace;
 use crate::output::{Output, note, pluralize, table};
 use crate::risk::OnRisk;
 use nacre_messages::permissions::PermissionPreview;
+use nacre_messages::requests::{GrantAdministrator, PreviewPermission, RevokeAdministrator};
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::auth::resource::ON_CALL;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 const ROLE_PATH: &str = "/v3/auth/role";
-const ADMINISTRATOR_PATH: &str = "/v3/auth/administrator";
 const PERMISSION_PATH: &str = "/v3/auth/permission";
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -83,8 +83,11 @@ pub fn run_role(client: &Client, output: Output, command: &RoleCommand) -> Resul
     let exists = list(client, ROLE_PATH, Some(role))?.contains(&binding);
     let pairs = [("role", &**role), ("username", name)];
     let changed = if role == ROLE_ADMIN && exists != is_wanted {
-        let method = if is_wanted { Method::Put } else { Method::Delete };
-        client.call(|http| http.json(method, ADMINISTRATOR_PATH, &pairs[1..], &[]))?;
+        let username = name.clone();
+        match is_wanted {
+            true => client.send(&GrantAdministrator { username })?,
+            false => client.send(&RevokeAdministrator { username })?,
+        };
         true
     } else {
         write(client, (ROLE_PATH, &pairs), exists, is_wanted)?
@@ -118,8 +121,7 @@ fn check_resource(
     resource: &str,
     on_risk: OnRisk,
 ) -> Result<Option<PermissionPreview>, Error> {
-    let path = format!("{PERMISSION_PATH}/preview");
-    let found = client.get_if_supported::<PermissionPreview>(&path, &[("resource", resource)])?;
+    let found = client.send_if_found(&PreviewPermission { resource: resource.to_owned() })?;
     let Some(preview) = &found else { return Ok(None) };
 
     if !preview.valid {

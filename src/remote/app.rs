@@ -14,6 +14,7 @@ use nacre_messages::applications::{
     NameSource, ProcessCoverage, UnattributedClients, UsedService,
 };
 use nacre_messages::operator_edits::OperatorEdit;
+use nacre_messages::requests::{GetApplication, ListApplications};
 use nacre_messages::resource_status::{ResourceStatus, StatusCause};
 use nacre_messages::timeline::TimelineEvent;
 use nacre_messages::to_json;
@@ -29,9 +30,9 @@ pub fn run(session: &mut Session, command: &AppCommand) -> Result<(), Error> {
             Listing { noun: "running applications", header, fetch: &list }.print(session, *scope)
         }
         AppCommand::Show { name } => {
-            let pairs = [("namespaceId", &*session.namespace), ("name", name)];
-            let mut found: Application =
-                session.client.get("/v3/console/nacre/application", &pairs)?;
+            let namespace_id = Some(session.namespace.clone());
+            let mut found =
+                session.client.send(&GetApplication { namespace_id, name: name.clone() })?;
             found.events.iter_mut().flatten().for_each(TimelineEvent::derive_sentence);
             session.output.print(&to_json(&found), || describe(&found))?;
 
@@ -42,8 +43,8 @@ pub fn run(session: &mut Session, command: &AppCommand) -> Result<(), Error> {
 }
 
 pub fn fetch_applications(session: &Session) -> Result<ApplicationList, Error> {
-    let pairs = [("namespaceId", &*session.namespace)];
-    session.client.get_feature(Feature::APPLICATIONS, "/v3/console/nacre/applications", &pairs)
+    let request = ListApplications { namespace_id: Some(session.namespace.clone()) };
+    session.client.send_feature(Feature::APPLICATIONS, &request)
 }
 
 fn list(session: &Session) -> Result<Part, Error> {

@@ -10,22 +10,19 @@ pub mod report;
 pub use following::follow;
 
 use crate::args::ListScope;
-use crate::client::{Session, parse_response};
+use crate::client::Session;
 use crate::error::Error;
-use crate::http::Method;
 use crate::listing::{Listing, Part};
 use crate::output::{note, table, time_cell, to_cell};
 use crate::{key_text, restarts};
 use args::{ChangeCommand, ChangeTarget, RestartArgs, WaitArgs};
 use check::Runner;
 use nacre_messages::changes::{Change, ChangeEvent, ChangeItem, ItemContents, ItemVersion};
+use nacre_messages::requests::{ApplyChangeAction, GetChange, GetChangeItem, ListChanges};
 use nacre_messages::to_json;
 use nacre_runtime::escape;
 use nacre_terminal::colour::{Tone, mark_diff};
-use serde_json::{Value, json};
-
-const PATH: &str = "/v3/console/cs/change";
-pub const LIST_PATH: &str = "/v3/console/cs/change/list";
+use serde_json::json;
 
 pub fn run(session: &mut Session, command: &ChangeCommand) -> Result<(), Error> {
     let change = match command {
@@ -77,7 +74,7 @@ fn marked_status(change: &Change) -> String {
 }
 
 pub fn get_change(session: &Session, id: u64) -> Result<Change, Error> {
-    session.client.get(PATH, &[("namespaceId", &session.namespace), ("id", &id.to_string())])
+    session.client.send(&GetChange { change: session.change_params(id) })
 }
 
 pub fn send_action(
@@ -85,22 +82,25 @@ pub fn send_action(
     target: &ChangeTarget,
     action: &str,
 ) -> Result<Change, Error> {
-    parse_response(PATH, post_action(session, target, action)?)
+    let change = post_action(session, target, action)?;
+    change.ok_or_else(|| Error::Request(format!("change {} no longer exists", target.id)))
 }
 
-fn post_action(session: &Session, target: &ChangeTarget, action: &str) -> Result<Value, Error> {
+/// Returns `None` if the action has deleted the change.
+fn post_action(
+    session: &Session,
+    target: &ChangeTarget,
+    action: &str,
+) -> Result<Option<Change>, Error> {
     // Send the current stage, so that a retry on another node cannot advance a second time.
     let stage = (action == "advance").then(|| get_change(session, target.id)).transpose()?;
-    let stage = stage.map(|change| change.stage.to_string()).unwrap_or_default();
-    let pairs = [
-        ("namespaceId", &*session.namespace),
-        ("id", &*target.id.to_string()),
-        ("action", action),
-        ("stage", &*stage),
-        ("digest", target.digest.as_deref().unwrap_or_default()),
-        ("comment", target.comment.as_deref().unwrap_or_default()),
-    ];
-    session.client.call(|http| http.json(Method::Post, &format!("{PATH}/action"), &pairs, &[]))
+    session.client.send(&ApplyChangeAction {
+        change: session.change_params(target.id),
+        action: action.to_owned(),
+        digest: target.digest.clone(),
+        stage: stage.map(|change| change.stage),
+        comment: target.comment.clone(),
+    })
 }
 
 fn roll_back(session: &Session, target: &ChangeTarget) -> Result<(), Error> {
@@ -174,8 +174,9 @@ fn list_changes(session: &mut Session, all: bool, scope: ListScope) -> Result<()
         [id, marked_status(it), it.author.clone(), configs, modified, it.comment.clone()]
     };
     let fetch = &|session: &Session| {
-        let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
-        let changes: Vec<Change> = session.client.get(LIST_PATH, &pairs)?;
+        let changes = session
+            .client
+            .send(&ListChanges { namespace: session.namespace_param(), open: !all })?;
         crate::namespace::warn_if_unknown(session);
         Ok(Part::new(to_json(&changes), changes.iter().map(row)))
     };
@@ -267,11 +268,12 @@ fn fetch_item(
     change: &Change,
     item: &ChangeItem,
 ) -> Result<ItemContents, Error> {
-    let (id, group, data_id) = (change.id.to_string(), &*item.group_name, &*item.data_id);
-    let namespace = &*session.namespace;
-    let pairs =
-        [("namespaceId", namespace), ("id", &id), ("groupName", group), ("dataId", data_id)];
-    let contents: ItemContents = session.client.get(&format!("{PATH}/item"), &pairs)?;
+    let id = change.id;
+    let contents = session.client.send(&GetChangeItem {
+        change: session.change_params(id),
+        group_name: item.group_name.clone(),
+        data_id: item.data_id.clone(),
+    })?;
     if contents.digest != change.digest {
         return Err(Error::Conflict(format!("change {id} was edited while it was read")));
     }

@@ -1,13 +1,14 @@
 //! Requests to a cluster: addresses, TLS, login and failover.
 
-use crate::args::ConnectionArgs;
+use crate::args::{ConnectionArgs, ServiceName};
 use crate::error::{Error, format_list};
 use crate::explain::DenialReason;
 use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
-use crate::release::{self, Feature};
+use crate::release;
 use crate::variable::{self, Environment};
 use nacre_messages::expiry::{self, Expiry};
+use nacre_messages::requests::{ChangeParams, NamespaceParam, ServiceParams};
 use nacre_proto::list;
 use nacre_runtime::clock::{Epoch, wall_ms};
 use nacre_runtime::escape;
@@ -50,6 +51,18 @@ pub struct Session {
 }
 
 impl Session {
+    pub fn namespace_param(&self) -> NamespaceParam {
+        NamespaceParam::new(&self.namespace)
+    }
+
+    pub fn change_params(&self, id: u64) -> ChangeParams {
+        ChangeParams { namespace: self.namespace_param(), id }
+    }
+
+    pub fn service_params(&self, name: &ServiceName) -> ServiceParams {
+        ServiceParams::new(&self.namespace, &name.group, &name.service)
+    }
+
     /// Whether the namespace was created. The server also accepts configs in uncreated namespaces.
     pub fn namespace_exists(&self) -> Result<bool, Error> {
         let pairs = [("customNamespaceId", &*self.namespace)];
@@ -240,29 +253,6 @@ impl Client {
             Err(Error::NotFound(_)) => Ok(None),
             result => result.map(Some),
         }
-    }
-
-    /// Like [`Client::get`], but returns `None` if the server is too old to have the route.
-    pub fn get_if_supported<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        pairs: &[Pair<'_>],
-    ) -> Result<Option<T>, Error> {
-        let value = self.call(|http| match http.json(Method::Get, path, pairs, &[]) {
-            Err(error) if error.status == 404 => Ok(None),
-            result => result.map(Some),
-        })?;
-        value.map(|value| parse_response(path, value)).transpose()
-    }
-
-    /// Like [`Client::get`], for a route that came with `feature`.
-    pub(crate) fn get_feature<T: DeserializeOwned>(
-        &self,
-        feature: Feature,
-        path: &str,
-        pairs: &[Pair<'_>],
-    ) -> Result<T, Error> {
-        self.get_if_supported(path, pairs)?.ok_or_else(|| feature.missing())
     }
 
     /// Fetches the first `limit` items of a paged list.

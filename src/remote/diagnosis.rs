@@ -4,37 +4,30 @@ use crate::args::{ConfigName, ExplainCommand, ServiceName};
 use crate::client::{Client, Session};
 use crate::config::api::Key;
 use crate::error::Error;
-use crate::http::Pair;
 use crate::links::describe_source;
 use crate::output::{Output, format_time, pluralize, table};
 use crate::release::Feature;
 use crate::restarts;
-use crate::service::service_query_params;
 use crate::{namespace, outage};
 use nacre_messages::explain::{
-    ConfigExplanation, ConfigVersion, ExplainedInstance, ExplanationContext, GrayRule,
-    ServiceExplanation, WatchingClient,
+    ConfigVersion, ExplainedInstance, ExplanationContext, GrayRule, ServiceExplanation,
+    WatchingClient,
 };
 use nacre_messages::problems::{ClientProblem, ClientProblems, ProblemResource};
+use nacre_messages::requests::{ExplainConfig, ExplainService, ListClientProblems};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
 use nacre_shards::problems::Kind;
 use nacre_terminal::colour::Tone;
 use nacre_transport::outbound::authority;
-use serde::de::DeserializeOwned;
 use std::net::IpAddr;
 
-pub fn problem_filter<'a>(namespace: Option<&'a str>, client: Option<&'a str>) -> [Pair<'a>; 2] {
-    [("namespaceId", namespace.unwrap_or_default()), ("client", client.unwrap_or_default())]
-}
-
-fn fetch<T: DeserializeOwned>(client: &Client, path: &str, pairs: &[Pair<'_>]) -> Result<T, Error> {
-    client.get_feature(Feature::DIAGNOSIS, &format!("/v3/console/nacre/{path}"), pairs)
-}
-
-pub fn fetch_problems(client: &Client, filter: &[Pair<'_>]) -> Result<ClientProblems, Error> {
-    fetch(client, "problems", filter)
+pub fn fetch_problems(
+    client: &Client,
+    request: &ListClientProblems,
+) -> Result<ClientProblems, Error> {
+    client.send_feature(Feature::DIAGNOSIS, request)
 }
 
 pub fn fetch_service(
@@ -42,9 +35,9 @@ pub fn fetch_service(
     name: &ServiceName,
     client: Option<IpAddr>,
 ) -> Result<ServiceExplanation, Error> {
-    let client = client.map(|address| address.to_string()).unwrap_or_default();
-    let pairs = [&service_query_params(session, name)[..], &[("client", &client)]].concat();
-    fetch(&session.client, "explain/service", &pairs)
+    let client = client.map(|address| address.to_string());
+    let request = ExplainService { service: session.service_params(name), client };
+    session.client.send_feature(Feature::DIAGNOSIS, &request)
 }
 
 /// Joins lines, which may contain the texts of clients.
@@ -68,8 +61,12 @@ pub fn list_problems(
     client: Option<&str>,
 ) -> Result<u8, Error> {
     let session = &Session { client: server, namespace: namespace.unwrap_or_default(), output };
-    let filter = problem_filter(Some(&session.namespace), client);
-    let problems = fetch_problems(&session.client, &[&filter[..], &[("strict", "true")]].concat())?;
+    let request = ListClientProblems {
+        namespace_id: Some(session.namespace.clone()),
+        client: client.map(str::to_owned),
+        strict: true,
+    };
+    let problems = fetch_problems(&session.client, &request)?;
     // A problem without a resource, such as a failed login, is listed for every namespace.
     let is_named = problems.rows.iter().any(|problem| names_namespace(problem, &session.namespace));
     if !is_named && !session.namespace.is_empty() {
@@ -253,9 +250,14 @@ fn explain_config(
     name: &ConfigName,
     client: Option<IpAddr>,
 ) -> Result<Verdict, Error> {
-    let (key, address) = (Key::from(name), client.map(|it| it.to_string()).unwrap_or_default());
-    let pairs = [&key.query_params(session)[..], &[("client", &address)]].concat();
-    let found: ConfigExplanation = fetch(&session.client, "explain/config", &pairs)?;
+    let key = Key::from(name);
+    let request = ExplainConfig {
+        data_id: key.data_id.clone(),
+        group_name: key.group.clone(),
+        namespace: session.namespace_param(),
+        client: client.map(|address| address.to_string()),
+    };
+    let found = session.client.send_feature(Feature::DIAGNOSIS, &request)?;
 
     // A connected client has labels, which may select another version than its address does.
     let connected = found.clients.iter().find(|it| it.client.namespace_id == session.namespace);
@@ -264,8 +266,7 @@ fn explain_config(
     let obstacle = client.and(found.clients.iter().find_map(|it| obstacle(&it.client)));
 
     let has_listeners = client.is_none() && found.receives.is_some() && !found.clients.is_empty();
-    let starts =
-        has_listeners.then(|| restarts::of_config(session, &key.query_params(session))).flatten();
+    let starts = has_listeners.then(|| restarts::of_config(session, &key)).flatten();
     let mut json = to_json(&found);
     json["restarts"] = to_json(&starts);
 

@@ -3,14 +3,15 @@
 use crate::Context;
 use crate::args::ConnectionArgs;
 use crate::args::drain::{Address, DrainArgs, DrainScope};
-use crate::client::{Client, parse_response};
+use crate::client::Client;
 use crate::error::{Error, format_list};
-use crate::http::Method;
 use crate::output::{Output, format_time, note_lines, pluralize, table};
+use crate::request::Encoded;
 use nacre_messages::drains::{
     DrainDelivery, DrainDetails, DrainReport, DrainedInstance, MaintainedHost,
     MaintenanceRestriction,
 };
+use nacre_messages::requests::{self, DrainOptions, EndDrain, ListDrains, StartDrain};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
@@ -18,8 +19,6 @@ use nacre_shards::durable::answer::UPGRADE_REMEDY;
 use nacre_shards::durable::version::DRAIN_KINDS;
 use nacre_transport::outbound::authority;
 use std::time::Duration;
-
-const PATH: &str = "/v3/console/ns/drain";
 
 pub fn run(
     connection: &ConnectionArgs,
@@ -30,21 +29,23 @@ pub fn run(
     let hold = Duration::from_secs(if args.wait { args.wait_timeout } else { 0 });
     let client = Client::new(connection, context.environment, &context.login, hold)?;
     let Some(address) = &args.address else {
-        return send(&client, Method::Get, scope, Vec::new(), "drained:").map(drop);
+        let request = ListDrains { namespace_id: scope.namespace.clone() };
+        return send(&client, &Encoded::new(&request), scope, "drained:").map(drop);
     };
 
-    let flags = [
-        ("force", args.force),
-        ("stopping", args.stopping),
-        ("dryRun", args.dry_run),
-        ("maintenance", args.maintenance),
-    ];
-    let mut params = address_params(address);
-    params.extend(flags.map(|(name, value)| (name, value.to_string())));
-    params.extend(args.wait.then(|| ("waitSeconds", args.wait_timeout.to_string())));
-    params.extend(args.deadline.map(|seconds| ("deadlineSeconds", seconds.to_string())));
+    let seconds = |seconds| u32::try_from(seconds).unwrap_or(u32::MAX);
+    let options = DrainOptions {
+        wait_seconds: args.wait.then(|| seconds(args.wait_timeout)),
+        force: args.force,
+        dry_run: args.dry_run,
+        stopping: args.stopping,
+        maintenance: args.maintenance,
+        deadline_seconds: args.deadline.map(seconds),
+    };
+    let request =
+        StartDrain { ip: address.0.clone(), scope: scope_params(scope, address), options };
     let verb = if args.dry_run { "would drain" } else { "drained" };
-    let report = send(&client, Method::Post, scope, params, verb)?;
+    let report = send(&client, &Encoded::new(&request), scope, verb)?;
 
     if let Some(reason) = describe_restriction(&report).filter(|_| args.maintenance) {
         note_lines(&format!("warning: instances that register later may get traffic: {reason}"));
@@ -65,7 +66,8 @@ pub fn run(
 }
 
 pub fn undrain(client: &Client, scope: &DrainScope, address: &Address) -> Result<(), Error> {
-    let report = send(client, Method::Delete, scope, address_params(address), "undrained")?;
+    let request = EndDrain { ip: address.0.clone(), scope: scope_params(scope, address) };
+    let report = send(client, &Encoded::new(&request), scope, "undrained")?;
     if report.restriction.is_some() {
         note_lines(
             "warning: a maintenance stays in namespaces whose services you may not all write",
@@ -76,22 +78,18 @@ pub fn undrain(client: &Client, scope: &DrainScope, address: &Address) -> Result
     Ok(())
 }
 
-fn address_params((ip, port): &Address) -> Vec<(&'static str, String)> {
-    [("ip", ip.clone())].into_iter().chain(port.map(|it| ("port", it.to_string()))).collect()
+fn scope_params(scope: &DrainScope, (_, port): &Address) -> requests::DrainScope {
+    requests::DrainScope { port: *port, namespace_id: scope.namespace.clone() }
 }
 
 /// Sends a request, and prints its report.
 fn send(
     client: &Client,
-    method: Method,
+    request: &Encoded,
     scope: &DrainScope,
-    mut params: Vec<(&str, String)>,
     verb: &str,
 ) -> Result<DrainReport, Error> {
-    params.extend(scope.namespace.clone().map(|id| ("namespaceId", id)));
-    let pairs: Vec<_> = params.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    let response = client.call(|http| http.json(method, PATH, &pairs, &[]))?;
-    let report: DrainReport = parse_response(PATH, response)?;
+    let report: DrainReport = client.send_encoded(request)?;
 
     Output { json: scope.json }.print(&to_json(&report), || {
         let mut text = format!("{verb} {}\n", pluralize(report.instances.len(), "instance"));

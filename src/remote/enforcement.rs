@@ -3,17 +3,15 @@
 use crate::args::auth::AuthCommand;
 use crate::client::Client;
 use crate::error::{Error, SUCCESS};
-use crate::http::Method;
 use crate::output::{Output, note, pluralize, table, time_cell};
 use crate::release::Feature;
 use nacre_messages::enforcement::{DeniedAccess, EnforcementCheck, NamespaceEnforcement};
+use nacre_messages::requests::{CheckEnforcement, SetEnforcement};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
 use nacre_shards::auth::enforcement::ALL_NAMESPACES;
 use serde_json::json;
-
-const PATH: &str = "/v3/auth/enforcement";
 
 pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8, Error> {
     let (namespace, window_s) = match command {
@@ -23,8 +21,11 @@ pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8,
     };
     let namespace = namespace.as_deref().unwrap_or(ALL_NAMESPACES);
 
-    let pairs = [("namespaceId", namespace), ("windowSeconds", &*window_s.to_string())];
-    let check: EnforcementCheck = client.get_feature(Feature::ENFORCEMENT, PATH, &pairs)?;
+    let request = CheckEnforcement {
+        namespace_id: Some(namespace.to_owned()),
+        window_seconds: Some(i32::try_from(window_s).unwrap_or(i32::MAX)),
+    };
+    let check = client.send_feature(Feature::ENFORCEMENT, &request)?;
     let report = || {
         let printed = output.print(&to_json(&check), || format_check(namespace, &check));
         printed.map(|()| check.verdict.exit_code())
@@ -42,8 +43,7 @@ pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8,
         return Err(Error::Input(format!("namespace {namespace} does not exist")));
     }
 
-    let pairs = [("namespaceId", namespace), ("enforced", &*is_enforced.to_string())];
-    client.call(|http| http.json(Method::Put, PATH, &pairs, &[]))?;
+    client.send(&SetEnforcement { namespace_id: namespace.to_owned(), enforced: is_enforced })?;
 
     let result = json!({ "namespaceId": namespace, "enforced": is_enforced });
     output.print(&result, || format!("{}: {}\n", describe(namespace), state(is_enforced)))?;

@@ -13,6 +13,7 @@ use crate::error::{Error, SUCCESS};
 use crate::key_text::{entry_rows, file_name, note_skipped, value_text};
 use crate::output::{pluralize, table};
 use nacre_messages::keys::{KeyList, KeySearchResult};
+use nacre_messages::requests::{ListKeys, SearchKeys};
 use nacre_messages::to_json;
 
 /// Runs a command, which moves the session to each namespace that it writes. `has_namespace` says
@@ -40,7 +41,8 @@ pub fn run(session: &mut Session, command: &KeyCommand, has_namespace: bool) -> 
 
 fn list_keys(session: &Session, name: &ConfigName, secrets: SecretArgs) -> Result<(), Error> {
     let source = api::source(&session.namespace, &name.group, &name.data_id);
-    let list: KeyList = api::post(session, "list", &source, secrets)?;
+    let list =
+        session.client.send_with_body(&ListKeys { show_secrets: secrets.show_secrets }, &source)?;
     api::require_existing(&list.file)?;
     api::require_keys(&list.file)?;
 
@@ -58,9 +60,13 @@ fn search(
 ) -> Result<(), Error> {
     let mut all = KeySearchResult { next: Some(String::new()), ..KeySearchResult::default() };
     while let Some(from) = all.next.take() {
-        let pairs =
-            [("key", key), ("namespaceId", namespace), ("groupName", group), ("from", &from)];
-        let page: KeySearchResult = api::get(session, "search", &pairs, secrets)?;
+        let page = session.client.send(&SearchKeys {
+            key: key.to_owned(),
+            namespace_id: Some(namespace.to_owned()),
+            group_name: Some(group.to_owned()),
+            from: Some(from),
+            show_secrets: secrets.show_secrets,
+        })?;
         all.configs.extend(page.configs);
         all.skipped.extend(page.skipped);
         all.searched += page.searched;

@@ -30,6 +30,7 @@ mod outage;
 pub mod output;
 pub mod parallel;
 pub mod release;
+pub mod request;
 pub mod resolver;
 mod restarts;
 pub mod risk;

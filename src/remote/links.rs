@@ -6,7 +6,10 @@ use crate::config::api::Key;
 use crate::diagnosis;
 use crate::error::Error;
 use crate::output::{note, pluralize};
-use crate::service::service_query_params;
+use crate::request::Encoded;
+use nacre_messages::requests::{
+    GetConfigSources, GetServiceSources, LinkedFilter, ListLinkedConfigs,
+};
 use nacre_messages::sharing::{ConfigSources, LinkedName, ServiceSources, Source};
 use std::collections::BTreeMap;
 
@@ -18,13 +21,17 @@ pub fn describe_source(source: &Source, own_group: &str) -> String {
 }
 
 pub fn config_sources(session: &Session, key: &Key) -> Result<ConfigSources, Error> {
-    let path = "/v3/console/cs/config/sources";
-    Ok(session.client.get_if_supported(path, &key.query_params(session))?.unwrap_or_default())
+    let request = GetConfigSources {
+        data_id: key.data_id.clone(),
+        group_name: key.group.clone(),
+        namespace: session.namespace_param(),
+    };
+    Ok(session.client.send_if_found(&request)?.unwrap_or_default())
 }
 
 pub fn service_sources(session: &Session, name: &ServiceName) -> Result<ServiceSources, Error> {
-    let (path, pairs) = ("/v3/console/ns/service/sources", service_query_params(session, name));
-    Ok(session.client.get_if_supported(path, &pairs)?.unwrap_or_default())
+    let request = GetServiceSources { service: session.service_params(name) };
+    Ok(session.client.send_if_found(&request)?.unwrap_or_default())
 }
 
 /// The source of a config that the namespace does not have itself.
@@ -60,8 +67,9 @@ pub fn note_write(session: &Session, key: &Key, is_deletion: bool) {
 }
 
 fn linked_configs(session: &Session) -> Vec<LinkedName> {
-    let (path, pairs) = ("/v3/console/cs/config/linked", [("namespaceId", &*session.namespace)]);
-    session.client.get_paged(path, &pairs, usize::MAX).unwrap_or_else(|error| {
+    let filter = LinkedFilter { namespace: session.namespace_param(), ..LinkedFilter::default() };
+    let request = Encoded::new(&ListLinkedConfigs { filter });
+    session.client.get_paged(request.path, &request.pairs(), usize::MAX).unwrap_or_else(|error| {
         // Otherwise the server has no links, or the user may read only a part of the namespace.
         if let Error::Unavailable(cause) = error {
             note(&format!("failed to list the links: {cause}"));

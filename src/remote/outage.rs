@@ -4,23 +4,17 @@ use crate::args::ServiceName;
 use crate::args::outage::OutageCommand;
 use crate::client::{Client, Session};
 use crate::error::Error;
-use crate::http::Method;
 use crate::namespace;
 use crate::output::{Output, format_time, note, pluralize, table, time_cell};
 use crate::release::Feature;
-use crate::service::service_query_params;
-use nacre_messages::timeline::{
-    OpenOutage, OpenOutages, OutageUncertainty, ServiceOutage, TimelineName,
-};
+use nacre_messages::requests::{DismissOutage, ListOutages};
+use nacre_messages::timeline::{OpenOutage, OpenOutages, ServiceOutage, TimelineName};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
 use nacre_terminal::colour::Tone;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
-
-const LIST_PATH: &str = "/v3/console/nacre/timeline/outages";
-const DISMISS_PATH: &str = "/v3/console/nacre/timeline/outage";
 
 /// How often, and how many times, `dismiss` checks whether the outage has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -51,16 +45,12 @@ pub fn fetch(client: &Client, namespace: &str) -> Result<OpenOutages, Error> {
 
 /// With `is_strict`, the server denies a user who may read nothing of the selection.
 fn fetch_list(client: &Client, namespace: &str, is_strict: bool) -> Result<OpenOutages, Error> {
-    let strict = is_strict.to_string();
-    let pairs = [("namespaceId", namespace), ("perService", "true"), ("strict", &strict)];
-    let mut json: Value = client.get_feature(Feature::OUTAGES, LIST_PATH, &pairs)?;
-
-    // Release 0.5.0 lacks this field, and tracks outages only with the timeline.
-    if json.get("unknown").is_none() && json["enabled"] == false {
-        json["unknown"] = to_json(&OutageUncertainty::NotTracked);
-    }
-    serde_json::from_value(json)
-        .map_err(|error| Error::Request(format!("invalid list of outages: {error}")))
+    let request = ListOutages {
+        namespace_id: Some(namespace.to_owned()),
+        per_service: true,
+        strict: is_strict,
+    };
+    client.send_feature(Feature::OUTAGES, &request)
 }
 
 /// Exits with 1 if a service is down, and with 2 if the server cannot tell.
@@ -107,10 +97,9 @@ fn find(session: &Session, name: &ServiceName) -> Result<Option<OpenOutage>, Err
 /// Returns when the outage has ended.
 fn dismiss(session: &Session, name: &ServiceName) -> Result<(), Error> {
     let label = format!("{}/{} in namespace {}", name.group, name.service, session.namespace);
-    let pairs = service_query_params(session, name);
     session
         .client
-        .call(|http| http.json(Method::Delete, DISMISS_PATH, &pairs, &[]))
+        .send(&DismissOutage { service: session.service_params(name) })
         .map_err(|error| error.context(format_args!("failed to dismiss the outage of {label}")))?;
 
     for _ in 0..POLLS_MAX {

@@ -2,11 +2,12 @@
 
 use crate::change::args::RestartArgs;
 use crate::client::Session;
+use crate::config::api::Key;
 use crate::error::Error;
-use crate::http::Pair;
 use crate::output::{format_time, note, table};
 use nacre_messages::applications::{ProcessStart, RestartReport, StartCounts, StartStatus};
 use nacre_messages::changes::Change;
+use nacre_messages::requests::{ApiRequest, GetChangeRestarts, GetConfigRestarts};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
 use std::time::Duration;
@@ -17,15 +18,23 @@ const LISTED_MAX: usize = 50;
 const WAIT_MS_MAX: u64 = 30_000;
 
 /// The report is an addition to another command's output, so a failure is only noted.
-fn fetch(session: &Session, path: &str, pairs: &[Pair<'_>]) -> Option<RestartReport> {
-    session.client.get_if_supported(path, pairs).unwrap_or_else(|error| {
+fn fetch(
+    session: &Session,
+    request: &impl ApiRequest<Body = (), Response = RestartReport>,
+) -> Option<RestartReport> {
+    session.client.send_if_found(request).unwrap_or_else(|error| {
         note(&format!("it is unknown which processes have started since the change: {error}"));
         None
     })
 }
 
-pub fn of_config(session: &Session, name: &[Pair<'_>]) -> Option<RestartReport> {
-    fetch(session, "/v3/console/cs/config/restarts", name)
+pub fn of_config(session: &Session, key: &Key) -> Option<RestartReport> {
+    let request = GetConfigRestarts {
+        namespace_id: Some(session.namespace.clone()),
+        group_name: Some(key.group.clone()),
+        data_id: key.data_id.clone(),
+    };
+    fetch(session, &request)
 }
 
 /// Returns `None` unless the change is completed, and the server can tell. If a restart is
@@ -35,11 +44,11 @@ pub fn of_change(session: &Session, change: &Change, args: RestartArgs) -> Optio
         return None;
     }
 
-    let id = change.id.to_string();
-    let ignore_unused = args.ignore_unused.to_string();
-    let pairs =
-        [("namespaceId", &*session.namespace), ("id", &id), ("ignoreUnused", &ignore_unused)];
-    let read = || fetch(session, "/v3/console/cs/change/restarts", &pairs);
+    let request = GetChangeRestarts {
+        change: session.change_params(change.id),
+        ignore_unused: args.ignore_unused,
+    };
+    let read = || fetch(session, &request);
 
     let report = read()?;
     match report.retry_after_ms {

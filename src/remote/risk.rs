@@ -3,17 +3,14 @@
 
 use crate::client::Client;
 use crate::error::Error;
-use crate::http::{HttpClient, HttpError, Pair};
+use crate::http::{HttpClient, HttpError};
 use crate::output::note;
+use crate::request::Encoded;
 use crate::variable::{self, Environment};
 use clap::ValueEnum;
 use nacre_messages::reasons::ReasonCode;
 use nacre_runtime::escape;
-use serde_json::Value;
 use std::io::{self, IsTerminal};
-
-/// Sends an edit with the given query.
-type EditRequest<'a> = &'a dyn Fn(&HttpClient, &[Pair<'_>]) -> Result<Value, HttpError>;
 
 /// The response to a risk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -52,24 +49,18 @@ impl OnRisk {
         }
     }
 
-    /// Sends an edit whose risk only the server knows. `request` gets the query to use: `pairs`,
-    /// and the parameter `force`.
+    /// Sends an edit whose risk only the server knows. `request` builds it for a value of `force`.
     pub(crate) fn send_edit(
         self,
         client: &Client,
         is_forced: bool,
-        pairs: &[Pair<'_>],
-        request: EditRequest<'_>,
+        request: &dyn Fn(Option<bool>) -> Encoded,
     ) -> Result<(), Error> {
-        let send = |http: &HttpClient, force: &str| {
-            let mut query = pairs.to_vec();
-            query.push(("force", force));
-            request(http, &query).map(drop)
-        };
+        let send = |http: &HttpClient, force| request(Some(force)).send_to(http).map(drop);
 
         if !is_forced {
             // A server of 0.4.0 also rejects a risky edit without the parameter.
-            let risk = client.call(|http| match send(http, "false") {
+            let risk = client.call(|http| match send(http, false) {
                 Ok(()) => Ok(None),
                 Err(error) if self == Self::Refuse => Err(error),
                 Err(error) => risk_in_refusal(&error).map(Some).ok_or(error),
@@ -77,7 +68,7 @@ impl OnRisk {
             let Some(risk) = risk else { return Ok(()) };
             self.confirm(&escape::one_line(&risk), "use --force if that is intended")?;
         }
-        client.call(|http| send(http, "true"))
+        client.call(|http| send(http, true))
     }
 }
 

@@ -3,10 +3,11 @@
 use crate::args::{InstanceCommand, InstanceSelector, ListFilter, ServiceName};
 use crate::client::Session;
 use crate::error::Error;
-use crate::http::{Method, Pair, REQUIRE_COMPLETE};
+use crate::http::{Pair, REQUIRE_COMPLETE};
 use crate::listing::{Listing, Part};
 use crate::output::{mark_shortage, mark_status, table, to_cell};
 use crate::{group_hint, links, namespace, outage};
+use nacre_messages::requests::EditInstances;
 use nacre_messages::resource_status::ResourceStatus;
 use nacre_runtime::escape;
 use nacre_terminal::colour::Tone;
@@ -48,7 +49,7 @@ impl Instance {
     }
 }
 
-pub fn service_query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
+fn service_query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
     [
         ("namespaceId", &session.namespace),
         ("groupName", &name.group),
@@ -144,16 +145,17 @@ pub fn print_instances(session: &Session, name: &ServiceName) -> Result<(), Erro
 }
 
 pub fn run_instance_command(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
-    let (targets, state, (field, value), is_guarded) = match command {
+    let set_enabled =
+        |enabled| EditInstances { enabled: Some(enabled), ..EditInstances::default() };
+    let (targets, state, edit, is_guarded) = match command {
         InstanceCommand::List(name) => return print_instances(session, name),
-        InstanceCommand::Enable(instances) => {
-            (instances, "enabled", ("enabled", json!(true)), false)
-        }
+        InstanceCommand::Enable(instances) => (instances, "enabled", set_enabled(true), false),
         InstanceCommand::Reset { instances, fields } => {
-            (instances, "reset", ("reset", json!(fields.join(","))), false)
+            let edit = EditInstances { reset: Some(fields.join(",")), ..EditInstances::default() };
+            (instances, "reset", edit, false)
         }
         InstanceCommand::Disable { instances, force } => {
-            (instances, "disabled", ("enabled", json!(false)), !force)
+            (instances, "disabled", set_enabled(false), !force)
         }
     };
     let all = fetch_instances(session, &targets.name);
@@ -169,14 +171,16 @@ pub fn run_instance_command(session: &Session, command: &InstanceCommand) -> Res
     let to_json =
         |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
     let addresses = selected.iter().map(to_json).collect::<Value>().to_string();
-    let change = [("instances", &*addresses), (field, &*to_cell(&value))];
-    let pairs = [&service_query_params(session, &targets.name)[..], &change].concat();
-    session
-        .client
-        .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))
-        .map_err(|error| {
+    let (field, value) = match edit.enabled {
+        Some(enabled) => ("enabled", json!(enabled)),
+        None => ("reset", json!(edit.reset)),
+    };
+    let service = session.service_params(&targets.name);
+    session.client.send(&EditInstances { service, instances: addresses, ..edit }).map_err(
+        |error| {
             error.context(format_args!("failed to update instances of {}", targets.name.service))
-        })?;
+        },
+    )?;
     let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, field: value });
     session.output.print(&selected.iter().map(result).collect(), || {
         selected.iter().map(|it| format!("{state} {}\n", escape::one_line(&it.address()))).collect()

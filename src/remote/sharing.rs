@@ -5,11 +5,15 @@ use crate::args::sharing::{ConsumerArgs, LinkArgs, ResourceSelector, SharingComm
 use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
-use crate::http::Method;
 use crate::listing::{Listing, Part};
 use crate::output::{note, table};
+use crate::request::Encoded;
 use crate::risk::OnRisk;
 use crate::{links, namespace};
+use nacre_messages::requests::{
+    AddConsumers, DeleteExport, DeleteLink, GetSharing, PutExport, PutLink, RemoveConsumers,
+    RuleParams,
+};
 use nacre_messages::sharing::{
     DependentLink, Export, ExportRequest, LinkRequest, LinkSource, Sharing, SharingRule, Source,
     SourceRequest,
@@ -17,10 +21,8 @@ use nacre_messages::sharing::{
 use nacre_messages::to_json;
 use nacre_shards::config::sharing::pattern;
 use nacre_shards::config::sharing::record::ROLE_PREFIX;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeSet;
-
-const PATH: &str = "/v3/console/core/sharing";
 
 pub fn run(session: &mut Session, command: &SharingCommand, on_risk: OnRisk) -> Result<(), Error> {
     let shared = &*session;
@@ -49,25 +51,33 @@ pub fn run(session: &mut Session, command: &SharingCommand, on_risk: OnRisk) -> 
             check_consumers(session, to)?;
             let editor =
                 editor(*force).check(|| find_dependents(session, &record.name, Some(&export)))?;
-            editor.save_or_delete("export", &record.name, Some(to_json(&export)))
+            editor.send("save", "export", &record.name, &|rule| {
+                Encoded::with_body(&PutExport { rule }, &export)
+            })
         }
         SharingCommand::AddConsumer(args) => {
             check_consumers(session, &args.consumers)?;
-            editor(false).change_consumers(Method::Post, args)
+            editor(false).send("save", "export", &args.name, &|rule| {
+                Encoded::new(&AddConsumers { rule, consumers: args.consumers.join(",") })
+            })
         }
         SharingCommand::RemoveConsumer { args, force } => remove_consumers(editor(*force), args),
         SharingCommand::Unexport { name, force } => {
             let editor = editor(*force).check(|| find_dependents(session, name, None))?;
-            editor.save_or_delete("export", name, None)
+            editor.send("delete", "export", name, &|rule| Encoded::new(&DeleteExport { rule }))
         }
         SharingCommand::Link(args) => {
             let link = link_request(args);
             for source in &link.sources {
                 namespace::check_referenced_namespace(session, &source.namespace_id)?;
             }
-            editor(args.force).save_or_delete("link", &args.record.name, Some(to_json(&link)))
+            editor(args.force).send("save", "link", &args.record.name, &|rule| {
+                Encoded::with_body(&PutLink { rule }, &link)
+            })
         }
-        SharingCommand::Unlink { name } => editor(false).save_or_delete("link", name, None),
+        SharingCommand::Unlink { name } => {
+            editor(false).send("delete", "link", name, &|rule| Encoded::new(&DeleteLink { rule }))
+        }
         SharingCommand::Sources(selector) => print_sources(session, selector),
     }
 }
@@ -94,39 +104,23 @@ impl Editor<'_> {
         Ok(Self { is_forced: true, ..self })
     }
 
-    /// Saves an export or link, or deletes it if `body` is `None`.
-    fn save_or_delete(&self, side: &str, name: &str, body: Option<Value>) -> Result<(), Error> {
+    /// Sends the request that `encode` builds. `verb` and `side` describe it, as in "save link".
+    fn send(
+        &self,
+        verb: &str,
+        side: &str,
+        name: &str,
+        encode: &dyn Fn(RuleParams) -> Encoded,
+    ) -> Result<(), Error> {
         let Self { session, on_risk, is_forced } = *self;
-        let path = format!("{PATH}/{side}");
-        let pairs = [("namespaceId", &*session.namespace), ("name", name)];
-        let verb = if body.is_some() { "save" } else { "delete" };
-
-        let result =
-            on_risk.send_edit(&session.client, is_forced, &pairs, &|http, query| match &body {
-                Some(body) => http.send_json(Method::Put, &path, query, &body.to_string()),
-                None => http.json(Method::Delete, &path, query, &[]),
-            });
+        let result = on_risk.send_edit(&session.client, is_forced, &|force| {
+            let (namespace, name) = (session.namespace_param(), name.to_owned());
+            encode(RuleParams { namespace, name, revision: None, force })
+        });
         result.map_err(|error| error.context(format_args!("failed to {verb} {side} {name}")))?;
 
         let json = json!({ "type": side, "name": name, "result": format!("{verb}d") });
         session.output.print(&json, || format!("{verb}d {side} {name}\n"))
-    }
-
-    /// Adds the consumers with `Method::Post`, or removes them with `Method::Delete`.
-    fn change_consumers(&self, method: Method, args: &ConsumerArgs) -> Result<(), Error> {
-        let Self { session, on_risk, is_forced } = *self;
-        let (name, consumers) = (&*args.name, args.consumers.join(","));
-        let path = format!("{PATH}/export/consumers");
-        let pairs =
-            [("namespaceId", &*session.namespace), ("name", name), ("consumers", &consumers)];
-
-        let result = on_risk.send_edit(&session.client, is_forced, &pairs, &|http, query| {
-            http.json(method, &path, query, &[])
-        });
-        result.map_err(|error| error.context(format_args!("failed to save export {name}")))?;
-
-        let json = json!({ "type": "export", "name": name, "result": "saved" });
-        session.output.print(&json, || format!("saved export {name}\n"))
     }
 }
 
@@ -147,7 +141,9 @@ fn remove_consumers(editor: Editor<'_>, args: &ConsumerArgs) -> Result<(), Error
 
     let remains = |role: &str| !args.consumers.contains(&format!("{ROLE_PREFIX}{role}"));
     let risk = old.and_then(|old| describe_loss(old, &remaining, remains));
-    editor.check(|| Ok(risk))?.change_consumers(Method::Delete, args)?;
+    editor.check(|| Ok(risk))?.send("save", "export", &args.name, &|rule| {
+        Encoded::new(&RemoveConsumers { rule, consumers: args.consumers.join(",") })
+    })?;
 
     for consumer in args.consumers.iter().filter(|it| allows(&remaining, it)) {
         note(&format!("warning: a pattern of export {} still matches {consumer}", args.name));
@@ -182,7 +178,7 @@ fn link_request(link: &LinkArgs) -> LinkRequest {
 }
 
 fn fetch_sharing_records(session: &Session) -> Result<Sharing, Error> {
-    session.client.get(PATH, &[("namespaceId", &session.namespace)])
+    session.client.send(&GetSharing { namespace: session.namespace_param() })
 }
 
 fn namespaced_name(link: &DependentLink) -> String {

@@ -3,10 +3,14 @@
 use crate::args::site::{MirrorArgs, MirroredInstance, SiteArgs, SiteCommand};
 use crate::client::Client;
 use crate::error::{Error, SUCCESS};
-use crate::http::{Method, Pair};
 use crate::output::{Output, format_time, pluralize, table, time_cell};
 use crate::release::Feature;
+use crate::request::Encoded;
 use crate::risk::OnRisk;
+use nacre_messages::requests::{
+    CheckFailover, ConfirmMirror, DeleteMirror, DeleteSite, ListSites, PendingChanges, PutMirror,
+    PutSite, ReleaseMirror, ReleaseMirrorConfig, SetMirrorInstance,
+};
 use nacre_messages::sites::{
     FailoverCheck, Mirror, MirrorRequest, PendingConfig, SiteRequest, Sites,
 };
@@ -17,8 +21,6 @@ use nacre_terminal::colour::Tone;
 use nacre_transport::outbound::authority;
 use serde_json::json;
 use std::path::Path;
-
-const PATH: &str = "/v3/console/core";
 
 /// Reads a text file in any encoding that editors save. The error names the file.
 pub type ReadText = fn(&Path) -> Result<String, String>;
@@ -41,7 +43,7 @@ pub fn run(
             ("site", args.name.clone(), "saved")
         }
         SiteCommand::Remove { name } => {
-            send(client, Method::Delete, "site", &[("name", name)])?;
+            client.send(&DeleteSite { name: name.clone() })?;
             ("site", name.clone(), "deleted")
         }
         SiteCommand::Mirror(args) => {
@@ -52,21 +54,23 @@ pub fn run(
             ("mirror", local, "saved")
         }
         SiteCommand::Unmirror { mirror, force } => {
-            let pairs = [("namespaceId", &**mirror), ("force", &force.to_string())];
-            send(client, Method::Delete, "mirror", &pairs)?;
+            client.send(&DeleteMirror { namespace_id: mirror.clone(), force: *force })?;
             ("mirror", mirror.clone(), "deleted")
         }
         SiteCommand::Confirm { mirror } => {
-            send(client, Method::Post, "mirror/confirm", &[("namespaceId", mirror)])?;
+            client.send(&ConfirmMirror { pending: pending_in(mirror) })?;
             ("mirror", mirror.clone(), "resumed")
         }
         SiteCommand::Release { mirror, data_id: Some(data_id), group } => {
-            let pairs = [("namespaceId", &**mirror), ("groupName", group), ("dataId", data_id)];
-            send(client, Method::Post, "mirror/config/release", &pairs)?;
+            client.send(&ReleaseMirrorConfig {
+                pending: pending_in(mirror),
+                group_name: Some(group.clone()),
+                data_id: data_id.clone(),
+            })?;
             ("config", format!("{group}/{data_id}"), "released")
         }
         SiteCommand::Release { mirror, .. } => {
-            send(client, Method::Post, "mirror/release", &[("namespaceId", mirror)])?;
+            client.send(&ReleaseMirror { pending: pending_in(mirror) })?;
             ("the delayed configs of mirror", mirror.clone(), "released")
         }
     };
@@ -76,40 +80,38 @@ pub fn run(
 }
 
 fn put_site(client: &Client, name: &str, request: &SiteRequest) -> Result<(), Error> {
-    let (path, body) = (format!("{PATH}/site"), to_json(request).to_string());
-    let result = client.call(|http| http.send_json(Method::Put, &path, &[("name", name)], &body));
+    let result = client.send_with_body(&PutSite { name: name.to_owned() }, request);
     result.map(drop).map_err(|error| error.context(format_args!("failed to save site {name}")))
 }
 
 fn put_mirror(client: &Client, id: &str, args: &MirrorArgs, on_risk: OnRisk) -> Result<(), Error> {
-    let (path, body) = (format!("{PATH}/mirror"), to_json(&mirror_request(args)?).to_string());
-    let result = on_risk.send_edit(client, args.force, &[("namespaceId", id)], &|http, query| {
-        http.send_json(Method::Put, &path, query, &body)
+    let body = mirror_request(args)?;
+    let result = on_risk.send_edit(client, args.force, &|force| {
+        Encoded::with_body(&PutMirror { namespace_id: id.to_owned(), force }, &body)
     });
     result.map_err(|error| error.context(format_args!("failed to save mirror {id}")))
 }
 
-fn send(client: &Client, method: Method, route: &str, pairs: &[Pair<'_>]) -> Result<(), Error> {
-    client.call(|http| http.json(method, &format!("{PATH}/{route}"), pairs, &[])).map(drop)
+fn pending_in(mirror: &str) -> PendingChanges {
+    PendingChanges { namespace_id: mirror.to_owned(), listing: None }
 }
 
 /// Returns the instance's address.
 fn put_instance(client: &Client, args: &MirroredInstance, enabled: bool) -> Result<String, Error> {
     let (ip, port) = &args.address;
-    let pairs = [
-        ("namespaceId", &*args.mirror),
-        ("groupName", &args.name.group),
-        ("serviceName", &args.name.service),
-        ("ip", ip),
-        ("port", &port.to_string()),
-        ("enabled", &enabled.to_string()),
-    ];
-    send(client, Method::Put, "mirror/instance", &pairs).map(|()| authority(ip, Some(*port)))
+    client.send(&SetMirrorInstance {
+        namespace_id: args.mirror.clone(),
+        group_name: Some(args.name.group.clone()),
+        service_name: args.name.service.clone(),
+        ip: ip.clone(),
+        port: *port,
+        enabled,
+    })?;
+    Ok(authority(ip, Some(*port)))
 }
 
 fn print_check(client: &Client, output: Output, namespace: &str) -> Result<u8, Error> {
-    let pairs = [("namespaceId", namespace)];
-    let found = client.get_if_supported(&format!("{PATH}/sites/check"), &pairs)?;
+    let found = client.send_if_found(&CheckFailover { namespace_id: namespace.to_owned() })?;
     let check: FailoverCheck = found.ok_or_else(|| missing(Feature::FAILOVER_CHECK))?;
 
     output.print(&to_json(&check), || format_check(&check))?;
@@ -179,7 +181,7 @@ fn mirror_request(args: &MirrorArgs) -> Result<MirrorRequest, Error> {
 }
 
 fn fetch(client: &Client) -> Result<Sites, Error> {
-    let found = client.get_if_supported(&format!("{PATH}/sites"), &[])?;
+    let found = client.send_if_found(&ListSites {})?;
     found.ok_or_else(|| missing(Feature::SITES))
 }
 

@@ -4,15 +4,15 @@ use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::Error;
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, note, pluralize, table, to_cell};
+use crate::request::Encoded;
 use crate::{diagnosis, outage, parallel};
 use nacre_messages::expiry::{self, Expiry};
 use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::requests::{GetVerdict, GetVerdictDetails, ListClientProblems};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
 use nacre_terminal::colour::Tone;
 use serde_json::{Value, json};
-
-const VERDICT_PATH: &str = "/v3/console/nacre/verdict";
 
 /// The status of every node, which needs the on-call permission.
 pub struct NodeStatuses {
@@ -25,7 +25,7 @@ pub struct NodeStatuses {
 /// Fetches the server's verdict; `None` if its release reports none. Details need a login.
 pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<ClusterHealth>, Error> {
     if with_details {
-        match client.get_if_supported(&format!("{VERDICT_PATH}/details"), &[]) {
+        match client.send_if_found(&GetVerdictDetails {}) {
             // Behind a load balancer, a node with another signing key rejects the login's token.
             Err(Error::Denied(reason)) => note(&format!(
                 "a node rejects the token; for details, query one node directly: {reason}"
@@ -36,9 +36,9 @@ pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<Cluste
 
     // During an upgrade, another of the addresses may have the verdict.
     let fetch = |http: &HttpClient| {
-        serde_json::from_value(http.json(Method::Get, VERDICT_PATH, &[], &[]).ok()?).ok()
+        serde_json::from_value(Encoded::new(&GetVerdict {}).send_to(http).ok()?).ok()
     };
-    let health = client.get_if_supported(VERDICT_PATH, &[])?;
+    let health = client.send_if_found(&GetVerdict {})?;
     Ok(health.or_else(|| client.servers().into_iter().find_map(fetch)))
 }
 
@@ -91,7 +91,9 @@ pub fn run(
     };
     let nodes = members.is_some().then(nodes).flatten();
     // Problems of clients do not make the cluster unhealthy. Earlier releases do not report them.
-    let problems = members.as_ref().and_then(|_| diagnosis::fetch_problems(client, &[]).ok());
+    let problems = members
+        .as_ref()
+        .and_then(|_| diagnosis::fetch_problems(client, &ListClientProblems::default()).ok());
     let problems = problems.map(|problems| problems.total);
     let outages = outage::fetch(client, "");
     let outage_line = match &outages {

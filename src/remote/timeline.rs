@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::output::{Output, local_time, note};
 use crate::release::Feature;
 use clap::{ArgGroup, Args};
+use nacre_messages::requests::{EventFilter, ListEvents};
 use nacre_messages::timeline::{ClockOffset, TimelineEvent, TimelinePage, TimelineRequest};
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
@@ -83,24 +84,28 @@ impl TimelineArgs {
 
 /// Fetches one page over HTTP, with the permissions of the client's user.
 pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<TimelinePage, Error> {
-    let values = [
-        ("since", request.since.to_string()),
-        ("until", request.until.map(|it| it.to_string()).unwrap_or_default()),
-        ("namespaceId", request.namespaces.join(",")),
-        ("groupName", request.group.clone()),
-        ("serviceName", request.service.clone()),
-        ("dataId", request.config.clone()),
-        ("address", request.address.clone()),
-        ("user", request.user.clone()),
-        ("kind", request.kinds.join(",")),
-        ("oldestFirst", request.oldest_first.to_string()),
-        ("pageSize", request.limit.unwrap_or(PAGE_ROWS).to_string()),
-        ("cursor", request.cursor.clone()),
-    ];
-    let pairs = values.iter().map(|(name, value)| (*name, value.as_str()));
-    let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
+    let text = |text: String| Some(text).filter(|text| !text.is_empty());
+    let TimelineRequest { since, until, oldest_first, merge_requests, limit, .. } = *request;
+    let filter = EventFilter {
+        namespace_id: text(request.namespaces.join(",")),
+        group_name: text(request.group.clone()),
+        service_name: text(request.service.clone()),
+        data_id: text(request.config.clone()),
+        address: text(request.address.clone()),
+        user: text(request.user.clone()),
+        kind: text(request.kinds.join(",")),
+    };
 
-    client.get_feature(Feature::TIMELINE, "/v3/console/nacre/timeline", &pairs)
+    let request = ListEvents {
+        since: Some(since),
+        until,
+        filter,
+        oldest_first,
+        merge_requests,
+        page_size: Some(limit.unwrap_or(PAGE_ROWS) as u64),
+        cursor: text(request.cursor.clone()),
+    };
+    client.send_feature(Feature::TIMELINE, &request)
 }
 
 /// Prints all pages. Returns the exit code, which says unknown if a node's events are missing.

@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::http::Method;
 use crate::output::{format_time, note, terminate_lines};
 use crate::service;
+use nacre_messages::requests::WatchService;
 use nacre_runtime::clock::wall_ms;
 use serde::Deserialize;
 use serde_json::json;
@@ -57,19 +58,13 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
 }
 
 pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Result<(), Error> {
-    #[derive(Deserialize)]
-    struct ChangesResponse {
-        since: u64,
-    }
     let mut revision = 0;
     let next = |previous: Option<&Vec<service::Instance>>| {
         if previous.is_some() {
             // Reset the revision, so that the poll after an error returns immediately.
-            let since = std::mem::take(&mut revision).to_string();
-            let pairs =
-                [&service::service_query_params(session, name)[..], &[("since", &*since)]].concat();
-            revision =
-                session.client.get::<ChangesResponse>("/v3/console/nacre/changes", &pairs)?.since;
+            let since = Some(std::mem::take(&mut revision));
+            let request = WatchService { service: session.service_params(name), since };
+            revision = session.client.send(&request)?.since;
         }
         match service::fetch_instances(session, name) {
             Err(Error::NotFound(_)) => Ok(Vec::new()),

@@ -5,13 +5,13 @@ use crate::args::WriteModeArgs;
 use crate::change::args::ChangeTarget;
 use crate::change::{self, proposal};
 use crate::client::{STATE_PATH, Session};
-use crate::config::api::{self, BATCH_PATH, Key};
+use crate::config::api::{self, Key};
 use crate::config::content::md5_hex;
 use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
 use crate::error::Error;
-use crate::http::Method;
 use crate::output::note;
 use nacre_messages::changes::{Change, DraftRequest, ItemAction, ItemRequest};
+use nacre_messages::requests::ApplyBatch;
 use nacre_messages::to_json;
 use nacre_shards::config::change::limits::ITEMS_MAX;
 use nacre_shards::limits::BATCH_BYTES_MAX;
@@ -230,9 +230,9 @@ pub fn follow(session: &Session, change: &mut Change, mode: &WriteModeArgs) -> R
 }
 
 fn send_batch(session: &Session, draft: &DraftRequest, is_dry_run: bool) -> Result<(), Error> {
-    let pairs = [("namespaceId", &*session.namespace), ("dryRun", &*is_dry_run.to_string())];
-    let body = json!({ "items": draft.items }).to_string();
-    session.client.call(|http| http.send_json(Method::Post, BATCH_PATH, &pairs, &body)).map(drop)
+    let request =
+        ApplyBatch { namespace: session.namespace_param(), source: None, dry_run: is_dry_run };
+    session.client.send_with_body(&request, &json!({ "items": draft.items })).map(drop)
 }
 
 fn wait_for_batch(

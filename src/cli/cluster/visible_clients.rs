@@ -3,12 +3,11 @@
 use super::{Missing, command_error, member_address};
 use nacre_admin::commands::lists::table::Listing;
 use nacre_admin::commands::wire::{CommandError, ListRequest, ROWS_MAX};
-use nacre_messages::clients::{ClientPage, ClientPageRow};
+use nacre_messages::clients::ClientPageRow;
 use nacre_messages::lists::{ListEnd, ListedClient, RowOrigin};
+use nacre_messages::requests::ListClients;
 use nacre_remote::client::Client;
 use nacre_remote::output::note;
-
-const PATH: &str = "/v3/console/nacre/clients";
 
 pub fn list(client: &Client, listing: &ListRequest) -> Result<Listing<ListedClient>, CommandError> {
     note("only the clients of readable names are listed; all need the on-call permission");
@@ -21,9 +20,13 @@ pub fn list(client: &Client, listing: &ListRequest) -> Result<Listing<ListedClie
     let mut rows = Vec::new();
     let mut next = Some(listing.from.clone().unwrap_or_default());
     while let Some(from) = next.as_deref().filter(|_| rows.len() < limit) {
-        let size = (limit - rows.len()).to_string();
-        let pairs = [("text", &*listing.name), ("from", from), ("pageSize", &*size)];
-        let page: ClientPage = client.get(PATH, &pairs).map_err(command_error)?;
+        let request = ListClients {
+            text: Some(listing.name.clone()),
+            from: Some(from.to_owned()),
+            page_size: i32::try_from(limit - rows.len()).ok(),
+            ..ListClients::default()
+        };
+        let page = client.send(&request).map_err(command_error)?;
 
         for node in page.silent {
             missing.nodes.insert(node, "it does not respond, or runs an earlier release".into());

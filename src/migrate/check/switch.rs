@@ -6,12 +6,14 @@ use crate::bridge::conflicts::{ConflictList, resolve_command_hint};
 use crate::bridge::health::BridgeHealth;
 use crate::bridge::is_mirror;
 use crate::bridge::options::{SIDE_NAMES, SyncMode, share_a_database};
-use crate::http::{HttpError, Method};
+use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::string;
 use crate::users::AccountDiff;
 use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::requests::GetVerdictDetails;
 use nacre_messages::verdict::Verdict;
+use nacre_remote::request::Encoded;
 use serde_json::json;
 use std::collections::HashSet;
 
@@ -41,7 +43,7 @@ pub fn assess(evidence: &Evidence<'_>) -> Result<Section, HttpError> {
 fn health(evidence: &Evidence<'_>) -> Option<Finding> {
     let new = Some(evidence.sides[1]).filter(|it| it.is_nacre())?;
     let finding = |status, text| Finding::new("health", status, text);
-    let health = match new.http.json(Method::Get, "/v3/console/nacre/verdict/details", &[], &[]) {
+    let health = match Encoded::new(&GetVerdictDetails {}).send_to(&new.http) {
         Err(error) if error.status == 404 => {
             return Some(finding(Status::Hidden, "this release of nacre does not report it"));
         }

@@ -2,20 +2,19 @@
 
 use super::args::{PolicyCommand, PolicyOptions, TokenCommand};
 use super::proposal::stages;
-use crate::client::{Client, Session, parse_response};
+use crate::client::{Client, Session};
 use crate::error::Error;
-use crate::http::Method;
 use crate::listing::{Listing, Part};
 use crate::namespace;
 use crate::output::{Output, note, pluralize, table, time_cell};
 use nacre_messages::changes::RolloutStage;
-use nacre_messages::policies::{Policy, PolicyRequest, SavedPolicy};
+use nacre_messages::policies::{Policy, PolicyRequest};
+use nacre_messages::requests::{
+    CreateToken, DeletePolicy, ListPolicies, ListTokens, RevokeToken, SetPolicy,
+};
 use nacre_messages::to_json;
-use nacre_messages::tokens::{ApiToken, CreatedApiToken};
+use nacre_messages::tokens::ApiToken;
 use serde_json::json;
-
-const POLICY_PATH: &str = "/v3/console/cs/policy";
-const TOKEN_PATH: &str = "/v3/auth/token";
 
 pub fn run_policy_command(session: &mut Session, command: &PolicyCommand) -> Result<(), Error> {
     match command {
@@ -35,8 +34,8 @@ pub fn run_policy_command(session: &mut Session, command: &PolicyCommand) -> Res
         PolicyCommand::Set(options) => set_policy(session, options),
         PolicyCommand::Delete { name } => {
             let Session { client, namespace, output } = &*session;
-            let pairs = [("namespaceId", &**namespace), ("name", name)];
-            client.call(|http| http.json(Method::Delete, POLICY_PATH, &pairs, &[]))?;
+            client
+                .send(&DeletePolicy { namespace: session.namespace_param(), name: name.clone() })?;
             output.print(&json!({ "name": name }), || {
                 format!("delete policy {name} in {namespace}\n")
             })
@@ -45,7 +44,7 @@ pub fn run_policy_command(session: &mut Session, command: &PolicyCommand) -> Res
 }
 
 fn list_policies(session: &Session) -> Result<Vec<Policy>, Error> {
-    session.client.get(&format!("{POLICY_PATH}/list"), &[("namespaceId", &session.namespace)])
+    session.client.send(&ListPolicies { namespace: session.namespace_param() })
 }
 
 fn policy_rows(session: &Session) -> Result<Part, Error> {
@@ -80,10 +79,8 @@ fn set_policy(session: &Session, options: &PolicyOptions) -> Result<(), Error> {
         minimum_stages: options.minimum_plan.as_ref().map(|plan| stages(&plan.stages)),
     };
 
-    let body = to_json(&policy).to_string();
-    let scope = [("namespaceId", &**namespace)];
-    let saved = client.call(|http| http.send_json(Method::Put, POLICY_PATH, &scope, &body))?;
-    let saved: SavedPolicy = parse_response(POLICY_PATH, saved)?;
+    let saved =
+        client.send_with_body(&SetPolicy { namespace: session.namespace_param() }, &policy)?;
     namespace::warn_if_unknown(session);
     saved.warnings.iter().for_each(|text| note(&format!("warning: {text}")));
 
@@ -113,20 +110,23 @@ fn format_stage(stage: &RolloutStage) -> String {
 pub fn run_token(client: &Client, output: Output, command: &TokenCommand) -> Result<(), Error> {
     match command {
         TokenCommand::List => {
-            let all: Vec<ApiToken> = client.get(&format!("{TOKEN_PATH}/list"), &[])?;
+            let all = client.send(&ListTokens {})?;
             let row = |it: ApiToken| [it.name, it.role, it.created_by, time_cell(it.expire_time)];
             let header = ["NAME", "ROLE", "CREATED BY", "EXPIRES (UTC)"];
             let absence = all.is_empty().then(|| "no API tokens".to_owned());
             output.print_list(&to_json(&all), absence, || table(header, all.into_iter().map(row)))
         }
         TokenCommand::Create { name, role, ttl } => {
-            let pairs = [("name", &**name), ("role", &**role), ("ttlSeconds", &*ttl.to_string())];
-            let token = client.call(|http| http.json(Method::Post, TOKEN_PATH, &pairs, &[]))?;
-            let token: CreatedApiToken = parse_response(TOKEN_PATH, token)?;
+            let ttl_seconds = i32::try_from(*ttl).unwrap_or(i32::MAX);
+            let token = client.send(&CreateToken {
+                name: name.clone(),
+                role: role.clone(),
+                ttl_seconds,
+            })?;
             output.print(&to_json(&token), || format!("{}\n", token.token))
         }
         TokenCommand::Revoke { name } => {
-            client.call(|http| http.json(Method::Delete, TOKEN_PATH, &[("name", name)], &[]))?;
+            client.send(&RevokeToken { name: name.clone() })?;
             output.print(&json!({ "name": name }), || format!("revoke token {name}\n"))
         }
     }

@@ -5,13 +5,12 @@ mod process;
 mod text;
 
 use super::args::CheckArgs;
-use super::{PATH, get_change};
-use crate::client::{Session, parse_response};
+use super::get_change;
+use crate::client::Session;
 use crate::error::Error;
-use crate::http::Method;
 use crate::output::note;
 use nacre_messages::changes::{Change, CheckRequest, CheckResponse};
-use nacre_messages::to_json;
+use nacre_messages::requests::ReportCheck;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::change::check::CheckAction;
 use process::{CheckProcess, Outcome};
@@ -171,10 +170,7 @@ impl<'a> Runner<'a> {
             request.output = text::output_tail(&it.output);
         }
 
-        let Session { client, namespace, .. } = self.session;
-        let path = &format!("{PATH}/runner");
-        let pairs = [("namespaceId", &**namespace), ("id", &self.change_id.to_string())];
-        let body = to_json(&request).to_string();
-        parse_response(path, client.call(|http| http.send_json(Method::Post, path, &pairs, &body))?)
+        let change = self.session.change_params(self.change_id);
+        self.session.client.send_with_body(&ReportCheck { change }, &request)
     }
 }

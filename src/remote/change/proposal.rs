@@ -1,15 +1,14 @@
 //! The requests that check, save and publish a draft.
 
 use super::args::{ChangeTarget, ProposalArgs};
-use super::{PATH, send_action};
-use crate::client::{Session, parse_response};
+use super::send_action;
+use crate::client::Session;
 use crate::error::Error;
-use crate::http::Method;
 use crate::output::{format_time, note};
 use nacre_messages::changes::{
     Change, DraftRequest, EarlierRejection, RolloutPlan, RolloutStage, WatchedService,
 };
-use nacre_messages::to_json;
+use nacre_messages::requests::{CheckDraft, CreateChange};
 use nacre_runtime::escape::one_line;
 use nacre_shards::config::change::plan::{ServiceName, Stage};
 
@@ -35,26 +34,18 @@ pub fn plan(proposal: &ProposalArgs) -> Option<RolloutPlan> {
     })
 }
 
-fn post(
-    session: &Session,
-    path: &str,
-    source: &str,
-    draft: &DraftRequest,
-) -> Result<Change, Error> {
-    let pairs = [("namespaceId", &*session.namespace), ("source", source)];
-    let body = to_json(draft).to_string();
-    let response = session.client.call(|http| http.send_json(Method::Post, path, &pairs, &body))?;
-    parse_response(path, response)
-}
-
 pub fn check_draft(session: &Session, source: &str, draft: &DraftRequest) -> Result<Change, Error> {
-    let checked = post(session, &format!("{PATH}/check"), source, draft);
+    let request =
+        CheckDraft { namespace: session.namespace_param(), source: Some(source.to_owned()) };
+    let checked = session.client.send_with_body(&request, draft);
     checked.map_err(|error| error.context("the change would be rejected"))
 }
 
 /// Creates a draft, or returns the identical change that the user has already submitted.
 pub fn save_draft(session: &Session, source: &str, draft: &DraftRequest) -> Result<Change, Error> {
-    let saved = post(session, PATH, source, draft);
+    let request =
+        CreateChange { namespace: session.namespace_param(), source: Some(source.to_owned()) };
+    let saved = session.client.send_with_body(&request, draft);
     let change = saved.map_err(|error| error.context("failed to submit the change"))?;
 
     describe_rejection(&change).inspect(|line| note(line));

@@ -1,10 +1,10 @@
 //! Describes what a rollout watches, how far its stage is, and what it has observed.
 
-use super::PATH;
 use crate::client::Session;
 use crate::error::Error;
 use crate::output::note;
 use nacre_messages::changes::{Change, ChangeClients, ChangeEvent, Finding, RolloutSubject};
+use nacre_messages::requests::ListChangeClients;
 use nacre_runtime::escape;
 use nacre_shards::config::change::finding::abbreviate;
 
@@ -16,12 +16,8 @@ pub(super) fn get_clients(
     change: &Change,
     with_problems: bool,
 ) -> Result<ChangeClients, Error> {
-    let pairs = [
-        ("namespaceId", &*session.namespace),
-        ("id", &change.id.to_string()),
-        ("problems", &with_problems.to_string()),
-    ];
-    session.client.get(&format!("{PATH}/clients"), &pairs)
+    let change = session.change_params(change.id);
+    session.client.send(&ListChangeClients { change, problems: with_problems })
 }
 
 /// Fetches the clients of a change. A failure is only a warning: the change is not affected.

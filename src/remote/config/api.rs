@@ -5,7 +5,9 @@ use crate::client::{PAGE_SIZE, Session};
 use crate::error::Error;
 use crate::http::{Method, NO_CONTENT_MD5, Pair};
 use crate::output::note;
+use crate::request::Encoded;
 use nacre_messages::changes::ItemRequest;
+use nacre_messages::requests::{ApplyBatch, ConfigParams};
 use nacre_shards::config::attributes::{ConfigAttributes, PARAMETERS};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -13,7 +15,6 @@ use std::fmt;
 
 const CONFIG_PATH: &str = "/v3/console/cs/config";
 const HISTORY_LIST_PATH: &str = "/v3/console/cs/history/list";
-pub const BATCH_PATH: &str = "/v3/console/cs/config/batch";
 
 /// A config's name within a namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,6 +31,11 @@ impl Key {
         self.data_id.starts_with("cipher-")
     }
 
+    pub fn config_params(&self, session: &Session) -> ConfigParams {
+        ConfigParams::new(&session.namespace, &self.group, &self.data_id)
+    }
+
+    /// The parameters of Nacos' routes.
     pub fn query_params<'a>(&'a self, session: &'a Session) -> [Pair<'a>; 3] {
         [("namespaceId", &session.namespace), ("groupName", &self.group), ("dataId", &self.data_id)]
     }
@@ -149,9 +155,9 @@ pub fn item_request(
 
 /// Checks permissions, policies and quotas for a write, if the server supports the batch API.
 pub fn dry_run_write(session: &Session, item: &ItemRequest) -> Result<(), Error> {
-    let body = json!({ "items": [item] }).to_string();
-    let pairs = [("namespaceId", &*session.namespace), ("dryRun", "true")];
-    session.client.call(|http| match http.send_json(Method::Post, BATCH_PATH, &pairs, &body) {
+    let request = ApplyBatch { namespace: session.namespace_param(), source: None, dry_run: true };
+    let request = Encoded::with_body(&request, &json!({ "items": [item] }));
+    session.client.call(|http| match request.send_to(http) {
         Err(error) if error.status == 404 => Ok(()),
         result => result.map(drop),
     })

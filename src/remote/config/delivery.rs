@@ -6,6 +6,8 @@ use crate::error::{Error, format_list};
 use crate::output::note;
 use crate::parallel;
 use crate::release::Feature;
+use crate::request::Encoded;
+use nacre_messages::requests::GetConfigDelivery;
 use nacre_runtime::executor::now;
 use nacre_transport::outbound::Backoff;
 use serde::Deserialize;
@@ -101,10 +103,11 @@ fn fetch_delivery_report(
     key: &Key,
     with_names: bool,
 ) -> Result<DeliveryReport, Error> {
-    let with_names = with_names.to_string();
-    let extras = [("outdatedPolls", "true"), ("withNames", &with_names)];
-    let pairs = [&key.query_params(session)[..], &extras].concat();
-    session.client.get("/v3/console/cs/config/delivery", &pairs)
+    session.client.send_encoded(&Encoded::new(&GetConfigDelivery {
+        config: key.config_params(session),
+        outdated_polls: true,
+        with_names: Some(with_names),
+    }))
 }
 
 fn fetch_listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {

@@ -1,11 +1,11 @@
 //! Finds the change whose revert restores a version without an approval.
 
 use super::api::{self, Key};
-use crate::change::LIST_PATH;
 use crate::client::Session;
 use crate::error::Error;
 use crate::output::pluralize;
-use nacre_messages::changes::{Change, ChangeItem};
+use nacre_messages::changes::ChangeItem;
+use nacre_messages::requests::ListChanges;
 
 fn key_of(item: &ChangeItem) -> Key {
     Key { group: item.group_name.clone(), data_id: item.data_id.clone() }
@@ -14,8 +14,8 @@ fn key_of(item: &ChangeItem) -> Key {
 /// Describes the revert that returns `key` to the content with this MD5, if there is one.
 pub fn offer(session: &Session, key: &Key, md5: &str) -> Result<Option<String>, Error> {
     let namespace = &*session.namespace;
-    let all: Vec<Change> =
-        session.client.get(LIST_PATH, &[("namespaceId", namespace), ("open", "false")])?;
+    let all =
+        session.client.send(&ListChanges { namespace: session.namespace_param(), open: false })?;
     let latest_of = |key: &Key| {
         let completed = all.iter().filter(|it| it.state == "completed");
         let with_key = completed.filter(|it| it.items.iter().any(|item| key_of(item) == *key));

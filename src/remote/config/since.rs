@@ -3,9 +3,8 @@
 use super::api::{self, Key};
 use crate::args::rollback::RollbackArgs;
 use crate::change::{proposal, status_text};
-use crate::client::{Session, parse_response};
+use crate::client::Session;
 use crate::error::{Error, format_list};
-use crate::http::{Method, Pair};
 use crate::namespace::warn_if_unknown;
 use crate::output::local_time;
 use crate::output::{note, pluralize};
@@ -14,15 +13,13 @@ use crate::risk::OnRisk;
 use crate::timeline::period::{self, TimeSpec};
 use crate::write;
 use nacre_messages::changes::Change;
+use nacre_messages::requests::{PreviewRollback, RollbackParams, SubmitRollback};
 use nacre_messages::rollback::{
     KeptGrayRelease, RollbackItem, RollbackPlan, RollbackRequest, RollbackResult, RollbackTarget,
 };
-use nacre_messages::to_json;
 use nacre_runtime::clock::wall_ms;
 use nacre_shards::config::change::limits::ITEMS_MAX;
 use serde_json::json;
-
-const PATH: &str = "/v3/console/cs/change/rollback";
 
 struct Rollback<'a> {
     session: &'a Session,
@@ -103,20 +100,19 @@ fn skip_reason(item: &RollbackItem, namespace: &str) -> String {
 
 impl Rollback<'_> {
     /// The parameters of both requests.
-    fn query<'a>(&'a self, since: &'a str) -> Vec<Pair<'a>> {
-        let mut pairs = vec![("namespaceId", &*self.session.namespace), ("since", since)];
-        pairs.extend(self.args.by.as_deref().map(|user| ("user", user)));
-        pairs
+    fn params(&self) -> RollbackParams {
+        let namespace = self.session.namespace_param();
+        RollbackParams { namespace, since: self.since_ms, user: self.args.by.clone() }
     }
 
     fn fetch_plan(&mut self) -> Result<(), Error> {
-        let since = self.since_ms.to_string();
         loop {
-            let mut pairs = self.query(&since);
-            pairs.extend(self.args.group.as_deref().map(|group| ("groupName", group)));
-            pairs.extend(self.plan.next.as_deref().map(|from| ("from", from)));
-            let page: RollbackPlan =
-                self.session.client.get_feature(Feature::ROLLBACK_TO_TIME, PATH, &pairs)?;
+            let request = PreviewRollback {
+                rollback: self.params(),
+                group_name: self.args.group.clone(),
+                from: self.plan.next.clone(),
+            };
+            let page = self.session.client.send_feature(Feature::ROLLBACK_TO_TIME, &request)?;
 
             let plan = &mut self.plan;
             plan.items.extend(page.items);
@@ -232,11 +228,7 @@ impl Rollback<'_> {
             plan: proposal::plan(&mode.proposal),
         };
 
-        let body = to_json(&request).to_string();
-        let since = self.since_ms.to_string();
-        let pairs = self.query(&since);
-        let client = &self.session.client;
-        parse_response(PATH, client.call(|http| http.send_json(Method::Post, PATH, &pairs, &body))?)
+        self.session.client.send_with_body(&SubmitRollback { rollback: self.params() }, &request)
     }
 
     fn writes(&self) -> impl Iterator<Item = &RollbackItem> {

@@ -1,44 +1,8 @@
-//! Requests to the routes of keys.
+//! Names configs in the requests about keys, and checks the files of their responses.
 
-use crate::args::keys::SecretArgs;
-use crate::client::{Session, parse_response};
 use crate::error::Error;
-use crate::http::{Method, Pair};
 use crate::key_text::file_name;
 use nacre_messages::keys::{KeyFile, KeySource};
-use nacre_messages::to_json;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-
-const PATH: &str = "/v3/console/nacre/keys";
-
-fn secrets_pair(secrets: SecretArgs) -> Pair<'static> {
-    ("showSecrets", if secrets.show_secrets { "true" } else { "false" })
-}
-
-pub fn get<T: DeserializeOwned>(
-    session: &Session,
-    route: &str,
-    pairs: &[Pair<'_>],
-    secrets: SecretArgs,
-) -> Result<T, Error> {
-    session.client.get(&format!("{PATH}/{route}"), &[pairs, &[secrets_pair(secrets)]].concat())
-}
-
-pub fn post<T: DeserializeOwned>(
-    session: &Session,
-    route: &str,
-    body: &impl Serialize,
-    secrets: SecretArgs,
-) -> Result<T, Error> {
-    let path = format!("{PATH}/{route}");
-    let pairs = [secrets_pair(secrets)];
-    let body = to_json(body).to_string();
-
-    let response =
-        session.client.call(|http| http.send_json(Method::Post, &path, &pairs, &body))?;
-    parse_response(&path, response)
-}
 
 pub fn source(namespace: &str, group: &str, data_id: &str) -> KeySource {
     KeySource {

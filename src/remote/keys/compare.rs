@@ -8,6 +8,7 @@ use crate::key_text::{change_line, file_name};
 use crate::namespace::check_referenced_namespace;
 use crate::output::{note, pluralize};
 use nacre_messages::keys::{KeyComparison, KeyDiff, KeyDiffRequest, KeyProblem};
+use nacre_messages::requests::{CompareKeys, DiffKeys};
 use nacre_messages::to_json;
 use nacre_runtime::escape;
 use nacre_shards::key::DEFAULT_GROUP;
@@ -67,15 +68,18 @@ fn target_namespace<'a>(session: &'a Session, target: &'a TargetArgs) -> Result<
 }
 
 fn compare_namespaces(session: &Session, args: &CompareArgs) -> Result<KeyComparison, Error> {
-    let source = &*session.namespace;
     let target = target_namespace(session, &args.target)?;
-    let group = args.group.as_deref().unwrap_or_default();
 
     let mut all = KeyComparison { next: Some(String::new()), ..KeyComparison::default() };
     while let Some(from) = all.next.take() {
-        let pairs =
-            [("namespaceId", source), ("with", target), ("groupName", group), ("from", &from)];
-        let page: KeyComparison = api::get(session, "compare", &pairs, args.secrets)?;
+        let page = session.client.send(&CompareKeys {
+            namespace: session.namespace_param(),
+            with: target.to_owned(),
+            group_name: args.group.clone(),
+            data_id: None,
+            from: Some(from),
+            show_secrets: args.secrets.show_secrets,
+        })?;
         all.pairs.extend(page.pairs);
         all.same += page.same;
         all.unreadable += page.unreadable;
@@ -84,6 +88,7 @@ fn compare_namespaces(session: &Session, args: &CompareArgs) -> Result<KeyCompar
 
     // A mistyped source must not pass as a target that lacks nothing.
     if all.same + all.unreadable == 0 && !all.pairs.iter().any(|pair| pair.after.exists) {
+        let source = &session.namespace;
         return Err(Error::Input(format!("namespace {source} has no configs to compare")));
     }
     Ok(all)
@@ -100,13 +105,14 @@ pub fn compare_config(
     let namespace = target_namespace(session, target)?;
 
     if target.to_data_id.is_none() && target.to_group.is_none() {
-        let pairs = [
-            ("namespaceId", source),
-            ("with", namespace),
-            ("groupName", group),
-            ("dataId", data_id),
-        ];
-        let mut found: KeyComparison = api::get(session, "compare", &pairs, secrets)?;
+        let mut found = session.client.send(&CompareKeys {
+            namespace: session.namespace_param(),
+            with: namespace.to_owned(),
+            group_name: Some(group.to_owned()),
+            data_id: Some(data_id.to_owned()),
+            from: None,
+            show_secrets: secrets.show_secrets,
+        })?;
         if found.unreadable > 0 {
             let text =
                 format!("read permission is missing for {group}/{data_id}, or for its counterpart");
@@ -126,7 +132,9 @@ pub fn compare_config(
         ),
         after: api::source(source, group, data_id),
     };
-    let pair: KeyDiff = api::post(session, "diff", &request, secrets)?;
+    let pair = session
+        .client
+        .send_with_body(&DiffKeys { show_secrets: secrets.show_secrets }, &request)?;
     api::require_existing(&pair.after)?;
     Ok(pair)
 }

@@ -9,9 +9,10 @@ use crate::error::{Error, format_list};
 use crate::key_text::{file_name, key_name, note_skipped};
 use crate::output::{note, pluralize};
 use nacre_messages::keys::{
-    KeyAction, KeyDiff, KeyEdit, KeyEditRequest, KeyEditResult, KeyFile, KeyList, KeyProblem,
+    KeyAction, KeyDiff, KeyEdit, KeyEditRequest, KeyEditResult, KeyFile, KeyProblem,
     KeyReplaceRequest, KeyReplacement, KeySource,
 };
+use nacre_messages::requests::{ListKeys, PreviewKeyEdits, PreviewKeyReplacement};
 
 /// The default comment of a change names its keys if they fit into this many bytes.
 const COMMENT_KEYS_BYTES_MAX: usize = 120;
@@ -134,7 +135,9 @@ fn edit_config(
     may_create: bool,
     args: &SubmitArgs,
 ) -> Result<(), Error> {
-    let result: KeyEditResult = api::post(session, "edit", request, args.secrets)?;
+    let result = session
+        .client
+        .send_with_body(&PreviewKeyEdits { show_secrets: args.secrets.show_secrets }, request)?;
     if !result.file.exists || result.item.is_some() {
         check_creation(session, &result.file, may_create)?;
     }
@@ -191,7 +194,8 @@ fn note_overrides(
         return Ok(());
     }
 
-    let list: KeyList = api::post(session, "list", &api::same_version(&result.file), args.secrets)?;
+    let request = ListKeys { show_secrets: args.secrets.show_secrets };
+    let list = session.client.send_with_body(&request, &api::same_version(&result.file))?;
     for entry in list.keys.iter().filter(|it| !it.profile.is_empty()) {
         let mut defaults = result.changes.iter().filter(|it| it.profile.is_empty());
         if defaults
@@ -254,7 +258,9 @@ pub fn replace(session: &mut Session, args: &ReplaceArgs) -> Result<(), Error> {
     };
     let mut all = KeyReplacement::default();
     while request.from.is_some() {
-        let page: KeyReplacement = api::post(session, "replace", &request, args.submit.secrets)?;
+        let show_secrets = args.submit.secrets.show_secrets;
+        let page =
+            session.client.send_with_body(&PreviewKeyReplacement { show_secrets }, &request)?;
         all.configs.extend(page.configs);
         all.skipped.extend(page.skipped);
         request.from = page.next;

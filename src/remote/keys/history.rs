@@ -1,6 +1,5 @@
 //! `nacre config history --key`: who has changed a key, and when.
 
-use super::api;
 use crate::args::HistoryArgs;
 use crate::client::Session;
 use crate::config::api::Key;
@@ -8,6 +7,7 @@ use crate::error::Error;
 use crate::key_text::change_text;
 use crate::output::{note, pluralize, table, time_cell};
 use nacre_messages::keys::{KeyHistory, KeyRevision};
+use nacre_messages::requests::GetKeyHistory;
 use nacre_messages::to_json;
 
 pub fn run(session: &Session, args: &HistoryArgs, key: &str) -> Result<(), Error> {
@@ -16,8 +16,14 @@ pub fn run(session: &Session, args: &HistoryArgs, key: &str) -> Result<(), Error
 
     let mut all = KeyHistory { next: Some(String::new()), ..KeyHistory::default() };
     while let Some(from) = all.next.take().filter(|_| all.revisions.len() <= limit) {
-        let pairs = [&config.query_params(session)[..], &[("key", key), ("from", &from)]].concat();
-        let page: KeyHistory = api::get(session, "history", &pairs, args.secrets)?;
+        let page = session.client.send(&GetKeyHistory {
+            data_id: config.data_id.clone(),
+            group_name: config.group.clone(),
+            namespace: session.namespace_param(),
+            key: key.to_owned(),
+            from: Some(from),
+            show_secrets: args.secrets.show_secrets,
+        })?;
         all.revisions.extend(page.revisions);
         all.searched += page.searched;
         all.next = page.next;

@@ -3,17 +3,15 @@
 use super::{check_session_namespace, unknown_namespace_message};
 use crate::client::Session;
 use crate::error::Error;
-use crate::http::{Method, Pair};
 use crate::output::{note_lines, pluralize, table};
 use crate::risk::OnRisk;
 use clap::{ArgGroup, Args};
-use nacre_messages::networks::{ALL_NETWORKS, NamespaceNetworks, NetworkPreview, RefusedInstance};
+use nacre_messages::networks::{ALL_NETWORKS, NetworkPreview, RefusedInstance};
+use nacre_messages::requests::{GetNetworks, PreviewNetworks, SetNetworks};
 use nacre_messages::to_json;
 use nacre_proto::list::words;
 use nacre_shards::naming::networks::AllowedNetworks;
 use serde_json::json;
-
-const PATH: &str = "/v3/console/nacre/networks";
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
 #[command(group(ArgGroup::new("rule").args(["allow", "allow_all"])))]
@@ -53,8 +51,7 @@ pub fn run(session: &Session, args: &NetworksArgs, on_risk: OnRisk) -> Result<()
 }
 
 fn show(session: &Session) -> Result<(), Error> {
-    let rule: NamespaceNetworks =
-        session.client.get(PATH, &[("namespaceId", &session.namespace)])?;
+    let rule = session.client.send(&GetNetworks { namespace_id: session.namespace.clone() })?;
     session.output.print(&to_json(&rule), || describe(session, "accepts", &rule.networks))
 }
 
@@ -74,8 +71,9 @@ fn set(session: &Session, args: &NetworksArgs, on_risk: OnRisk) -> Result<(), Er
     }
 
     let list = if args.allow_all { ALL_NETWORKS } else { &list };
-    let pairs: [Pair<'_>; 2] = [("namespaceId", &session.namespace), ("networks", list)];
-    let preview: NetworkPreview = session.client.get(&format!("{PATH}/preview"), &pairs)?;
+    let rule =
+        PreviewNetworks { namespace_id: session.namespace.clone(), networks: list.to_owned() };
+    let preview = session.client.send(&rule)?;
 
     if !args.dry_run {
         if let Some(risk) = describe_risk(&preview) {
@@ -84,7 +82,8 @@ fn set(session: &Session, args: &NetworksArgs, on_risk: OnRisk) -> Result<(), Er
                 on_risk.confirm(&risk, "use --force if that is intended")?;
             }
         }
-        session.client.call(|http| http.json(Method::Put, PATH, &pairs, &[]))?;
+        let PreviewNetworks { namespace_id, networks } = rule;
+        session.client.send(&SetNetworks { namespace_id, networks })?;
     }
 
     let networks = allowed.to_strings();

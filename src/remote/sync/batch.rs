@@ -2,19 +2,18 @@
 
 use super::order::ApplyLogEntry;
 use super::workspace::Item;
-use crate::client::Session;
-use crate::config::api::{self, BATCH_PATH, Key, Metadata};
+use crate::client::{Session, parse_response};
+use crate::config::api::{self, Key, Metadata};
 use crate::error::Error;
-use crate::http::Method;
 use crate::release::Feature;
+use crate::request::Encoded;
+use nacre_messages::requests::{ApplyBatch, GetBaselines};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::version;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-
-const BASELINES_PATH: &str = "/v3/console/cs/config/baselines";
 
 /// Upper bound on the bytes that the server adds to an item: namespace, author and limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
@@ -79,9 +78,13 @@ pub fn fetch_baselines(
     group: Option<&str>,
     source: &str,
 ) -> Result<Baselines, Error> {
-    let group = group.unwrap_or_default();
-    let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
-    let all = session.client.get_if_supported(BASELINES_PATH, &pairs);
+    let request = GetBaselines {
+        namespace_id: session.namespace.clone(),
+        group_name: group.map(str::to_owned),
+        source: Some(source.to_owned()),
+    };
+    let parse = |all| parse_response(Encoded::new(&request).path, all);
+    let all = session.client.send_if_found(&request).and_then(|all| all.map(parse).transpose());
     let all = all.map_err(|error| error.context("failed to read the baselines"))?;
     Ok(all.unwrap_or(Baselines {
         unsupported: Some(NoBaselinesReason::Release),
@@ -128,14 +131,19 @@ pub fn send(
     purpose: BatchPurpose<'_>,
 ) -> Result<(), Error> {
     let (dry_run, entry) = match purpose {
-        BatchPurpose::Check => ("true", &Value::Null),
-        BatchPurpose::Write(entry) => ("false", entry.unwrap_or(&Value::Null)),
+        BatchPurpose::Check => (true, &Value::Null),
+        BatchPurpose::Write(entry) => (false, entry.unwrap_or(&Value::Null)),
     };
-    let pairs = [("namespaceId", &*session.namespace), ("source", source), ("dryRun", dry_run)];
+    let request = ApplyBatch {
+        namespace: session.namespace_param(),
+        source: Some(source.to_owned()),
+        dry_run,
+    };
     let body = format!(r#"{{"apply":{entry},"items":[{}]}}"#, items.join(","));
-    match session.client.call(|http| http.send_json(Method::Post, BATCH_PATH, &pairs, &body))? {
+    let request = Encoded::with_encoded_body(&request, body);
+    match session.client.send_encoded(&request)? {
         Value::Bool(true) => Ok(()),
-        other => Err(Error::Request(format!("unexpected response to {BATCH_PATH}: {other}"))),
+        other => Err(Error::Request(format!("unexpected response to {}: {other}", request.path))),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::config::api::Key;
 use crate::error::Error;
 use crate::output::note;
 use nacre_messages::changes::{Change, ChangeItem};
+use nacre_messages::requests::ListChanges;
 
 fn is_for(item: &ChangeItem, key: &Key) -> bool {
     item.group_name == key.group && item.data_id == key.data_id
@@ -38,9 +39,8 @@ impl OpenChanges {
         if workspace.unsupported.is_some() {
             return Ok(Self::default());
         }
-        let pairs = [("namespaceId", &*session.namespace), ("open", "true")];
-        let mut all: Vec<Change> = match session.client.get_if_supported(change::LIST_PATH, &pairs)
-        {
+        let request = ListChanges { namespace: session.namespace_param(), open: true };
+        let mut all = match session.client.send_if_found(&request) {
             // A user who cannot list the changes cannot have submitted any.
             Err(Error::Denied(_)) => Vec::new(),
             all => all.map_err(|it| it.context("failed to list the changes"))?.unwrap_or_default(),
