@@ -38,6 +38,15 @@ fn an_edit_is_named_by_its_effect_or_else_by_its_request() {
 }
 
 #[test]
+fn a_record_without_values_gets_substitutes() {
+    let row = request("operator-action", "instance.update", None);
+    let words = to_json(&Sentence::new(&row).unwrap().phrase.words);
+
+    assert_eq!(words["user"]["phrase"]["key"], "operator");
+    assert_eq!(words["instances"]["phrase"]["key"], "some-instances");
+}
+
+#[test]
 fn a_row_is_read_without_its_sentence() {
     let row = request("operator-action", "user.create", None);
     let mut sent = row.clone();

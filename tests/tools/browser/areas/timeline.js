@@ -159,7 +159,19 @@ module.exports = {
       await operate(tab);
       await page.route(/\/nacre\/timeline\?/, async (route) => {
         const json = await (await route.fetch()).json();
-        for (const row of json.data.rows) delete row.action;
+        // What the server sends for such a record.
+        const instances = {
+          type: "phrase",
+          phrase: { key: "some-instances", template: "instances", words: {} },
+        };
+        for (const row of json.data.rows) {
+          const phrase = {
+            key: "instance.update",
+            template: "{user} edited {instances} of {subject}",
+            words: { ...row.sentence.phrase.words, instances },
+          };
+          Object.assign(row, { action: null, sentence: { phrase, facts: [] } });
+        }
         await route.fulfill({ json });
       });
 
