@@ -17,6 +17,7 @@ pub mod extension;
 pub mod identity;
 pub mod input;
 pub mod instance;
+mod macros;
 pub mod member_list;
 pub mod node;
 mod node_info;

@@ -12,8 +12,8 @@ use nacre_api::http_api::config::search::{
 };
 use nacre_api::http_api::config::{HandlerError, HandlerResult};
 use nacre_api::http_api::input::Input;
+use nacre_api::http_api::operation::CheckFuture;
 use nacre_api::http_api::typed_reply::Encoded;
-use nacre_api::http_api::typed_request::CheckFuture;
 use nacre_messages::configs::ConfigPage;
 use nacre_messages::requests::{ExportConfigs, ListConfigs, NamespaceParam};
 use nacre_node::jobs;

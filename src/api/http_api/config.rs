@@ -14,6 +14,7 @@ pub mod write;
 use super::identity::{denial_to_error, forbidden_reply, missing_permission};
 use super::input::{self, Input};
 use super::operation::{ConfigReadKind, IntoOutcome};
+pub use super::operation::{HandlerError, HandlerResult};
 use super::response;
 use super::route::{CompatibilityLabel, Version};
 use super::{Api, CallError, Outcome};
@@ -33,12 +34,6 @@ use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
 pub(super) use permits::Permits;
 pub(super) use routes::OPERATIONS;
-
-pub enum HandlerError {
-    Rejected(CallError),
-    /// A complete error response, in the format of Nacos' web framework.
-    Response(Box<Reply>),
-}
 
 impl HandlerError {
     /// The denial of a resource that the caller may not access.
@@ -63,8 +58,6 @@ impl From<JobError> for HandlerError {
         HandlerError::Rejected(error.into())
     }
 }
-
-pub type HandlerResult<T = Reply> = Result<T, HandlerError>;
 
 impl<T: IntoOutcome> IntoOutcome for HandlerResult<T> {
     type Data = T::Data;

@@ -5,7 +5,6 @@
 use super::document::Document;
 use super::input::Input;
 use super::route::{Access, CompatibilityLabel, Route, Verb};
-use super::typed_request::PriorCheck;
 use super::{Api, CONTENT_BYTES_MAX, ConsulHandler, FORM_BYTES_MAX, NodeInfo, Outcome};
 use super::{CallError, Reply};
 use nacre_messages::requests::{ApiRequest, Description, Method};
@@ -18,6 +17,19 @@ use std::pin::Pin;
 
 pub type HandlerFuture<'a> = Pin<Box<dyn Future<Output = Outcome> + 'a>>;
 pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> HandlerFuture<'a> + Sync;
+
+pub enum HandlerError {
+    Rejected(CallError),
+    /// A complete error response, in the format of Nacos' web framework.
+    Response(Box<Reply>),
+}
+
+pub type HandlerResult<T = Reply> = Result<T, HandlerError>;
+
+pub type CheckFuture<'a> = Pin<Box<dyn Future<Output = HandlerResult<()>> + 'a>>;
+
+/// Finds an error that takes precedence over an invalid parameter, usually a missing permission.
+pub type PriorCheck = for<'a> fn(&'a Api, &'a Input<'a>) -> CheckFuture<'a>;
 
 /// The [`ApiRequest`] of an operation of nacre's own API.
 #[derive(Clone, Copy)]
@@ -388,59 +400,6 @@ impl<T: IntoOutcome> IntoOutcome for Result<T, CallError> {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
         self?.into_outcome(input)
     }
-}
-
-/// An operation with a boxed handler: an `async fn(&Api, &Input)`, or `|api, input| expression`,
-/// where the expression may await. With the prefix `Request =>`, the handler has that
-/// [`ApiRequest`] as its third argument.
-#[macro_export]
-macro_rules! handler {
-    (|$api:pat_param, $input:pat_param| $body:expr) => {{
-        use $crate::http_api::operation::{Handler, IntoOutcome, Operation};
-        Operation::new(Handler::Boxed(&|api, input| {
-            Box::pin(async move {
-                let ($api, $input) = (api, input);
-                IntoOutcome::into_outcome($body, input)
-            })
-        }))
-    }};
-    ($kind:ty => |$api:pat_param, $input:pat_param, $request:pat_param| $body:expr) => {{
-        use $crate::http_api::operation::{Handler, Operation};
-        use $crate::http_api::typed_request::{parse, respond};
-        Operation::for_request::<$kind>(Handler::Boxed(&|api, input| {
-            Box::pin(async move {
-                let response = async {
-                    let ($api, $input, $request) = (api, input, parse::<$kind>(api, input).await?);
-                    Ok($body)
-                };
-                respond::<$kind>(response.await, input)
-            })
-        }))
-    }};
-    ($kind:ty => $function:path) => {
-        $crate::handler!($kind => |api, input, request| $function(api, input, request).await)
-    };
-    ($function:path) => {
-        $crate::handler!(|api, input| $function(api, input).await)
-    };
-}
-
-/// Defines a naming operation, authorized for the service that the request names.
-#[macro_export]
-macro_rules! naming {
-    ($($handler:tt)+) => { $crate::handler!($($handler)+).naming() };
-}
-
-/// Defines a config operation, authorized for the config that the request names.
-#[macro_export]
-macro_rules! config {
-    ($($handler:tt)+) => { $crate::handler!($($handler)+).config() };
-}
-
-/// Defines an admin API operation that reads this node's local copy of the configs.
-#[macro_export]
-macro_rules! reader {
-    ($($handler:tt)+) => { $crate::config!($($handler)+).exceeds_target().reads_configs() };
 }
 
 pub mod prelude {

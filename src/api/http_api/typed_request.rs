@@ -1,21 +1,14 @@
 //! Serves the [requests](nacre_messages::requests) of nacre's own API.
 
-use super::config::{HandlerError, HandlerResult};
 use super::input::Input;
-use super::operation::IntoOutcome;
+use super::operation::{HandlerResult, IntoOutcome};
 use super::{Api, Outcome, request_budget};
-use futures_util::future::LocalBoxFuture;
 use nacre_messages::requests::{ApiRequest, ServiceParams};
 use nacre_runtime::heap;
 use nacre_shards::message::call::RawName;
 
-pub type CheckFuture<'a> = LocalBoxFuture<'a, HandlerResult<()>>;
-
-/// Finds an error that takes precedence over an invalid parameter, usually a missing permission.
-pub type PriorCheck = for<'a> fn(&'a Api, &'a Input<'a>) -> CheckFuture<'a>;
-
 /// Parses the parameters of a request that its route has admitted.
-pub async fn parse<R: ApiRequest>(api: &Api, input: &Input<'_>) -> Result<R, HandlerError> {
+pub async fn parse<R: ApiRequest>(api: &Api, input: &Input<'_>) -> HandlerResult<R> {
     // The request has a copy of each value.
     let bytes = input.form.iter().map(|(_, value)| value.len()).sum();
     let reservation = heap::reserve_for_parsing(bytes).map_err(request_budget::memory_error)?;
