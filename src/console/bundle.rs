@@ -1,5 +1,5 @@
-//! Part of the build script: runs npm and Vite on a copy of the console in the target directory.
-//! All profiles share the copy, and each step repeats only if its inputs have changed.
+//! Part of the build script: runs npm, tsc and Vite on a copy of the console in the target
+//! directory. All profiles share the copy, and each step repeats only if its inputs have changed.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -24,14 +24,15 @@ pub type Files = BTreeMap<String, Vec<u8>>;
 pub enum BuildError {
     /// Node.js, npm or the registry is not available.
     Unavailable(String),
-    Vite(String),
+    /// tsc or Vite has rejected the sources.
+    Sources(String),
     Io(io::Error),
 }
 
 impl fmt::Display for BuildError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unavailable(reason) | Self::Vite(reason) => formatter.write_str(reason),
+            Self::Unavailable(reason) | Self::Sources(reason) => formatter.write_str(reason),
             Self::Io(error) => error.fmt(formatter),
         }
     }
@@ -76,12 +77,17 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
                 .map(drop)
                 .map_err(BuildError::Unavailable)
         })?;
+        // Vite does not check types, and so would accept a call that the server no longer has.
+        let tsc = "node_modules/@typescript/native/bin/tsc";
+        run_command(Command::new("node").arg(tsc).current_dir(&work))
+            .map_err(BuildError::Sources)?;
+
         let vite = ["node_modules/vite/bin/vite.js", "build", "--outDir=dist"];
         run_command(
             Command::new("node").args(vite).env("NODE_ENV", "production").current_dir(&work),
         )
         .map(drop)
-        .map_err(BuildError::Vite)
+        .map_err(BuildError::Sources)
     })?;
 
     let mut files = read_files(&work.join("dist"), &[""])?;

@@ -5,6 +5,7 @@
 
 mod catalog;
 mod command_line;
+mod console_routes;
 mod fuzz;
 mod settings;
 mod verify;

@@ -8,6 +8,6 @@ export type NodeAlerts = messages.NodeAlerts;
 export const nodeAlerts = new Store<NodeAlerts>({ writesRejected: [], alerts: {} });
 
 export async function loadAlerts(signal: AbortSignal): Promise<void> {
-  const loaded = await send<NodeAlerts>("GET", "v3/console/nacre/alerts", { signal });
+  const loaded = await send("GET", "console/nacre/alerts", {}, { signal });
   if (JSON.stringify(loaded) !== JSON.stringify(nodeAlerts.get())) nodeAlerts.set(loaded);
 }

@@ -2,22 +2,23 @@
 
 import { ApiError, proxyDetail } from "./errors";
 import type { Reason } from "./messages";
+import type { Body, Data, Filter, Method, Only, Params, Path } from "./routes";
 import { Store } from "./store";
 
 export { ApiError };
 
-export type Values = Record<string, string | number | boolean | null | undefined>;
-type Body = Values | FormData | string;
+type Values = Record<string, string | number | boolean | Blob | null | undefined>;
 
 export interface Options {
-  query?: Values;
   headers?: Record<string, string>;
   signal?: AbortSignal;
   timeoutMs?: number;
 }
 
 interface Request extends Options {
-  body?: Body;
+  /** Sent as a form by POST and PUT, unless there is a JSON body. */
+  values: object;
+  json?: unknown;
   blob?: boolean;
   /** Omits the token. */
   anonymous?: boolean;
@@ -32,7 +33,6 @@ const READ_TIMEOUT_MS = 15_000;
 const WRITE_TIMEOUT_MS = 60_000;
 
 export const TOKEN_KEY = "nacre.token";
-export const ME_URL = "v3/console/nacre/me";
 
 /** When the server stopped responding; `null` while it responds. */
 export const unreachableSince = new Store<number | null>(null);
@@ -47,9 +47,17 @@ export function onLoginRequired(handler: () => Promise<void>): void {
   logInAgain = handler;
 }
 
-function encode(values: Values): URLSearchParams {
-  const present = Object.entries(values).filter(([, value]) => value != null);
-  return new URLSearchParams(present.map(([name, value]) => [name, String(value)]));
+/** Omits the values that are null. */
+function encode(values: object): URLSearchParams | FormData {
+  const entries = Object.entries(values as Values);
+  const hasFile = entries.some(([, value]) => value instanceof Blob);
+  const form = hasFile ? new FormData() : new URLSearchParams();
+
+  for (const [name, value] of entries) {
+    if (form instanceof FormData && value instanceof Blob) form.set(name, value);
+    else if (value != null) form.set(name, String(value));
+  }
+  return form;
 }
 
 function parseObject(
@@ -70,11 +78,12 @@ function isFromProxy(response: Response, isJson: boolean): boolean {
   return isHtml || (response.status >= 503 && !isJson);
 }
 
-/** Sends one request, without asking for a login. */
-export async function send<T>(method: string, url: string, request: Request = {}): Promise<T> {
-  const { body, signal } = request;
+async function fetchOnce<T>(method: Method, path: string, request: Request): Promise<T> {
+  const { signal } = request;
   const isWrite = method !== "GET";
-  const search = encode(request.query ?? {}).toString();
+  const hasJson = request.json !== undefined;
+  const isForm = !hasJson && (method === "POST" || method === "PUT");
+  const search = isForm ? "" : encode(request.values).toString();
   const token = request.anonymous ? null : sessionStorage.getItem(TOKEN_KEY);
   const isSlow = isWrite || request.blob;
   const timeout = AbortSignal.timeout(
@@ -87,12 +96,13 @@ export async function send<T>(method: string, url: string, request: Request = {}
   let response: Response;
   let text: string;
   try {
-    response = await fetch(search ? `${url}?${search}` : url, {
+    response = await fetch(search ? `v3/${path}?${search}` : `v3/${path}`, {
       method,
-      body: typeof body === "object" && !(body instanceof FormData) ? encode(body) : body,
+      body: isForm ? encode(request.values) : JSON.stringify(request.json),
       headers: {
         "x-nacre": "1",
         ...(token && { authorization: `Bearer ${token}` }),
+        ...(hasJson && { "content-type": "application/json" }),
         ...request.headers,
       },
       cache: "no-store",
@@ -118,19 +128,27 @@ export async function send<T>(method: string, url: string, request: Request = {}
   throw error;
 }
 
+/** Sends one request, without asking for a login. */
+export const send = <M extends Method, P extends Path<M>, V extends Params<M, P>>(
+  method: M,
+  path: P,
+  values: Only<V, Params<M, P>>,
+  options?: Options & Pick<Request, "anonymous">,
+) => fetchOnce<Data<M, P>>(method, path, { ...options, values });
+
 const isForbidden = (error: unknown) => error instanceof ApiError && error.isForbidden;
 
 /**
  * Sends a request, and repeats it after a login if the session has ended. Nacos' API uses 403 for
  * both an expired token and a missing permission; a route that needs no permission separates them.
  */
-async function call<T>(method: string, url: string, request: Request): Promise<T> {
+async function call<T>(method: Method, path: string, request: Request): Promise<T> {
   const token = sessionStorage.getItem(TOKEN_KEY);
   try {
-    return await send<T>(method, url, request);
+    return await fetchOnce<T>(method, path, request);
   } catch (error) {
     if (!isForbidden(error) || !logInAgain) throw error;
-    const hasEnded = await send("GET", ME_URL).then(() => false, isForbidden);
+    const hasEnded = await send("GET", "console/nacre/me", {}).then(() => false, isForbidden);
     const current = sessionStorage.getItem(TOKEN_KEY);
     const isReplaced = current !== null && current !== token;
     if (!isReplaced) {
@@ -140,30 +158,44 @@ async function call<T>(method: string, url: string, request: Request): Promise<T
       }
       await logInAgain();
     }
-    return send<T>(method, url, request);
+    return fetchOnce<T>(method, path, request);
   }
 }
 
+const sender =
+  <M extends Method>(method: M) =>
+  <P extends Path<M>, V extends Params<M, P>>(
+    path: P,
+    values: Only<V, Params<M, P>>,
+    options?: Options,
+  ) =>
+    call<Data<M, P>>(method, path, { ...options, values });
+
+/** Returns a function that reads one route. `fixed` is added to its values. */
+export const reader =
+  <P extends Path<"GET">, F extends Filter<P>>(path: P, fixed?: Only<F, Filter<P>>) =>
+  <V extends Params<"GET", P>>(values: Only<V, Params<"GET", P>>, signal?: AbortSignal) =>
+    call<Data<"GET", P>>("GET", path, { values: Object.assign({}, values, fixed), signal });
+
 /** Paths are relative to `v3/`. Responses are unwrapped from Nacos' `{code, data}` envelope. */
 export const api = {
-  get: <T>(path: string, query?: Values, options?: Options) =>
-    call<T>("GET", `v3/${path}`, { ...options, query }),
-  post: <T = unknown>(path: string, body?: Body, options?: Options) =>
-    call<T>("POST", `v3/${path}`, { ...options, body }),
-  put: <T = unknown>(path: string, body?: Body, options?: Options) =>
-    call<T>("PUT", `v3/${path}`, { ...options, body }),
-  delete: <T = unknown>(path: string, query?: Values, options?: Options) =>
-    call<T>("DELETE", `v3/${path}`, { ...options, query }),
-  /** Sends `body` as JSON. */
-  json: <T = unknown>(method: "POST" | "PUT", path: string, query: Values, body: object) =>
-    call<T>(method, `v3/${path}`, {
-      query,
-      body: JSON.stringify(body),
-      headers: { "content-type": "application/json" },
-    }),
-  file: (path: string, query?: Values, options?: Options) =>
-    call<Blob>("GET", `v3/${path}`, { ...options, query, blob: true }),
-  metrics: (options?: Options) => call<string>("GET", "v3/console/nacre/metrics", { ...options }),
+  get: sender("GET"),
+  post: sender("POST"),
+  put: sender("PUT"),
+  delete: sender("DELETE"),
+  /** Sends `json` as the body, and the values in the query. */
+  json: <M extends "POST" | "PUT", P extends Path<M>, V extends Params<M, P>>(
+    method: M,
+    path: P,
+    values: Only<V, Params<M, P>>,
+    json: Body<M, P>,
+    options?: Options,
+  ) => call<Data<M, P>>(method, path, { ...options, values, json }),
+  file: <P extends Path<"GET">, V extends Params<"GET", P>>(
+    path: P,
+    values: Only<V, Params<"GET", P>>,
+    options?: Options,
+  ) => call<Blob>("GET", path, { ...options, values, blob: true }),
 };
 
 /** For `.catch()`: replaces a result that the user may not read. */

@@ -14,7 +14,8 @@ export interface ServerState {
 export const serverState = new Store<ServerState>({});
 
 export async function loadServerState(signal?: AbortSignal): Promise<ServerState> {
-  const get = (path: string) => send<ServerState>("GET", `v3/console/${path}`, { signal });
+  const get = (path: "server/state" | "nacre/login-options") =>
+    send("GET", `console/${path}`, {}, { signal }) as Promise<ServerState>;
 
   // With nacre.auth.metrics.enabled, only what the login page needs is public.
   const state = await get("server/state").catch((error: unknown) => {

@@ -1,7 +1,7 @@
 // The current user and their permissions. They only decide what is displayed: the server
 // authorizes every request.
 
-import { ApiError, ME_URL, api, orIfForbidden, send } from "./api";
+import { ApiError, api, orIfForbidden, send } from "./api";
 import type * as messages from "./messages";
 import { matchesPattern } from "./pattern";
 import { setNamespaceNames } from "./resources";
@@ -159,18 +159,20 @@ function setUser(me: MeResponse): void {
 
 /** Loads the user without asking for a login. */
 export async function probeMe(): Promise<void> {
-  setUser(await send<MeResponse>("GET", ME_URL));
+  setUser(await send("GET", "console/nacre/me", {}));
 }
 
 export async function reloadMe(username = viewingAs.get()): Promise<void> {
   const before = viewingAs.get();
   const [me, listed] = await Promise.all([
-    api.get<MeResponse>("console/nacre/me", { username }).catch((error: unknown) => {
+    api.get("console/nacre/me", { username }).catch((error: unknown) => {
       // Only an administrator can go on viewing as someone else.
       if (error instanceof ApiError && error.isForbidden) viewingAs.set(null);
       throw error;
     }),
-    api.get<ListedNamespace[]>("console/core/namespace/list").catch(orIfForbidden([])),
+    (api.get("console/core/namespace/list", {}) as Promise<ListedNamespace[]>).catch(
+      orIfForbidden([]),
+    ),
   ]);
   if (viewingAs.get() !== before) return;
   mirrors = listed.filter(({ mirrorOf }) => mirrorOf);

@@ -91,7 +91,7 @@ function FirstAdmin({ onExists }: { onExists: () => void }) {
   const { busy, error, submit } = useSubmit(async () => {
     if (password !== repeated) throw new Error(t.passwordsDiffer);
     try {
-      await send("POST", "v3/auth/user/admin", { body: { password, token: token.trim() || null } });
+      await send("POST", "auth/user/admin", { password, token: token.trim() || null });
     } catch (failure) {
       if ((await loadServerState()).auth_admin_request !== "true") return onExists();
       ifForbidden(t.setupTokenRejected)(failure);

@@ -1,7 +1,7 @@
 // The login of this tab. The token is in session storage, never in a cookie or URL. It is shared
 // with new tabs, renewed while the user is active, and a logout ends it in all tabs.
 
-import { ApiError, TOKEN_KEY, type Values, onLoginRequired, send } from "@/lib/api";
+import { ApiError, TOKEN_KEY, onLoginRequired, send } from "@/lib/api";
 import { toError } from "@/lib/errors";
 import { currentHash } from "@/lib/router";
 import { currentUser, probeMe } from "@/lib/session";
@@ -72,21 +72,20 @@ function adopt({ token, user, renewAt }: Login): void {
   startError.set(null);
 }
 
-async function requestToken(url: string, body: Values): Promise<void> {
-  const response = await send<{ accessToken: string; tokenTtl: number; username?: string }>(
-    "POST",
-    url,
-    { body, anonymous: "password" in body || "code" in body },
-  );
+async function adoptToken(request: Promise<unknown>, username?: string): Promise<void> {
+  const response = (await request) as { accessToken: string; tokenTtl: number; username?: string };
   adopt({
     token: response.accessToken,
-    user: response.username ?? String(body.username),
+    user: response.username ?? String(username),
     renewAt: String(Date.now() + response.tokenTtl * 1000 * RENEW_AT),
   });
 }
 
 export const logIn = (username: string, password: string) =>
-  requestToken("v3/auth/user/login", { username, password });
+  adoptToken(
+    send("POST", "auth/user/login", { username, password }, { anonymous: true }),
+    username,
+  );
 
 function endSession(): void {
   sessionStorage.clear();
@@ -115,7 +114,9 @@ async function finishSingleSignOn(): Promise<void> {
   const response = new URLSearchParams(search);
   const [code, state] = [response.get("code"), response.get("state")];
   if (!code) throw new Error(t.signOnFailed(response.get("error") ?? ""));
-  await requestToken("v3/auth/oidc/login", { code, state });
+  await adoptToken(
+    send("POST", "auth/oidc/login", { code, state: state ?? "" }, { anonymous: true }),
+  );
 }
 
 function onTabMessage({ data }: MessageEvent<TabMessage>): void {
@@ -141,8 +142,9 @@ function renewWhileActive(): void {
     const isDue = Date.now() >= Number(sessionStorage.getItem(RENEW_KEY) || Infinity);
     if (!wasActive || !isDue || !sessionStorage.getItem(TOKEN_KEY)) return;
     wasActive = false;
+    const username = lastUsername() ?? "";
     // If this fails, the token expires and the login form appears.
-    requestToken("v3/auth/user/login", { username: lastUsername() }).catch(() => undefined);
+    adoptToken(send("POST", "auth/user/login", { username }), username).catch(() => undefined);
   }, RENEW_CHECK_MS);
 }
 

@@ -37,7 +37,7 @@ async function save(namespaceId: string, enforced: boolean) {
 
 async function enforce(namespaceId: string, name: string, windowSeconds: string) {
   // The page's own verdict may be outdated.
-  const { verdict } = await api.get<EnforcementCheck>(PATH, { namespaceId, windowSeconds });
+  const { verdict } = await api.get(PATH, { namespaceId, windowSeconds });
   void confirm({
     title: t.enforceTitle(name),
     reach: t.enforceReach[verdict],
@@ -171,10 +171,7 @@ function Report({ check, windowSeconds }: { check: EnforcementCheck; windowSecon
 
 export function EnforcementPage({ query }: PageProps) {
   const windowSeconds = query.get("since") ?? "3600";
-  const check = useQuery(
-    (signal) => api.get<EnforcementCheck>(PATH, { windowSeconds }, { signal }),
-    [windowSeconds],
-  );
+  const check = useQuery((signal) => api.get(PATH, { windowSeconds }, { signal }), [windowSeconds]);
   const actions = check.data?.mode === "observe" && !check.data.enforced && (
     <Button
       variant={check.data.verdict === "yes" ? "primary" : "default"}

@@ -4,7 +4,6 @@ import { useState } from "preact/hooks";
 import Plus from "~icons/plus";
 import X from "~icons/x";
 import { ApiError, api } from "@/lib/api";
-import type { PermissionPreview } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { describeResource } from "@/lib/resources";
 import { useMe } from "@/lib/session";
@@ -45,12 +44,10 @@ const format = ({ namespace, group, type, name }: Parts) =>
 
 /** `null` if a node of an earlier release has responded. */
 const loadPreview = (resource: string, signal?: AbortSignal) =>
-  api
-    .get<PermissionPreview>("auth/permission/preview", { resource }, { signal })
-    .catch((error: unknown) => {
-      if (error instanceof ApiError && error.isNotFound) return null;
-      throw error;
-    });
+  api.get("auth/permission/preview", { resource }, { signal }).catch((error: unknown) => {
+    if (error instanceof ApiError && error.isNotFound) return null;
+    throw error;
+  });
 
 /** Throws if a permission that was not in `opened` can never match. */
 export async function checkPermissions(opened: Permission[], edited: Permission[]) {

@@ -3,7 +3,7 @@ import KeyRound from "~icons/key-round";
 import Plus from "~icons/plus";
 import { api } from "@/lib/api";
 import { formatTime } from "@/lib/format";
-import type { ApiToken, CreatedApiToken } from "@/lib/messages";
+import type { ApiToken } from "@/lib/messages";
 import { refreshAll, useQuery } from "@/lib/query";
 import { common } from "@/lib/texts";
 import {
@@ -43,9 +43,7 @@ function TokenDialog({ roles, close }: { roles: Role[]; close: () => void }) {
   const [token, setToken] = useState<string>();
   const listId = useId();
   async function submit() {
-    setToken(
-      (await api.post<CreatedApiToken>(PATH, { name: name.trim(), role, ttlSeconds })).token,
-    );
+    setToken((await api.post(PATH, { name: name.trim(), role, ttlSeconds })).token);
     refreshAll();
     return false;
   }
@@ -136,7 +134,7 @@ const columns: Column<ApiToken>[] = [
 ];
 
 export function TokensPage() {
-  const tokens = useQuery((signal) => api.get<ApiToken[]>(`${PATH}/list`, {}, { signal }), []);
+  const tokens = useQuery((signal) => api.get(`${PATH}/list`, {}, { signal }), []);
   const actions = tokens.data && (
     <Button variant="primary" icon={Plus} onClick={create}>
       {t.createToken}

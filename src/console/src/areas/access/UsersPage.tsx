@@ -5,7 +5,6 @@ import ShieldCheck from "~icons/shield-check";
 import ShieldOff from "~icons/shield-off";
 import Trash from "~icons/trash";
 import { api } from "@/lib/api";
-import type { ApiToken } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import { type PageProps, navigate } from "@/lib/router";
 import { hasLocalPassword, reloadMe, useMe } from "@/lib/session";
@@ -39,7 +38,7 @@ const edit = (access: Access, existing?: string) =>
 
 /** The names of the valid API tokens that a user has created. */
 async function loadTokensOf(username: string): Promise<string[]> {
-  const tokens = await api.get<ApiToken[]>("auth/token/list");
+  const tokens = await api.get("auth/token/list", {});
   const created = tokens.filter((it) => it.createdBy === username && it.expireTime > Date.now());
   return created.map(({ name }) => name);
 }

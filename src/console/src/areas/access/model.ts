@@ -32,11 +32,14 @@ export interface Access {
   roles: Role[];
 }
 
-async function loadList<T>(kind: string, signal?: AbortSignal): Promise<T[]> {
+async function loadList<T>(
+  kind: "user" | "role" | "permission",
+  signal?: AbortSignal,
+): Promise<T[]> {
   const all: T[] = [];
   for (let pageNo = 1; ; pageNo++) {
     const query = { search: "blur", pageNo, pageSize: PAGE_SIZE };
-    const page = await api.get<Paged<T>>(`auth/${kind}/list`, query, { signal });
+    const page = (await api.get(`auth/${kind}/list`, query, { signal })) as Paged<T>;
     all.push(...page.pageItems);
     if (page.pageItems.length === 0 || all.length >= page.totalCount) return all;
   }

@@ -68,11 +68,11 @@ export function ListPage({ namespace, params, query }: PageProps) {
   const name = query.get("name") ?? "";
   const rows = useQuery(
     (signal) =>
-      requests({ kind, namespace, name: name.trim() }, signal).get<Paged<Row>>("/list", {
+      requests({ kind, namespace, name: name.trim() }, signal).get("/list", {
         search: "blur",
         pageNo: page,
         pageSize,
-      }),
+      }) as Promise<Paged<Row>>,
     [kind, namespace, name, page, pageSize],
     { live: true },
   );

@@ -1,6 +1,5 @@
 // The menus of a resource and of its versions. Whatever changes what clients get is confirmed.
 
-import type { Values } from "@/lib/api";
 import { refreshAll } from "@/lib/query";
 import { navigate } from "@/lib/router";
 import { common } from "@/lib/texts";
@@ -16,7 +15,7 @@ interface Change {
   label: string;
   subject: string;
   reach: string;
-  request: [method: "post" | "put" | "delete", path: string, values?: Values];
+  request: (send: ReturnType<typeof requests>) => Promise<unknown>;
   danger?: boolean;
   /** The resource no longer exists afterwards. */
   isFinal?: boolean;
@@ -24,7 +23,7 @@ interface Change {
 
 function confirmed(target: Target, { label, subject, reach, request, danger, isFinal }: Change) {
   const run = async () => {
-    await requests(target).write(...request);
+    await request(requests(target));
     toast.success(isFinal ? t.deleted(target.name) : t.saved(subject));
     if (isFinal) navigate(kindUrl(target.namespace, target.kind));
     else refreshAll();
@@ -46,18 +45,22 @@ export function resourceActions(target: Target, resource: Resource): Items {
     kind.hasArchive && { label: t.upload, onSelect: () => upload(kind, namespace) },
     kind.hasLifecycle && { label: t.editLabels, onSelect: () => editLabels(target, resource) },
     kind.hasLifecycle &&
-      confirmed(target, { ...t.toScope[scope], subject, request: ["put", "/scope", { scope }] }),
+      confirmed(target, {
+        ...t.toScope[scope],
+        subject,
+        request: (send) => send.put("/scope", { scope }),
+      }),
     kind.hasLifecycle &&
       confirmed(target, {
         ...(enabled ? t.enable : t.disable),
         subject,
-        request: ["put", "/status", { enabled }],
+        request: (send) => send.put("/status", { enabled }),
       }),
     confirmed(target, {
       label: common.delete,
       reach: t.deleteReach(resource.versions.length),
       subject,
-      request: ["delete", ""],
+      request: (send) => send.delete(""),
       danger: true,
       isFinal: true,
     }),
@@ -75,15 +78,15 @@ export function versionActions(
     confirmed(target, {
       ...t.transitions[name],
       subject,
-      request: ["post", `/${name}`, { version }],
+      request: (send) => send.post(`/${name}`, { version }),
       danger: name === "offline",
     });
-  const remove = (path: string) =>
+  const remove = (path: "" | "/draft") =>
     confirmed(target, {
       label: common.delete,
       reach: t.deleteVersionReach,
       subject,
-      request: ["delete", path, { version }],
+      request: (send) => send.delete(path, { version }),
       danger: true,
       isFinal: resource.versions.length === 1,
     });

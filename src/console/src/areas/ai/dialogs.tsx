@@ -46,8 +46,8 @@ function VersionDialog({ target, base, content, close }: VersionDialogProps) {
       targetVersion: version,
       ...kind.toRequest({ ...form, name, version }, content),
     };
-    if (kind.hasLifecycle) await requests(saved).write(isDraft ? "put" : "post", "/draft", values);
-    else await requests(saved).write(target.name ? "put" : "post", "", values);
+    const isEdit = kind.hasLifecycle ? isDraft : Boolean(target.name);
+    await requests(saved).save(isEdit, values);
     toast.success(t.saved(`${name} ${version}`));
     navigate(resourceUrl(saved, version));
     refreshAll();
@@ -87,13 +87,10 @@ function UploadDialog({ kind, namespace, close }: Omit<Target, "name"> & { close
   const [version, setVersion] = useState("");
   const [overwrite, setOverwrite] = useState(false);
   async function send() {
-    const body = new FormData();
-    if (file) body.set("file", file);
-    const query = { namespaceId: namespace, targetVersion: version.trim(), overwrite };
-    const name = await api.post<string>(`console/ai/${kind.id}/upload`, body, {
-      query,
-      timeoutMs: UPLOAD_TIMEOUT_MS,
-    });
+    if (!file) return;
+    const values = { file, namespaceId: namespace, targetVersion: version.trim(), overwrite };
+    const path = `console/ai/${kind.id as "skills" | "agentspecs"}/upload` as const;
+    const name = (await api.post(path, values, { timeoutMs: UPLOAD_TIMEOUT_MS })) as string;
     toast.success(t.uploaded(name));
     navigate(resourceUrl({ kind, namespace, name }));
     refreshAll();
@@ -144,7 +141,7 @@ function LabelsDialog({
   );
   async function save() {
     const labels = JSON.stringify(Object.fromEntries(pairs));
-    await requests(target).write("put", "/labels", { labels });
+    await requests(target).put("/labels", { labels });
     toast.success(t.saved(target.name));
     refreshAll();
   }

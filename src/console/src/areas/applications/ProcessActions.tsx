@@ -2,7 +2,6 @@ import { api } from "@/lib/api";
 import type {
   Application,
   ApplicationProcess,
-  DrainReport,
   OperatorEdit,
   OperatorEditKind,
   ProcessEndpoint,
@@ -93,7 +92,7 @@ function nextEdits(me: Me, { application, endpoints }: Target) {
 async function endDrains(me: Me, { application: { namespaceId }, endpoints }: Target) {
   const skipped = new Set<string>();
   for (const address of endpoints.map(parse)) {
-    const { denied } = await api.delete<DrainReport>(DRAIN_PATH, { ...address, namespaceId });
+    const { denied } = await api.delete(DRAIN_PATH, { ...address, namespaceId });
     for (const name of denied) skipped.add(name);
   }
   if (skipped.size > 0) throw new Error(drainTexts.denied(joinQualified([...skipped], me)));

@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
-import { api, type Values } from "@/lib/api";
-import type { ProcessStart, RestartReport } from "@/lib/messages";
+import { api } from "@/lib/api";
+import type { ProcessStart } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
+import type { ResourceKey } from "@/lib/router";
 import { Alert, Async, Button, Card, type Column } from "@/ui";
+import { paramsOf } from "../configs/api";
 import { REFRESH } from "./api";
 import { ApplicationLink, Gaps, Rows, StartBadge, StartBadges } from "./parts";
 import { t } from "./texts";
@@ -20,11 +22,14 @@ const columns: Column<ProcessStart>[] = [
 ];
 
 /** Which listeners of a config, or of a completed change, have started since it was published. */
-export function Restarts({ of, params }: { of: "config" | "change"; params: Values }) {
+export function Restarts({ of }: { of: ResourceKey | { namespaceId: string; id: number } }) {
   const [isOpen, setOpen] = useState(false);
   const query = useQuery(
-    (signal) => api.get<RestartReport>(`console/cs/${of}/restarts`, params, { signal }),
-    [of, JSON.stringify(params)],
+    (signal) =>
+      "id" in of
+        ? api.get("console/cs/change/restarts", of, { signal })
+        : api.get("console/cs/config/restarts", paramsOf(of), { signal }),
+    [JSON.stringify(of)],
     REFRESH,
   );
   const canOpen = !isOpen && Boolean(query.data?.rows.length);

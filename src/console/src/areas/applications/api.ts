@@ -1,13 +1,7 @@
 // Requests about applications and their processes.
 
 import { api } from "@/lib/api";
-import type {
-  Application,
-  ApplicationList,
-  ApplicationSummary,
-  FoundApplications,
-  ResourceStatus,
-} from "@/lib/messages";
+import type { ApplicationList, ApplicationSummary, ResourceStatus } from "@/lib/messages";
 import { listUrl } from "@/lib/router";
 import type { Coverage, InNamespace } from "@/lib/scope";
 
@@ -48,7 +42,7 @@ export async function listApplications(
   // One after another, because the server limits concurrent surveys.
   for (const namespace of namespaces) {
     const path = "console/nacre/applications";
-    const list = await api.get<ApplicationList>(path, { namespaceId: namespace }, { signal });
+    const list = await api.get(path, { namespaceId: namespace }, { signal });
     lists.push(list);
     rows = [...rows, ...list.rows.map((row) => ({ ...row, namespace }))];
     rows.sort((one, other) => ORDER.indexOf(one.status) - ORDER.indexOf(other.status));
@@ -64,10 +58,10 @@ export async function listApplications(
 }
 
 export const getApplication = (namespaceId: string, name: string, signal: AbortSignal) =>
-  api.get<Application>("console/nacre/application", { namespaceId, name }, { signal });
+  api.get("console/nacre/application", { namespaceId, name }, { signal });
 
 /** The applications of all namespaces whose names contain `text`. */
 export async function findApplications(text: string, signal: AbortSignal) {
   const path = "console/nacre/applications/find";
-  return (await api.get<FoundApplications>(path, { text }, { signal })).rows;
+  return (await api.get(path, { text }, { signal })).rows;
 }

@@ -158,10 +158,7 @@ export function ChangePage({ namespace, params: { id = "" } }: PageProps) {
                   ))}
                 </Rollout>
                 {change.state === "completed" && (
-                  <Restarts
-                    of="change"
-                    params={{ namespaceId: change.namespaceId, id: change.id }}
-                  />
+                  <Restarts of={{ namespaceId: change.namespaceId, id: change.id }} />
                 )}
               </div>
               <div class="stack">

@@ -87,7 +87,7 @@ function PolicyDialog({
     // The request would replace it.
     if (!existing && (await listPolicies(namespaceId)).some(({ name }) => name === policy.name))
       throw new Error(t.policyExists);
-    onSaved(await api.json<SavedPolicy>("PUT", POLICY_PATH, { namespaceId }, policy));
+    onSaved(await api.json("PUT", POLICY_PATH, { namespaceId }, policy));
     toast.success(t.policySaved);
     refreshAll();
   }

@@ -1,16 +1,7 @@
 // The routes of changes: docs/changes.md.
 
 import { api } from "@/lib/api";
-import type {
-  Change,
-  ChangeClients,
-  ChangeItem,
-  DraftRequest,
-  ItemContents,
-  ItemRequest,
-  ItemVersion,
-  WaitingChanges,
-} from "@/lib/messages";
+import type { Change, ChangeItem, DraftRequest, ItemRequest, ItemVersion } from "@/lib/messages";
 import { listUrl } from "@/lib/router";
 import { type Version, detailsOf } from "../configs/api";
 
@@ -66,16 +57,15 @@ export const isStale = ({ items }: Change) => items.some((item) => item.stale);
 export const isEditable = (change: Change) => change.actions.includes("edit") && !isStale(change);
 
 export const listChanges = (namespaceId: string, open: true | null, signal?: AbortSignal) =>
-  api.get<Change[]>(`${PATH}/list`, { namespaceId, open }, { signal });
+  api.get(`${PATH}/list`, { namespaceId, open }, { signal });
 
-export const listWaiting = (signal: AbortSignal) =>
-  api.get<WaitingChanges>(`${PATH}/attention`, {}, { signal });
+export const listWaiting = (signal: AbortSignal) => api.get(`${PATH}/attention`, {}, { signal });
 
 export const getChange = (key: ChangeKey, signal?: AbortSignal) =>
-  api.get<Change>(PATH, paramsOf(key), { signal });
+  api.get(PATH, paramsOf(key), { signal });
 
 export const getClients = (key: ChangeKey, signal: AbortSignal) =>
-  api.get<ChangeClients>(`${PATH}/clients`, { ...paramsOf(key), problems: true }, { signal });
+  api.get(`${PATH}/clients`, { ...paramsOf(key), problems: true }, { signal });
 
 export async function getEdit(
   change: Change,
@@ -83,7 +73,7 @@ export async function getEdit(
   signal?: AbortSignal,
 ): Promise<Edit> {
   const query = { ...paramsOf(change), groupName, dataId };
-  const sides = await api.get<ItemContents>(`${PATH}/item`, query, { signal });
+  const sides = await api.get(`${PATH}/item`, query, { signal });
   const versionOf = (side: ItemVersion | null) =>
     side && {
       ...detailsOf(side),
@@ -120,12 +110,12 @@ const bodyOf = ({ comment, plan, edits }: Draft): DraftRequest => ({
 });
 
 export const createChange = (namespaceId: string, draft: Draft) =>
-  api.json<Change>("POST", PATH, { namespaceId }, bodyOf(draft));
+  api.json("POST", PATH, { namespaceId }, bodyOf(draft));
 
 /** Replaces the given parts of a draft. Fails if it was edited since `change` was read. */
 export async function updateChange(change: Change, parts: Partial<Draft>) {
   const body = bodyOf({ ...change, ...parts, edits: parts.edits ?? (await getEdits(change)) });
-  return api.json<Change>("PUT", PATH, { ...paramsOf(change), digest: change.digest }, body);
+  return api.json("PUT", PATH, { ...paramsOf(change), digest: change.digest }, body);
 }
 
 /** Adds items to a draft, or replaces those of the same configurations. */
@@ -138,7 +128,7 @@ export async function putEdits(change: Change, edits: Edit[]) {
 
 /** Fails if the change no longer has the digest, or for an advance the stage, that was displayed. */
 export const act = (change: Change, action: Action, comment: string) =>
-  api.post<Change | null>(`${PATH}/action`, {
+  api.post(`${PATH}/action`, {
     ...paramsOf(change),
     action,
     stage: action === "advance" ? change.stage : null,

@@ -8,7 +8,7 @@ import { currentUser, useMe } from "@/lib/session";
 export const POLICY_PATH = "console/cs/policy";
 
 export const listPolicies = (namespaceId: string, signal?: AbortSignal) =>
-  api.get<Policy[]>(`${POLICY_PATH}/list`, { namespaceId }, { signal });
+  api.get(`${POLICY_PATH}/list`, { namespaceId }, { signal });
 
 const isCovered = (policies: Policy[], { group, name }: ResourceKey, username?: string | null) =>
   policies.some(

@@ -1,7 +1,8 @@
 // Requests about connected clients, and the types of their responses.
 
-import { api, type Values } from "@/lib/api";
+import { api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
+import type { Filter, Only } from "@/lib/routes";
 
 export type ClientSummary = messages.ClientPageRow;
 export type ClientPage = messages.ClientPage;
@@ -20,15 +21,16 @@ const MAX_REQUESTS = 8;
 const NAMESPACE_ROWS_MIN = 50;
 
 /** The next clients that match. Follows the cursor past ranges without a match. */
-export async function listClients(
-  filter: Values,
+export async function listClients<V extends Filter<typeof PATH>>(
+  values: Only<V, Filter<typeof PATH>>,
   from: string | null,
   signal: AbortSignal,
 ): Promise<ClientPage> {
+  const filter: Filter<typeof PATH> = values;
   const page: ClientPage = { rows: [], next: from, silent: [] };
   const wanted = filter.namespaceId ? NAMESPACE_ROWS_MIN : 1;
   for (let requests = 0; requests < MAX_REQUESTS; requests++) {
-    const part = await api.get<ClientPage>(PATH, { ...filter, from: page.next }, { signal });
+    const part = await api.get(PATH, { ...filter, from: page.next }, { signal });
     page.rows.push(...part.rows);
     page.silent.push(...part.silent);
     page.next = part.next;
@@ -38,8 +40,8 @@ export async function listClients(
 }
 
 export const getClient = (clientId: string, signal: AbortSignal) =>
-  api.get<Client>(`${PATH}/one`, { clientId }, { signal });
+  api.get(`${PATH}/one`, { clientId }, { signal }) as Promise<Client>;
 
 /** Enables or disables all of a client's instances, as far as the user may. */
 export const setClientEnabled = (clientId: string, enabled: boolean) =>
-  api.put<messages.ClientEdit>(`${PATH}/one`, { clientId, enabled });
+  api.put(`${PATH}/one`, { clientId, enabled });

@@ -1,7 +1,6 @@
 import { useState } from "preact/hooks";
 import { api } from "@/lib/api";
 import { formatClock, formatNumber } from "@/lib/format";
-import type * as messages from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { Async, Card, lazy } from "@/ui";
 import { t } from "./texts";
@@ -12,8 +11,6 @@ const Plot = lazy(() => import("./Plot").then((module) => module.Plot));
 const SAMPLE_MS = 10_000;
 
 type Series = (number | null)[];
-
-type History = messages.MetricsHistory;
 
 interface ChartProps {
   title: string;
@@ -54,11 +51,9 @@ function Chart({ title, time, values, format = formatNumber, absent = "—" }: C
 
 /** `isReplicated` is false on a standalone node, which has no replication lag. */
 export function Charts({ isReplicated }: { isReplicated: boolean }) {
-  const query = useQuery(
-    (signal) => api.get<History>("console/nacre/history", {}, { signal }),
-    [],
-    { live: SAMPLE_MS },
-  );
+  const query = useQuery((signal) => api.get("console/nacre/history", {}, { signal }), [], {
+    live: SAMPLE_MS,
+  });
   return (
     <Card flush title={t.lastHour}>
       <Async query={query}>

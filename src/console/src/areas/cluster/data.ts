@@ -16,7 +16,7 @@ interface Member {
 }
 
 export async function loadNodes(signal: AbortSignal) {
-  const members = await api.get<Member[]>("console/core/cluster/nodes", {}, { signal });
+  const members = (await api.get("console/core/cluster/nodes", {}, { signal })) as Member[];
   const raft = members
     .map((member) => member.extendInfo?.raftMetaData?.metaDataMap?.naming_service_metadata)
     .find(Boolean);
@@ -55,9 +55,8 @@ export async function loadStalledClients(signal: AbortSignal): Promise<ClientPag
 export type CpuSamples = Map<number, { uptime: number; busy: number[] }>;
 
 export async function loadResources(samples: CpuSamples, signal: AbortSignal) {
-  const lines = [
-    ...(await api.metrics({ signal })).matchAll(/^(\w+)(?:\{\w+="([^"]*)"\})? ([\d.e+-]+)$/gm),
-  ];
+  const text = (await api.get("console/nacre/metrics", {}, { signal })) as string;
+  const lines = [...text.matchAll(/^(\w+)(?:\{\w+="([^"]*)"\})? ([\d.e+-]+)$/gm)];
   const series = (name: string) =>
     lines
       .filter((line) => line[1] === name)

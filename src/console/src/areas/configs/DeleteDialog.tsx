@@ -73,7 +73,7 @@ function DeleteDialog({
       const ids = rows.map((row) => row.id).join(",");
       // A batch is authorized by the name in its parameters, and then for each configuration.
       const first = items[0] && paramsOf(items[0].key);
-      if (single) await api.delete("console/cs/config", first);
+      if (single && first) await api.delete("console/cs/config", first);
       else await api.delete("console/cs/config/batchDelete", { ...first, ids });
       toast.success(t.deletedCount(rows.length));
     } finally {

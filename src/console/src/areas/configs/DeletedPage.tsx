@@ -40,12 +40,14 @@ type Row = InNamespace<HistoryRow>;
 const keyOf = (row: Row) => keyOfRow(row.namespace, row);
 
 async function listDeleted(coverage: Coverage, signal: AbortSignal): Promise<Row[]> {
-  const rows = await listEach(coverage, (namespaceId) =>
-    api.get<HistoryRow[]>(
-      "console/cs/history/recent",
-      { namespaceId, opType: "D", pageSize: ROWS_MAX },
-      { signal },
-    ),
+  const rows = await listEach(
+    coverage,
+    (namespaceId) =>
+      api.get(
+        "console/cs/history/recent",
+        { namespaceId, opType: "D", pageSize: ROWS_MAX },
+        { signal },
+      ) as Promise<HistoryRow[]>,
   );
   return rows.sort((a, b) => b.modifyTime - a.modifyTime).slice(0, ROWS_MAX);
 }

@@ -345,10 +345,7 @@ export function DetailPage(props: PageProps) {
               exists={Boolean(config || sources?.content) || grays.length > 0}
             />
             {(config || sources?.content) && delivery.clients + delivery.longPolls > 0 && (
-              <Restarts
-                of="config"
-                params={{ namespaceId: key.namespace, groupName: key.group, dataId: key.name }}
-              />
+              <Restarts of={key} />
             )}
             <ConfigEvents config={key} />
           </>

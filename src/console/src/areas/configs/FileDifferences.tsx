@@ -64,7 +64,7 @@ async function compare(
   do {
     const pageSize = isFiltered ? RESPONSE_ROWS_MAX : PAGE_SIZE - result.items.length;
     const query = { namespaceId, with: other, from: result.next, pageSize };
-    const part = await api.get<Comparison>("console/nacre/compare", query, { signal });
+    const part = await api.get("console/nacre/compare", query, { signal });
     result.items.push(...part.items.filter((row) => matches(row, filter)));
     result.same += part.same;
     result.next = part.next;

@@ -89,7 +89,6 @@ function filterOf(namespaceId: string, query: URLSearchParams) {
   const containing = (name: string) => value(name) && `*${value(name)}*`;
   return {
     namespaceId,
-    search: "blur",
     ignoreCase: !query.has("exact"),
     dataId: containing("name"),
     groupName: query.has("exact") ? value("group") : containing("group"),
@@ -99,7 +98,7 @@ function filterOf(namespaceId: string, query: URLSearchParams) {
     type: value("type"),
     withoutListeners: value("listeners") === "none" || undefined,
     sort: namespaceId === ALL_NAMESPACES ? undefined : value("sort"),
-    descending: value("descending"),
+    descending: Boolean(value("descending")),
   };
 }
 
@@ -107,13 +106,20 @@ function filterOf(namespaceId: string, query: URLSearchParams) {
  * Nacos' routes use the name index, but cannot sort or filter by listeners, and need the whole
  * namespace to be readable.
  */
-const pathsOf = ({ namespaceId, sort, withoutListeners }: Filter) =>
-  sort || withoutListeners || currentUser.get()?.readsPartly(namespaceId, "configs")
-    ? { list: "console/nacre/configs", export: "console/nacre/configs/export" }
-    : { list: "console/cs/config/list", export: "console/cs/config/export2" };
+const needsOwnRoutes = ({ namespaceId, sort, withoutListeners }: Filter) =>
+  Boolean(sort || withoutListeners || currentUser.get()?.readsPartly(namespaceId, "configs"));
 
-const listConfigs = (filter: Filter, pageNo: number, pageSize: number, signal?: AbortSignal) =>
-  api.get<Paged<ConfigRow>>(pathsOf(filter).list, { ...filter, pageNo, pageSize }, { signal });
+function listConfigs(filter: Filter, pageNo: number, pageSize: number, signal?: AbortSignal) {
+  const { sort, descending, withoutListeners, ...values } = { ...filter, pageNo, pageSize };
+  const page = needsOwnRoutes(filter)
+    ? api.get(
+        "console/nacre/configs",
+        { ...values, sort, descending, withoutListeners },
+        { signal },
+      )
+    : api.get("console/cs/config/list", { ...values, search: "blur" }, { signal });
+  return page as Promise<Paged<ConfigRow>>;
+}
 
 /** The first click sorts times newest first, and texts in ascending order. */
 function sortBy(field: keyof ConfigRow, filter: Filter): Column<Row>["sort"] {
@@ -138,13 +144,16 @@ async function exportConfigs(fileName: string, filter: Filter, rows?: ConfigRow[
     if (totalCount > EXPORT_IDS_MAX) throw new Error(t.exportTooMany(EXPORT_IDS_MAX));
     rows = pageItems;
   }
-  const query = rows
-    ? { namespaceId: filter.namespaceId, ids: rows.map((row) => row.id).join(",") }
-    : filter;
-  download(
-    fileName,
-    await api.file(pathsOf(filter).export, query, { timeoutMs: EXPORT_TIMEOUT_MS }),
-  );
+  const { namespaceId, ignoreCase, dataId, groupName, appName, configTags, type } = filter;
+  const values = rows
+    ? { namespaceId, ids: rows.map((row) => row.id).join(",") }
+    : { namespaceId, ignoreCase, dataId, groupName, appName, configTags, type };
+  const withoutListeners = !rows && filter.withoutListeners;
+  const options = { timeoutMs: EXPORT_TIMEOUT_MS };
+  const archive = needsOwnRoutes(filter)
+    ? api.file("console/nacre/configs/export", { ...values, withoutListeners }, options)
+    : api.file("console/cs/config/export2", values, options);
+  download(fileName, await archive);
 }
 
 function Filters({ query }: { query: URLSearchParams }) {

@@ -142,12 +142,12 @@ export function nullIfNotFound(error: unknown): null {
 }
 
 export const getConfig = (key: ResourceKey, signal?: AbortSignal) =>
-  api
-    .get<(Config & Encryption) | null>("console/cs/config", paramsOf(key), { signal })
-    .then<Config | null, null>((config) => config && withDataKey(config), nullIfNotFound);
+  (
+    api.get("console/cs/config", paramsOf(key), { signal }) as Promise<(Config & Encryption) | null>
+  ).then<Config | null, null>((config) => config && withDataKey(config), nullIfNotFound);
 
 export const getDelivery = (key: ResourceKey, signal?: AbortSignal) =>
-  api.get<Delivery>("console/cs/config/delivery", paramsOf(key), { signal });
+  api.get("console/cs/config/delivery", paramsOf(key), { signal });
 
 export const listenerCount = ({ clients, longPolls }: Delivery) => clients + longPolls;
 
@@ -214,7 +214,7 @@ export async function review(
     isTooLargeToReview,
   );
   if (isTooLarge) return { problems: [], changes: null, merge: null, now: null, deleted: null };
-  const result = await api.post<Review>(
+  const result = await api.post(
     "console/nacre/review",
     { ...paramsOf(key), ...request },
     { signal },
@@ -235,11 +235,9 @@ export const getHistory = (
   pageSize: number,
   signal?: AbortSignal,
 ) =>
-  api.get<Paged<HistoryRow>>(
-    "console/cs/history/list",
-    { ...paramsOf(key), pageNo, pageSize },
-    { signal },
-  );
+  api.get("console/cs/history/list", { ...paramsOf(key), pageNo, pageSize }, { signal }) as Promise<
+    Paged<HistoryRow>
+  >;
 
 /** The largest page that the server returns. */
 const HISTORY_PAGE_SIZE = 500;
@@ -270,7 +268,7 @@ export async function findInHistory(
 /** The version that a history entry created, replaced or deleted. */
 export async function getStoredVersion(key: ResourceKey, id: string) {
   type Response = Encryption & Record<"content" | "appName" | "extInfo", string | null>;
-  const entry = await api.get<Response>("console/cs/history", { ...paramsOf(key), nid: id });
+  const entry = (await api.get("console/cs/history", { ...paramsOf(key), nid: id })) as Response;
   const dataKey = entry.isCiphertext ? entry.encryptedDataKey : null;
   return versionOf(entry.content, entry.appName, entry.extInfo, dataKey);
 }
@@ -290,11 +288,11 @@ export async function getChange(key: ResourceKey, id: string, signal?: AbortSign
       | "grayName",
       string | null
     > & { createdTime: string };
-  const change = await api.get<Response>(
+  const change = (await api.get(
     "console/cs/history/detail",
     { ...paramsOf(key), nid: id },
     { signal },
-  );
+  )) as Response;
   return {
     ...change,
     before: versionOf(

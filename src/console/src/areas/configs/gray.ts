@@ -37,13 +37,11 @@ export async function getGray(
   grayName: string,
   signal?: AbortSignal,
 ): Promise<Gray | null> {
-  const gray = await api
-    .get<Config & Encryption & { grayRule: string }>(
-      PATH,
-      { ...paramsOf(key), grayName },
-      { signal },
-    )
-    .catch(nullIfNotFound);
+  const gray = await (
+    api.get(PATH, { ...paramsOf(key), grayName }, { signal }) as Promise<
+      Config & Encryption & { grayRule: string }
+    >
+  ).catch(nullIfNotFound);
   return gray && { ...withDataKey(gray), grayName, rule: JSON.parse(gray.grayRule) as Rule };
 }
 
@@ -58,11 +56,11 @@ export async function getOrphans(
   query: { namespaceId: string; groupName?: string; dataId?: string; pageSize?: number },
   signal?: AbortSignal,
 ) {
-  const { totalCount, pageItems } = await api.get<Paged<Orphan>>(
+  const { totalCount, pageItems } = (await api.get(
     "console/cs/config/list",
     { ...query, orphanedGrays: true },
     { signal },
-  );
+  )) as Paged<Orphan>;
   // Nodes of an earlier release ignore the filter.
   return { totalCount, rows: pageItems.filter((row) => Object.hasOwn(row, "grayNames")) };
 }

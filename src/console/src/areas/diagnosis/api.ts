@@ -1,12 +1,7 @@
 // Client problems, and the explanations of what a client receives.
 
 import { api, orIfForbidden } from "@/lib/api";
-import type {
-  ClientProblem,
-  ClientProblems,
-  ConfigExplanation,
-  ServiceExplanation,
-} from "@/lib/messages";
+import type { ClientProblem } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type ResourceKey, configUrl, serviceUrl, urlWith } from "@/lib/router";
 import { nullIfNotFound, paramsOf } from "../configs/api";
@@ -39,7 +34,7 @@ export const useProblems = ({ namespaceId, client }: ProblemFilter = {}) =>
   useQuery(
     (signal) =>
       api
-        .get<ClientProblems>(
+        .get(
           `${PATH}/problems`,
           { namespaceId: namespaceId || null, client: client || null },
           { signal },
@@ -55,11 +50,7 @@ export const isLoginFrom = ({ kind, address }: ClientProblem, clientId: string) 
   LOGIN_KINDS.includes(kind) && address === clientId.split("_")[1];
 
 export const explainConfig = (key: ResourceKey, client: string | null, signal: AbortSignal) =>
-  api.get<ConfigExplanation>(`${PATH}/explain/config`, { ...paramsOf(key), client }, { signal });
+  api.get(`${PATH}/explain/config`, { ...paramsOf(key), client }, { signal });
 
 export const explainService = (key: ResourceKey, client: string | null, signal: AbortSignal) =>
-  api.get<ServiceExplanation>(
-    `${PATH}/explain/service`,
-    { ...serviceParams(key), client },
-    { signal },
-  );
+  api.get(`${PATH}/explain/service`, { ...serviceParams(key), client }, { signal });

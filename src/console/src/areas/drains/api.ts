@@ -1,5 +1,4 @@
 import { api } from "@/lib/api";
-import type { DrainReport } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { toast } from "@/ui";
 
@@ -18,7 +17,7 @@ export interface ProcessAddresses {
 }
 
 export const useDrains = (namespaceId?: string) =>
-  useQuery((signal) => api.get<DrainReport>(PATH, { namespaceId }, { signal }), [namespaceId], {
+  useQuery((signal) => api.get(PATH, { namespaceId }, { signal }), [namespaceId], {
     live: true,
   });
 

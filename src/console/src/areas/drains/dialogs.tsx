@@ -54,7 +54,7 @@ function useScope(addresses: Address[], hosts: "offered" | "preferred" | "requir
   const field = (
     <SelectField label={namingTexts.address} value={name} options={options} onChange={setName} />
   );
-  return { name, scope: scopes.get(name), field };
+  return { name, scope: scopes.get(name) ?? { ip: "" }, field };
 }
 
 function Instances({ instances }: Pick<DrainReport, "instances">) {
@@ -140,7 +140,7 @@ function DrainDialog({ addresses, close }: Props) {
   const preview = useQuery(
     async (signal) => ({
       name,
-      ...(await api.post<DrainReport>(PATH, { ...scope, dryRun: true }, { signal })),
+      ...(await api.post(PATH, { ...scope, dryRun: true }, { signal })),
     }),
     [name],
   );
@@ -154,7 +154,7 @@ function DrainDialog({ addresses, close }: Props) {
       force,
       waitSeconds: WAIT_SECONDS,
     };
-    const request = api.post<DrainReport>(PATH, values, { timeoutMs: TIMEOUT_MS });
+    const request = api.post(PATH, values, { timeoutMs: TIMEOUT_MS });
     setReport(await request.finally(refreshAll));
     return false;
   }
@@ -209,7 +209,7 @@ function ProcessDrainDialog({
     async (signal) => {
       const reports = await Promise.all(
         addresses.map((address) =>
-          api.post<DrainReport>(PATH, { ...address, namespaceId, dryRun: true }, { signal }),
+          api.post(PATH, { ...address, namespaceId, dryRun: true }, { signal }),
         ),
       );
       return {
@@ -226,11 +226,7 @@ function ProcessDrainDialog({
     const results: [string, DrainDelivery][] = [];
     // One after another, so that the server notices if they together empty a service.
     for (const address of addresses) {
-      const request = api.post<DrainReport>(
-        PATH,
-        { ...address, ...values },
-        { timeoutMs: TIMEOUT_MS },
-      );
+      const request = api.post(PATH, { ...address, ...values }, { timeoutMs: TIMEOUT_MS });
       const { delivery } = await request.finally(refreshAll);
       if (delivery) results.push([addressOf(address), delivery]);
     }
@@ -278,11 +274,11 @@ function UndrainDialog({ addresses, close }: Props) {
   const isWholeHost = hosts.some(({ port }) => port === null);
   const { scope, field } = useScope(addresses, isWholeHost ? "preferred" : "offered");
   const instances = (drains?.instances ?? []).filter(
-    ({ ip, port }) => ip === scope?.ip && port === (scope.port ?? port),
+    ({ ip, port }) => ip === scope.ip && port === (scope.port ?? port),
   );
 
   async function submit() {
-    const { denied } = await api.delete<DrainReport>(PATH, { ...scope });
+    const { denied } = await api.delete(PATH, { ...scope });
     if (denied.length > 0) toast.error(new Error(t.denied(joinQualified(denied, me))));
     else toast.success(t.ended);
     refreshAll();

@@ -73,7 +73,7 @@ export function Edits({ rows, incomplete }: OperatorEdits) {
 export function EditsInScope({ scope }: { scope: string }) {
   const values = { namespaceId: namespaceFilter(scope) };
   const { data, error } = useQuery(
-    (signal) => api.get<OperatorEdits>("console/nacre/edits", values, { signal }),
+    (signal) => api.get("console/nacre/edits", values, { signal }),
     [scope],
     REFRESH,
   );

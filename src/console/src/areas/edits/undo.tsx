@@ -1,7 +1,7 @@
 // What operators have changed in instances, and how to undo it.
 
 import type { ComponentChildren } from "preact";
-import { api, type Values } from "@/lib/api";
+import { api } from "@/lib/api";
 import type { OperatorEdit } from "@/lib/messages";
 import { refreshAll } from "@/lib/query";
 import type { Me } from "@/lib/session";
@@ -35,7 +35,7 @@ export function mayUndo(me: Me, edit: OperatorEdit): boolean {
   return keys.every((key) => me.canWrite(key, "services"));
 }
 
-function undoingValues({ kind, hiddenMetadata }: OperatorEdit): Values {
+function undoingValues({ kind, hiddenMetadata }: OperatorEdit) {
   if (kind === "disabled") return { enabled: true };
   if (kind === "weight") return { reset: "weight" };
   return { removeMetadata: JSON.stringify(hiddenMetadata.map(({ key }) => key)) };

@@ -1,6 +1,6 @@
 // The routes of keys: docs/config-keys.md. None of them writes a configuration.
 
-import { type Values, api } from "@/lib/api";
+import { api, reader } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import {
   ALL_NAMESPACES,
@@ -19,36 +19,21 @@ export const EDITS_MAX = 1000;
 /** Each value also comes masked, and the page decides which form to display. */
 const WITH_SECRETS = { showSecrets: true };
 
-const get = <T>(route: string, query: Values, signal?: AbortSignal) =>
-  api.get<T>(`${PATH}/${route}`, { ...query, ...WITH_SECRETS }, { signal });
-
-const post = <T>(route: string, body: object, signal?: AbortSignal) =>
-  api.post<T>(`${PATH}/${route}`, JSON.stringify(body), {
-    query: WITH_SECRETS,
-    headers: { "content-type": "application/json" },
-    signal,
-  });
-
 export const listKeys = (source: messages.KeySource, signal?: AbortSignal) =>
-  post<messages.KeyList>("list", source, signal);
+  api.json("POST", `${PATH}/list`, WITH_SECRETS, source, { signal });
 
 export const diffKeys = (request: messages.KeyDiffRequest, signal?: AbortSignal) =>
-  post<messages.KeyDiff>("diff", request, signal);
+  api.json("POST", `${PATH}/diff`, WITH_SECRETS, request, { signal });
 
 export const previewEdit = (request: messages.KeyEditRequest) =>
-  post<messages.KeyEditResult>("edit", request);
+  api.json("POST", `${PATH}/edit`, WITH_SECRETS, request);
 
 export const previewReplacement = (request: messages.KeyReplaceRequest, signal: AbortSignal) =>
-  post<messages.KeyReplacement>("replace", request, signal);
+  api.json("POST", `${PATH}/replace`, WITH_SECRETS, request, { signal });
 
-export const searchKeys = (query: Values, signal: AbortSignal) =>
-  get<messages.KeySearchResult>("search", query, signal);
-
-export const getKeyHistory = (query: Values, signal: AbortSignal) =>
-  get<messages.KeyHistory>("history", query, signal);
-
-export const compareKeys = (query: Values, signal: AbortSignal) =>
-  get<messages.KeyComparison>("compare", query, signal);
+export const searchKeys = reader(`${PATH}/search`, WITH_SECRETS);
+export const getKeyHistory = reader(`${PATH}/history`, WITH_SECRETS);
+export const compareKeys = reader(`${PATH}/compare`, WITH_SECRETS);
 
 export type KeyName = Pick<messages.KeyEntry, "profile" | "key">;
 

@@ -169,7 +169,7 @@ function ConnectionLimits({ limits }: { limits: Limits }) {
 }
 
 export function LimitsPage() {
-  const query = useQuery((signal) => api.get<Limits>(LIMITS_PATH, {}, { signal }), [], {
+  const query = useQuery((signal) => api.get(LIMITS_PATH, {}, { signal }), [], {
     live: true,
   });
   return (

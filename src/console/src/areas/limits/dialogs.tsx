@@ -48,10 +48,7 @@ export function RuleDialog({
   }));
   const rejectsAll = maxCount !== "" && Number(maxCount) === 0 && monitorType === "intercept";
   const submit = async () =>
-    report(
-      await api.put<Outcome>(LIMITS_PATH, { pointName, maxCount, period, monitorType }),
-      t.ruleSaved,
-    );
+    report(await api.put(LIMITS_PATH, { pointName, maxCount, period, monitorType }), t.ruleSaved);
   return (
     <FormDialog
       title={rule ? t.editNamed(rule.pointName) : t.addRule}
@@ -105,7 +102,7 @@ export function deleteRule({ pointName }: Rule, limits: Limits): void {
     reach: <p>{t.deleteReach(nodeCount(limits))}</p>,
     action: common.delete,
     danger: true,
-    run: async () => report(await api.delete<Outcome>(LIMITS_PATH, { pointName }), t.ruleDeleted),
+    run: async () => report(await api.delete(LIMITS_PATH, { pointName }), t.ruleDeleted),
   });
 }
 
@@ -125,10 +122,7 @@ export function ConnectionsDialog({
   const open = Math.max(...limits.nodes.map(({ connections }) => connections.open));
   const isReached = countLimit !== "" && Number(countLimit) <= open;
   const submit = async () =>
-    report(
-      await api.put<Outcome>(`${LIMITS_PATH}/connections`, { countLimit, monitorIpList }),
-      t.ruleSaved,
-    );
+    report(await api.put(`${LIMITS_PATH}/connections`, { countLimit, monitorIpList }), t.ruleSaved);
   return (
     <FormDialog title={t.editConnections} danger={isReached} onSubmit={submit} onClose={close}>
       <TextField

@@ -1,5 +1,5 @@
 import LockIcon from "~icons/lock";
-import { type Paged, api } from "@/lib/api";
+import { api } from "@/lib/api";
 import { formatDuration } from "@/lib/format";
 import type * as messages from "@/lib/messages";
 import { useQuery } from "@/lib/query";
@@ -82,11 +82,7 @@ export function LocksPage({ query }: PageProps) {
   const search = query.get("name") ?? "";
   const locks = useQuery(
     (signal) =>
-      api.get<Paged<Lock>>(
-        "console/nacre/locks",
-        { search: search.trim(), pageNo: page, pageSize },
-        { signal },
-      ),
+      api.get("console/nacre/locks", { search: search.trim(), pageNo: page, pageSize }, { signal }),
     [search, page, pageSize],
     { live: true },
   );

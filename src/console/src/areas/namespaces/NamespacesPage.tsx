@@ -48,7 +48,8 @@ interface Namespace {
 
 const nameOf = (each: Namespace) => each.namespaceShowName || each.namespace;
 
-const loadAll = (signal?: AbortSignal) => api.get<Namespace[]>(`${PATH}/list`, {}, { signal });
+const loadAll = (signal?: AbortSignal) =>
+  api.get(`${PATH}/list`, {}, { signal }) as Promise<Namespace[]>;
 
 function NamespaceDialog({ existing, close }: { existing?: Namespace; close: () => void }) {
   const me = useMe();
@@ -103,7 +104,9 @@ async function contentsOf(namespaceId: string, me: Me): Promise<string | null> {
   const [all, services] = await Promise.all([
     loadAll(),
     me.isEnabled("services")
-      ? api.get<Paged<unknown>>("console/ns/service/list", { namespaceId, pageNo: 1, pageSize: 1 })
+      ? (api.get("console/ns/service/list", { namespaceId, pageNo: 1, pageSize: 1 }) as Promise<
+          Paged<unknown>
+        >)
       : { totalCount: 0 },
   ]);
   const configs = all.find((each) => each.namespace === namespaceId)?.configCount ?? 0;

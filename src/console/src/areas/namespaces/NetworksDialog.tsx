@@ -55,7 +55,7 @@ function NetworksDialog({ rule, name, close }: Props) {
   const result = previewed?.networks === networks ? previewed.result : undefined;
 
   async function preview() {
-    setPreviewed({ networks, result: await api.get<NetworkPreview>(`${PATH}/preview`, values) });
+    setPreviewed({ networks, result: await api.get(`${PATH}/preview`, values) });
   }
 
   async function save() {
@@ -82,6 +82,6 @@ function NetworksDialog({ rule, name, close }: Props) {
 }
 
 export async function editNetworks(namespaceId: string, name: string) {
-  const rule = await api.get<NamespaceNetworks>(PATH, { namespaceId });
+  const rule = await api.get(PATH, { namespaceId });
   void openDialog((close) => <NetworksDialog rule={rule} name={name} close={close} />);
 }

@@ -1,9 +1,10 @@
 // Requests about services and instances, and the types of their responses.
 
-import { api, ApiError, type Paged, type Values } from "@/lib/api";
+import { api, ApiError, type Paged } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import { WATCH_TIMEOUT_MS } from "@/lib/query";
 import type { ResourceKey } from "@/lib/router";
+import type { Filter, Only, Params } from "@/lib/routes";
 import { currentUser } from "@/lib/session";
 import { hasOutages } from "../timeline/outages/store";
 
@@ -92,12 +93,20 @@ export const addressOf = ({ ip, port }: { ip: string; port: number }) =>
 
 export const instanceKey = (instance: Instance) => `${addressOf(instance)} ${instance.clusterName}`;
 
+type ServiceFilter = Filter<"console/nacre/services">;
+type InstanceFilter = Filter<"console/nacre/health">;
+type InstanceChanges = Partial<Params<"PUT", "console/nacre/instances">>;
+
 /** Nacos' list is cheaper, but needs the whole namespace, and drops services that are down. */
-export function listServices(namespace: string, query: Values, signal: AbortSignal) {
-  const values = { namespaceId: namespace, ignoreCase: true, ...query };
-  const get = (path: string) => api.get<Paged<ServiceSummary>>(path, values, { signal });
-  const listed = () => get(`${SERVICE_PATH}/list`);
-  const readable = () => get("console/nacre/services");
+export function listServices<V extends ServiceFilter>(
+  namespace: string,
+  query: Only<V, ServiceFilter>,
+  signal: AbortSignal,
+) {
+  const values = { namespaceId: namespace, ignoreCase: true, ...(query as ServiceFilter) };
+  const listed = () =>
+    api.get(`${SERVICE_PATH}/list`, values, { signal }) as Promise<Paged<ServiceSummary>>;
+  const readable = () => api.get("console/nacre/services", values, { signal });
   if (currentUser.get()?.readsPartly(namespace, "services")) return readable();
   if (!hasOutages(namespace)) return listed();
 
@@ -109,25 +118,37 @@ export function listServices(namespace: string, query: Values, signal: AbortSign
 }
 
 export const getService = (key: ResourceKey, signal?: AbortSignal) =>
-  api.get<Service>(SERVICE_PATH, { ...serviceParams(key), withInstances: false }, { signal });
-
-export const listInstances = (key: ResourceKey, query: Values, signal?: AbortSignal) =>
-  api.get<InstancePage>(
-    "console/nacre/health",
-    { ...serviceParams(key), withInstances: true, ...query },
+  api.get(
+    SERVICE_PATH,
+    { ...serviceParams(key), withInstances: false },
     { signal },
-  );
+  ) as Promise<Service>;
 
-export const listSubscribers = (key: ResourceKey, query: Values, signal?: AbortSignal) =>
-  api.get<Paged<ListedSubscriber>>(
+export const listInstances = <V extends InstanceFilter>(
+  key: ResourceKey,
+  query: Only<V, InstanceFilter>,
+  signal?: AbortSignal,
+) =>
+  api.get(
+    "console/nacre/health",
+    { ...(query as InstanceFilter), ...serviceParams(key), withInstances: true },
+    { signal },
+  ) as Promise<InstancePage>;
+
+export const listSubscribers = (
+  key: ResourceKey,
+  query: { pageNo?: number; pageSize: number },
+  signal?: AbortSignal,
+) =>
+  api.get(
     `${SERVICE_PATH}/subscribers`,
     { ...serviceParams(key), ...query },
     { signal },
-  );
+  ) as Promise<Paged<ListedSubscriber>>;
 
 export async function getDelivery(key: ResourceKey, signal?: AbortSignal): Promise<Delivery> {
   const [delivery, listed] = await Promise.all([
-    api.get<Omit<Delivery, "total">>(`${SERVICE_PATH}/delivery`, serviceParams(key), { signal }),
+    api.get(`${SERVICE_PATH}/delivery`, serviceParams(key), { signal }),
     // This counts as a search, and the page must work while the server is at its limit of those.
     listSubscribers(key, { pageSize: 1 }, signal).catch((error: unknown) => {
       if (error instanceof ApiError && error.status === 503) return null;
@@ -141,15 +162,19 @@ export async function getDelivery(key: ResourceKey, signal?: AbortSignal): Promi
 export async function waitForChange(key: ResourceKey, since: number, signal: AbortSignal) {
   const query = { ...serviceParams(key), since };
   const options = { signal, timeoutMs: WATCH_TIMEOUT_MS };
-  return (await api.get<messages.ServiceRevision>("console/nacre/changes", query, options)).since;
+  return (await api.get("console/nacre/changes", query, options)).since;
 }
 
 /** Changes only the given fields. */
-export function patchInstances(key: ResourceKey, instances: Instance[], changes: Values) {
+export function patchInstances<V extends InstanceChanges>(
+  key: ResourceKey,
+  instances: Instance[],
+  changes: Only<V, InstanceChanges>,
+) {
   const addresses = instances.map(({ ip, port, clusterName }) => ({ ip, port, clusterName }));
   return api.put("console/nacre/instances", {
+    ...(changes as InstanceChanges),
     ...serviceParams(key),
     instances: JSON.stringify(addresses),
-    ...changes,
   });
 }

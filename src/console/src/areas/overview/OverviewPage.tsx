@@ -104,7 +104,7 @@ export function OverviewPage({ scope, namespace }: PageProps) {
   const query = useQuery((signal) => loadOverview(scope, me, signal), [me.onCall], { live: true });
   const { problems, isComplete } = useProblemsIn(namespaceId);
   const health = useQuery(
-    (signal) => api.get<ClusterHealth>("console/nacre/verdict/details", {}, { signal }),
+    (signal) => api.get("console/nacre/verdict/details", {}, { signal }),
     [],
     { live: true },
   );

@@ -26,16 +26,14 @@ export interface Change {
 }
 
 export const loadVersions = (namespaceId: string, signal: AbortSignal) =>
-  api.get<Change[]>(
-    "console/cs/history/recent",
-    { namespaceId, pageNo: 1, pageSize: VERSIONS },
-    { signal },
-  );
+  api.get("console/cs/history/recent", { namespaceId, pageSize: VERSIONS }, { signal }) as Promise<
+    Change[]
+  >;
 
 /** The troubled services of a scope. `elsewhere` counts those of other namespaces. */
 async function loadTroubles(scope: string, signal: AbortSignal): Promise<Troubles> {
   const load = (namespaceId: string) =>
-    api.get<Troubles>("console/nacre/troubles", { namespaceId }, { signal });
+    api.get("console/nacre/troubles", { namespaceId }, { signal });
   if (scope !== ALL_NAMESPACES) return load(scope);
 
   const first = await load("public");
@@ -51,8 +49,8 @@ async function loadTroubles(scope: string, signal: AbortSignal): Promise<Trouble
 
 function countConfigs(namespaceId: string, me: Me, signal: AbortSignal) {
   const path = me.readsPartly(namespaceId, "configs") ? "nacre/configs" : "cs/config/list";
-  const query = { namespaceId, pageNo: 1, pageSize: 1, search: "blur", dataId: "", groupName: "" };
-  return api.get<Paged<unknown>>(`console/${path}`, query, { signal });
+  const query = { namespaceId, pageNo: 1, pageSize: 1 };
+  return api.get(`console/${path}`, query, { signal }) as Promise<Paged<unknown>>;
 }
 
 /** Parts that the user may not read, that are disabled, or that need one namespace are `null`. */

@@ -1,6 +1,7 @@
-import { type Values, api } from "@/lib/api";
+import { api } from "@/lib/api";
 import type * as messages from "@/lib/messages";
 import { ALL_NAMESPACES, configUrl, namespaceFilter, serviceUrl, urlWith } from "@/lib/router";
+import type { Only, Params } from "@/lib/routes";
 import { applicationUrl } from "../applications/api";
 import { addressOf } from "../naming/api";
 import { downServices } from "../timeline/outages/store";
@@ -20,8 +21,10 @@ export interface Hit {
   url: string;
 }
 
-export const find = (query: Values, signal: AbortSignal) =>
-  api.get<Found>("console/nacre/find", query, { signal });
+type Search = Params<"GET", "console/nacre/find">;
+
+export const find = <V extends Search>(query: Only<V, Search>, signal: AbortSignal) =>
+  api.get("console/nacre/find", query as Search, { signal }) as Promise<Found>;
 
 export const findUrl = (text: string, inContents: boolean, scope = ALL_NAMESPACES) =>
   urlWith("#/find", {

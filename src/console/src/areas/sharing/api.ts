@@ -1,15 +1,13 @@
 // The routes of exports, links and sources: docs/sharing.md.
 
-import { type Values, api } from "@/lib/api";
+import { api } from "@/lib/api";
 import type {
   ConfigSources,
   Export,
   ExportRequest,
   Link,
   LinkRequest,
-  LinkedNames,
   ServiceSources,
-  Sharing,
   SharingRule,
   Source,
   SourcedInstance,
@@ -19,7 +17,7 @@ import { nullIfNotFound, paramsOf } from "../configs/api";
 import { type Instance, serviceParams } from "../naming/api";
 
 const PATH = "console/core/sharing";
-const KIND_PATHS = { service: "console/ns/service", config: "console/cs/config" };
+const KIND_PATHS = { service: "console/ns/service", config: "console/cs/config" } as const;
 
 export type Kind = keyof typeof KIND_PATHS;
 
@@ -39,7 +37,7 @@ export type ServiceSourcesWithInstances = Omit<ServiceSources, "instances"> & {
 };
 
 export const getSharing = (namespaceId: string, signal?: AbortSignal) =>
-  api.get<Sharing>(PATH, { namespaceId }, { signal });
+  api.get(PATH, { namespaceId }, { signal });
 
 /** The revision makes a write fail if another administrator changed the record meanwhile. */
 const keyOf = ({ namespaceId, name, revision }: Rule) => ({
@@ -71,18 +69,21 @@ export const saveRule = (
 export const deleteRule = (type: "export" | "link", rule: Rule, force = false) =>
   api.delete(`${PATH}/${type}`, { ...keyOf(rule), force });
 
-/** `null` from a node of an earlier release, which lacks these routes. */
-const read = <T>(path: string, query: Values, signal?: AbortSignal) =>
-  api.get<T>(path, query, { signal }).catch(nullIfNotFound);
-
-export const listLinked = (kind: Kind, query: Values, signal: AbortSignal) =>
-  read<LinkedNames>(`${KIND_PATHS[kind]}/linked`, query, signal);
+export const listLinked = (
+  kind: Kind,
+  query: { namespaceId: string; search: string; pageNo?: number; pageSize: number },
+  signal: AbortSignal,
+) => api.get(`${KIND_PATHS[kind]}/linked`, query, { signal }).catch(nullIfNotFound);
 
 export const getConfigSources = (key: ResourceKey, signal?: AbortSignal) =>
-  read<ConfigSources>(`${KIND_PATHS.config}/sources`, paramsOf(key), signal);
+  api.get(`${KIND_PATHS.config}/sources`, paramsOf(key), { signal }).catch(nullIfNotFound);
 
 export const getServiceSources = (key: ResourceKey, signal: AbortSignal) =>
-  read<ServiceSourcesWithInstances>(`${KIND_PATHS.service}/sources`, serviceParams(key), signal);
+  (
+    api.get(`${KIND_PATHS.service}/sources`, serviceParams(key), {
+      signal,
+    }) as Promise<ServiceSourcesWithInstances>
+  ).catch(nullIfNotFound);
 
 export const activeSources = (sources: Sources | null | undefined): Source[] =>
   sources?.sources.filter(({ active }) => active) ?? [];

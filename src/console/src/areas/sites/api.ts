@@ -3,12 +3,10 @@
 import { api } from "@/lib/api";
 import type {
   DisabledInstance,
-  FailoverCheck,
   MirrorRequest,
   MirrorStatus,
   PendingConfig,
   SiteRequest,
-  Sites,
 } from "@/lib/messages";
 import { nullIfNotFound } from "../configs/api";
 
@@ -16,14 +14,14 @@ const PATH = "console/core";
 
 /** `null` from a server without these routes. */
 export const getSites = (signal: AbortSignal) =>
-  api.get<Sites>(`${PATH}/sites`, {}, { signal }).catch(nullIfNotFound);
+  api.get(`${PATH}/sites`, {}, { signal }).catch(nullIfNotFound);
 
 export const putSite = (name: string, request: Partial<SiteRequest>) =>
   api.json("PUT", `${PATH}/site`, { name }, request);
 
 export const deleteSite = (name: string) => api.delete(`${PATH}/site`, { name });
 
-export const putMirror = (namespaceId: string, request: Partial<MirrorRequest>, force: boolean) =>
+export const putMirror = (namespaceId: string, request: MirrorRequest, force: boolean) =>
   api.json("PUT", `${PATH}/mirror`, { namespaceId, force }, request);
 
 export const deleteMirror = (namespaceId: string, force: boolean) =>
@@ -34,25 +32,21 @@ export type PendingAction = "confirm" | "release";
 
 /** Fails if the origin's configurations have changed since `status` was read. */
 export const applyPending = (action: PendingAction, { namespaceId, listing }: MirrorStatus) =>
-  api.post(`${PATH}/mirror/${action}`, undefined, { query: { namespaceId, listing } });
+  api.post(`${PATH}/mirror/${action}`, { namespaceId, listing });
 
 export const releaseConfig = (
   { namespaceId, listing }: MirrorStatus,
   { groupName, dataId }: PendingConfig,
-) =>
-  api.post(`${PATH}/mirror/config/release`, undefined, {
-    query: { namespaceId, listing, groupName, dataId },
-  });
+) => api.post(`${PATH}/mirror/config/release`, { namespaceId, listing, groupName, dataId });
 
 export const setInstanceEnabled = (
   namespaceId: string,
   instance: DisabledInstance,
   enabled: boolean,
-) =>
-  api.put(`${PATH}/mirror/instance`, undefined, { query: { namespaceId, ...instance, enabled } });
+) => api.put(`${PATH}/mirror/instance`, { namespaceId, ...instance, enabled });
 
 export const checkFailover = (namespaceId: string, signal: AbortSignal) =>
-  api.get<FailoverCheck>(`${PATH}/sites/check`, { namespaceId }, { signal });
+  api.get(`${PATH}/sites/check`, { namespaceId }, { signal });
 
 export const originOf = (mirror: Pick<MirrorStatus, "site" | "sourceNamespaceId">) =>
   `${mirror.site}/${mirror.sourceNamespaceId}`;

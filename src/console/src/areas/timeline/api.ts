@@ -1,13 +1,9 @@
 // Requests about past events.
 
-import { type Values, api } from "@/lib/api";
-import type {
-  AvailabilityHistory,
-  RelatedChanges,
-  TimelineHistogram,
-  TimelinePage,
-} from "@/lib/messages";
+import { api, reader } from "@/lib/api";
+import type { TimelinePage } from "@/lib/messages";
 import type { ResourceKey } from "@/lib/router";
+import type { Filter, Only } from "@/lib/routes";
 import { serviceParams } from "../naming/api";
 import type { Period } from "./range";
 
@@ -17,42 +13,36 @@ const OUTAGES_MAX = 1000;
 
 export const POLL_MS = 5000;
 
+export type EventQuery = Filter<typeof PATH>;
+
 /** The next events that match. Follows the cursor past pages without a match. */
-export async function listEvents(filter: Values, signal?: AbortSignal): Promise<TimelinePage> {
-  const query = { ...filter, mergeRequests: true };
-  let page = await api.get<TimelinePage>(PATH, query, { signal });
+export async function listEvents<V extends EventQuery>(
+  filter: Only<V, EventQuery>,
+  signal?: AbortSignal,
+): Promise<TimelinePage> {
+  const query = { ...(filter as EventQuery), mergeRequests: true };
+  let page = await api.get(PATH, query, { signal });
   for (let count = 1; count < REQUESTS_MAX && page.next && page.rows.length === 0; count++) {
-    const next = await api.get<TimelinePage>(PATH, { ...query, cursor: page.next }, { signal });
+    const next = await api.get(PATH, { ...query, cursor: page.next }, { signal });
     page = { ...next, silent: [...page.silent, ...next.silent] };
   }
   return page;
 }
 
-export const getHistogram = (query: Values, signal: AbortSignal) =>
-  api.get<TimelineHistogram>(`${PATH}/histogram`, query, { signal });
+export const getHistogram = reader(`${PATH}/histogram`);
 
 export const getAvailability = (
   service: ResourceKey,
   intervals: Period & { buckets: number },
   signal: AbortSignal,
-) =>
-  api.get<AvailabilityHistory>(
-    `${PATH}/availability`,
-    { ...serviceParams(service), ...intervals },
-    { signal },
-  );
+) => api.get(`${PATH}/availability`, { ...serviceParams(service), ...intervals }, { signal });
 
 /** The changes of the configurations to which the service's providers listened. */
 export const getRelatedChanges = (
   service: ResourceKey,
   { since, until }: Period,
   signal: AbortSignal,
-) =>
-  api.get<RelatedChanges>(
-    `${PATH}/changes`,
-    { ...serviceParams(service), since, until },
-    { signal },
-  );
+) => api.get(`${PATH}/changes`, { ...serviceParams(service), since, until }, { signal });
 
 /** The periods of a service's first outages that ended after `since`. */
 export async function getEndedOutages(

@@ -97,8 +97,11 @@ export const agentCards = defineKind<Content>({
   nameField: "agentName",
   hasLifecycle: false,
   async loadResource(get) {
-    const list =
-      await get<{ version: string; updatedAt?: string; latest?: boolean }[]>("/version/list");
+    const list = (await get("/version/list")) as {
+      version: string;
+      updatedAt?: string;
+      latest?: boolean;
+    }[];
     const latest = list.find((each) => each.latest)?.version;
     const versions = list.map(({ version, updatedAt }): Version => ({
       version,
@@ -109,8 +112,8 @@ export const agentCards = defineKind<Content>({
   },
   async loadContent(get, { version }) {
     const [card, live] = await Promise.all([
-      get<AgentCard>("", { version, registrationType: "URL" }),
-      get<AgentCard>("", { version }),
+      get("", { version, registrationType: "URL" }) as Promise<AgentCard>,
+      get("", { version }) as Promise<AgentCard>,
     ]);
     return { card, live };
   },

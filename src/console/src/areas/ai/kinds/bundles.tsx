@@ -1,7 +1,7 @@
 // Skills and agent specs: a main file and further files.
 
 import { Card, TextAreaField } from "@/ui";
-import { type Kind, defineKind } from "../model";
+import { type Kind, type Resource, type VersionValues, defineKind } from "../model";
 import { Collapsed } from "../parts";
 import { t } from "../texts";
 
@@ -16,7 +16,7 @@ interface Bundle {
 
 interface Format extends Pick<Kind, "id" | "nameField"> {
   /** The request's field for the whole bundle. */
-  cardField: string;
+  cardField: keyof VersionValues;
   /** The bundle's member for the main file. */
   member: "skillMd" | "content";
   fileName: string;
@@ -28,8 +28,8 @@ const defineBundle = ({ cardField, member, fileName, placeholder, ...kind }: For
     ...kind,
     hasLifecycle: true,
     hasArchive: true,
-    loadResource: (get) => get(""),
-    loadContent: (get, { version }) => get("/version", { version }),
+    loadResource: (get) => get("") as Promise<Resource>,
+    loadContent: (get, { version }) => get("/version", { version }) as Promise<Bundle>,
     View: ({ content }) => (
       <Card title={fileName}>
         <pre class="code-block">{content[member]}</pre>

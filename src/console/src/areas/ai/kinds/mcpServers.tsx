@@ -155,11 +155,11 @@ function FetchDialog({ form, namespace, bind, close }: FieldsProps & { close: ()
   async function fetchTools() {
     const { origin, pathname, search } = new URL(url);
     const server = { namespaceId: namespace, baseUrl: origin, endpoint: pathname + search };
-    const tools = await api.get<Tool[]>(
+    const tools = (await api.get(
       "console/ai/mcp/importToolsFromMcp",
       { ...server, transportType, authToken },
       { timeoutMs: 60_000 },
-    );
+    )) as Tool[];
     bind("tools").onChange(toJson(tools));
   }
   return (
@@ -296,19 +296,19 @@ export const mcpServers = defineKind<McpVersion>({
   async loadResource(get) {
     const versions: Version[] = [];
     for (let pageNo = 1, total = 1; (pageNo - 1) * VERSIONS_MAX < total; pageNo++) {
-      const page = await get<Paged<Version>>("/versions", { pageNo, pageSize: VERSIONS_MAX });
+      const page = (await get("/versions", { pageNo, pageSize: VERSIONS_MAX })) as Paged<Version>;
       versions.push(...page.pageItems);
       total = page.totalCount;
     }
     // Only the detail of a version has the members of the resource.
-    const detail = await get<McpVersion>("/version", { version: versions[0]?.version });
+    const detail = (await get("/version", { version: versions[0]?.version })) as McpVersion;
     const { description } = detail.serverSpecification;
     return { ...detail, description, enable: detail.resourceStatus !== "disable", versions };
   },
   async loadContent(get, { version }) {
     const [content, { backendEndpoints }] = await Promise.all([
-      get<McpVersion>("/version", { version }),
-      get<McpVersion>("", { version }),
+      get("/version", { version }) as Promise<McpVersion>,
+      get("", { version }) as Promise<McpVersion>,
     ]);
     return { ...content, backendEndpoints };
   },

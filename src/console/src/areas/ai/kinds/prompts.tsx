@@ -18,7 +18,7 @@ export const prompts = defineKind<Prompt>({
   nameField: "promptKey",
   hasLifecycle: true,
   async loadResource(get) {
-    const prompt = await get<Governance>("/governance");
+    const prompt = (await get("/governance")) as Governance;
     const versions = prompt.versionDetails.map((each) => ({
       ...each,
       author: each.srcUser,
@@ -26,7 +26,7 @@ export const prompts = defineKind<Prompt>({
     }));
     return { ...prompt, versions };
   },
-  loadContent: (get, { version }) => get("/version", { version }),
+  loadContent: (get, { version }) => get("/version", { version }) as Promise<Prompt>,
   View: ({ content: { template, variables } }) => (
     <>
       <Card title={t.template}>

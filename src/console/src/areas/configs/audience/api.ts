@@ -1,5 +1,5 @@
 import { api } from "@/lib/api";
-import type { ConfigAudience, ListenerGroup } from "@/lib/messages";
+import type { ListenerGroup } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type ResourceKey, configUrl } from "@/lib/router";
 import { paramsOf } from "../api";
@@ -14,8 +14,8 @@ export function useAudience(
 ) {
   const load = (signal: AbortSignal) =>
     rule
-      ? api.post<ConfigAudience>(PATH, { ...paramsOf(key), ...ruleParams(rule) }, { signal })
-      : api.get<ConfigAudience>(PATH, paramsOf(key), { signal });
+      ? api.post(PATH, { ...paramsOf(key), ...ruleParams(rule) }, { signal })
+      : api.get(PATH, paramsOf(key), { signal });
   const { data, error } = useQuery(
     async (signal) => (enabled ? load(signal) : undefined),
     [configUrl(key), rule?.type, rule?.expr, enabled],

@@ -3,7 +3,6 @@
 
 import { ApiError, api } from "@/lib/api";
 import { formatNumber } from "@/lib/format";
-import type { ListenerCounts } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import type { Column } from "@/ui";
 import { nameOf } from "../../changes/api";
@@ -23,8 +22,7 @@ export const missingNodeOf = (error: Error | undefined) =>
 export function useListenerColumn(namespaceId: string, rows: ConfigRow[] = []) {
   const configs = rows.map(nameOf).join(",");
   const { data, error, loading } = useQuery(
-    async (signal) =>
-      configs ? api.post<ListenerCounts>(PATH, { namespaceId, configs }, { signal }) : null,
+    async (signal) => (configs ? api.post(PATH, { namespaceId, configs }, { signal }) : null),
     [namespaceId, configs],
     { live: COUNTS_REFRESH_MS },
   );

@@ -21,7 +21,7 @@ import {
 } from "./overwrites";
 
 /** The server's limit for an import or a clone. */
-const TIMEOUT_MS = 600_000;
+const OPTIONS = { timeoutMs: 600_000 };
 
 function PolicyField({ value, onChange }: { value: Policy; onChange: (policy: Policy) => void }) {
   const options = (["ABORT", "SKIP", "OVERWRITE"] as const).map((value) => ({
@@ -73,24 +73,30 @@ function ImportDialog({ namespace, close }: { namespace: string; close: () => vo
   const [policy, setPolicy] = useState<Policy>("ABORT");
   const [overwrites, setOverwrites] = useState<Overwrite[]>();
 
-  function upload<T>(path: string, fields: Record<string, string> = {}) {
-    const form = new FormData();
-    for (const [name, value] of Object.entries(fields)) form.set(name, value);
-    form.set("namespaceId", namespace);
-    if (file) form.set("file", file);
-    return api.post<T>(path, form, { timeoutMs: TIMEOUT_MS });
-  }
+  const upload = { namespaceId: namespace, file };
 
   function run(reviewed: Overwrite[] = []) {
     const casMd5s = reviewed.map(({ request }) => request.casMd5).join(" ");
-    return transfer("import", namespace, policy, () =>
-      upload<TransferResult>("console/cs/config/import", { policy, casMd5s }),
+    return transfer(
+      "import",
+      namespace,
+      policy,
+      () =>
+        api.post(
+          "console/cs/config/import",
+          { ...upload, policy, casMd5s },
+          OPTIONS,
+        ) as Promise<TransferResult>,
     );
   }
 
   async function submit() {
     if (policy !== "OVERWRITE") return run();
-    const items = await upload<ArchiveItem[]>("console/nacre/preview/import");
+    const items = (await api.post(
+      "console/nacre/preview/import",
+      upload,
+      OPTIONS,
+    )) as ArchiveItem[];
     const found = await loadImportOverwrites(namespace, items);
     if (!found.some(({ exists }) => exists)) return run(found);
     setOverwrites(found);
@@ -176,19 +182,25 @@ function CloneDialog({
     );
 
   function clone(items: { group: string; dataId: string }[]) {
-    const options = {
-      // A clone is authorized by the name in its parameters, and then for each configuration.
-      query: {
-        targetNamespaceId: target,
-        policy,
-        groupName: items[0]?.group,
-        dataId: items[0]?.dataId,
-      },
-      headers: { "content-type": "application/json" },
-      timeoutMs: TIMEOUT_MS,
+    // A clone is authorized by the name in its parameters, and then for each configuration.
+    const values = {
+      targetNamespaceId: target,
+      policy,
+      groupName: items[0]?.group,
+      dataId: items[0]?.dataId,
     };
-    return transfer("clone", target, policy, () =>
-      api.post<TransferResult>("console/cs/config/clone", JSON.stringify(items), options),
+    return transfer(
+      "clone",
+      target,
+      policy,
+      () =>
+        api.json(
+          "POST",
+          "console/cs/config/clone",
+          values,
+          items,
+          OPTIONS,
+        ) as Promise<TransferResult>,
     );
   }
 

@@ -2,7 +2,7 @@
 
 import { useId, useLayoutEffect, useState } from "preact/hooks";
 import ArrowLeftRight from "~icons/arrow-left-right";
-import { type Paged, api } from "@/lib/api";
+import { api } from "@/lib/api";
 import type { Change, KeyDiff, KeyFile } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type PageProps, type ResourceKey, configUrl, setQuery } from "@/lib/router";
@@ -12,7 +12,7 @@ import { Alert, Async, Button, Card, Empty, NamespaceBadge, Page, Tabs, TextFiel
 import { OpenChanges } from "../../changes/status";
 import { ContentDiff } from "../../configs/Diff";
 import { confirmCopy } from "../../configs/FileDifferences";
-import { type ConfigRow, getConfig, keyOfPage, paramsOf } from "../../configs/api";
+import { getConfig, keyOfPage, paramsOf } from "../../configs/api";
 import { useCrumbs } from "../../configs/crumbs";
 import { t as configTexts } from "../../configs/texts";
 import { getConfigSources } from "../../sharing/api";
@@ -46,8 +46,8 @@ async function suggest({ namespace, group, name }: ResourceKey, signal: AbortSig
   await new Promise((done) => setTimeout(done, DEBOUNCE_MS));
 
   const filter = { namespaceId: namespace, groupName: group, dataId: `*${name.trim()}*` };
-  const query = { ...filter, search: "blur", pageNo: 1, pageSize: SUGGESTIONS };
-  return (await api.get<Paged<ConfigRow>>("console/nacre/configs", query, { signal })).pageItems;
+  const query = { ...filter, pageNo: 1, pageSize: SUGGESTIONS };
+  return (await api.get("console/nacre/configs", query, { signal })).pageItems;
 }
 
 function TargetForm({ target }: { target: ResourceKey }) {

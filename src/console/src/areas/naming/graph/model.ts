@@ -1,7 +1,7 @@
 // Loads the neighbours of a service: its callers, and the services that its providers call.
 
 import { api, ApiError } from "@/lib/api";
-import type { ProcessCoverage, ServiceDependencies } from "@/lib/messages";
+import type { ProcessCoverage } from "@/lib/messages";
 import type { ResourceKey } from "@/lib/router";
 import { listInstances } from "../api";
 
@@ -43,7 +43,7 @@ export async function loadGraph(service: ResourceKey, signal: AbortSignal): Prom
     serviceName: service.name,
   };
   const [{ callers, calls, coverage }, instances] = await Promise.all([
-    api.get<ServiceDependencies>("console/nacre/dependencies", params, { signal }),
+    api.get("console/nacre/dependencies", params, { signal }),
     listInstances(service, { pageSize: 1 }, signal).catch((error: unknown) => {
       // A service that is down has been cleaned up, but still has callers.
       if (!(error instanceof ApiError && error.isNotFound)) throw error;

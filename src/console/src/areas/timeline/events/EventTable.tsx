@@ -1,11 +1,10 @@
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { Values } from "@/lib/api";
 import { formatTime } from "@/lib/format";
 import type { TimelineEvent, TimelinePage } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { setQuery } from "@/lib/router";
 import { Async, Button, type Column, Empty, Table } from "@/ui";
-import { POLL_MS, listEvents } from "../api";
+import { type EventQuery, POLL_MS, listEvents } from "../api";
 import { mainService } from "../outages/store";
 import { ClockWarning, Disclosure, MissingNodes } from "../parts";
 import { type Range, isLive, periodOf } from "../range";
@@ -19,7 +18,7 @@ interface Loaded extends TimelinePage {
   /** Identifies the filter, the range and the order. */
   key: string;
   /** The parameters to which the cursor belongs. */
-  request: Values;
+  request: EventQuery;
 }
 
 /** Polls the first page. Once more is loaded the list stands still, or it would get holes. */

@@ -2,7 +2,7 @@
 
 import { useEffect } from "preact/hooks";
 import { ApiError, send } from "@/lib/api";
-import type { ClientProblems, OpenOutage, OpenOutages, TimelineName } from "@/lib/messages";
+import type { ClientProblems, OpenOutage, TimelineName } from "@/lib/messages";
 import type { Query } from "@/lib/query";
 import { type ResourceKey, serviceUrl } from "@/lib/router";
 import { currentUser, useMe, viewingAs } from "@/lib/session";
@@ -10,7 +10,7 @@ import { Store, useStore } from "@/lib/store";
 import { MINUTE, observeServerTime } from "../clock";
 import { serviceTimelineUrl } from "../urls";
 
-const OUTAGES_URL = "v3/console/nacre/timeline/outages";
+const OUTAGES_PATH = "console/nacre/timeline/outages";
 const POLL_MS = 3000;
 
 export const keyOf = (namespace: string, { groupName, name }: TimelineName): ResourceKey => ({
@@ -68,7 +68,7 @@ function setRows(rows: OpenOutage[]): void {
 async function load(signal: AbortSignal): Promise<void> {
   const start = Date.now();
   try {
-    const { enabled, now, rows, unknown } = await send<OpenOutages>("GET", OUTAGES_URL, { signal });
+    const { enabled, now, rows, unknown } = await send("GET", OUTAGES_PATH, {}, { signal });
     observeServerTime(now, Date.now() - start);
     timelineEnabled.set(enabled);
     // Without a timeline, the overview finds the services that are down by a scan.

@@ -1,7 +1,7 @@
 // The routes of a rollback to an earlier time: docs/config-history.md.
 
 import { api } from "@/lib/api";
-import type { RollbackItem, RollbackPlan, RollbackRequest, RollbackResult } from "@/lib/messages";
+import type { RollbackItem, RollbackPlan, RollbackRequest } from "@/lib/messages";
 
 const PATH = "console/cs/change/rollback";
 
@@ -14,9 +14,9 @@ export interface Scope {
 
 /** Loads all pages of the plan. */
 export async function loadPlan(scope: Scope): Promise<RollbackPlan> {
-  const plan = await api.get<RollbackPlan>(PATH, { ...scope });
+  const plan = await api.get(PATH, { ...scope });
   while (plan.next) {
-    const page = await api.get<RollbackPlan>(PATH, { ...scope, from: plan.next });
+    const page = await api.get(PATH, { ...scope, from: plan.next });
     plan.items.push(...page.items);
     plan.grayReleases.push(...page.grayReleases);
     plan.editors.push(...page.editors);
@@ -33,5 +33,5 @@ export function submitItems(scope: Scope, items: RollbackItem[], comment: string
     items: items.map(({ groupName, dataId, baseMd5 }) => ({ groupName, dataId, baseMd5 })),
     comment,
   };
-  return api.json<RollbackResult>("POST", PATH, { namespaceId, since, user }, body);
+  return api.json("POST", PATH, { namespaceId, since, user }, body);
 }
