@@ -44,12 +44,13 @@ fn only_client_naming_reads_require_complete_instance_lists() {
 
 #[test]
 fn own_routes_are_exactly_those_of_the_request_types() {
-    let (own, nacos): (Vec<_>, Vec<_>) = ROWS.iter().partition(|it| it.operation.request.is_some());
+    let (own, nacos): (Vec<&Route>, Vec<_>) =
+        ROWS.iter().partition(|it| it.operation.request.is_some());
     let served: HashSet<_> = own.iter().flat_map(|row| describe_route(row).routes).collect();
     let declared = nacre_messages::requests::all().into_iter().flat_map(|it| it.routes);
 
     assert_eq!(served, declared.collect());
-    assert!(own.iter().all(|row: &&Route| row.operation.parameters.is_empty()));
+    assert!(own.iter().all(|row| row.operation.parameters.is_empty()));
     assert!(nacos.iter().all(|row| !row.path.contains("/nacre/")));
 }
 
