@@ -3,6 +3,7 @@
 
 mod clock;
 mod configs;
+mod every_release;
 mod full;
 mod history;
 mod instances;
