@@ -195,8 +195,7 @@ pub fn remove_stale_temp_files(target: &Path) {
         let other = entry.file_name();
         let rest = other.as_encoded_bytes().strip_prefix(TEMPORARY_PREFIX.as_bytes());
         let suffix = rest.and_then(|rest| rest.get(TEMPORARY_DIGITS + 1..)?.strip_prefix(name));
-        // Temporary files of release 0.1.0c have no suffix.
-        if suffix.is_some_and(|suffix| suffix.is_empty() || suffix == SUFFIX.as_bytes()) {
+        if suffix == Some(SUFFIX.as_bytes()) {
             let _ = fs::remove_file(entry.path());
         }
     }

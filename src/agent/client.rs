@@ -5,7 +5,7 @@ mod login;
 
 use crate::report::{Component, Event, Limit, Report};
 use crate::settings::connection::{ConnectionSettings as Settings, ServerEndpoint};
-use grpc::{CallError, NOT_FOUND, Responses, UNAUTHENTICATED, UNAVAILABLE};
+use grpc::{CallError, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
 use nacre_proto::standard::Message;
@@ -213,8 +213,6 @@ impl Client {
         let if_serving = match self.is_serving(connection, QUORUM_SERVICE).await {
             Ok(true) => return Ok(Health::Serving),
             Ok(false) => Health::NoQuorum,
-            // Earlier releases do not report their quorum.
-            Err(CallError::Status(NOT_FOUND, _)) => Health::Serving,
             Err(error) => return Err(error),
         };
         Ok(if self.is_serving(connection, "").await? { if_serving } else { Health::NotServing })

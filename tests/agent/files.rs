@@ -72,9 +72,9 @@ fn new_file_is_validated_in_a_private_directory_next_to_its_sibling_files() {
     assert_eq!(fs::metadata(directory).unwrap().mode() & 0o777, 0o700);
     agent.kill();
 
-    // Files that a killed agent of the previous release leaves behind.
-    home.write(".nacre-new-0123abcd.a.yaml", "new");
-    home.write(".nacre-reload.a.yaml", "");
+    // Files that a killed agent leaves behind.
+    home.write(".nacre-new-0123abcd.a.yaml.tmp", "new");
+    home.write(".nacre-reload.a.yaml.tmp", "");
     publish(&server, "a", "old");
     home.start("--file a=a.yaml --once --reload 'rm began path seen'").assert_exit(0);
     assert_eq!(file_names(&home), ["a.yaml", "hold"]);

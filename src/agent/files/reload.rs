@@ -39,11 +39,9 @@ pub fn marker_path(path: &Path) -> PathBuf {
     atomic::sibling_path(path, ".nacre-reload.")
 }
 
-/// Whether an earlier run left the marker file of a pending reload. Renames a 0.1.0c marker first.
+/// Whether an earlier run left the marker file of a pending reload.
 pub fn has_reload_marker(path: &Path) -> bool {
-    let marker = marker_path(path);
-    let _ = fs::rename(marker.with_extension(""), &marker);
-    marker.exists()
+    marker_path(path).exists()
 }
 
 /// A guard that delays the reload command while a file is being updated.
