@@ -99,7 +99,7 @@ pub fn run(options: &ScaleOptions) -> Result<String, String> {
     executor::run(scale(options, recorded)).map_err(|error| error.to_string())?
 }
 
-/// Reads a value of the installed release. Charts up to 0.4.0 record none.
+/// Reads a value that the chart has recorded for the installed release.
 fn read_record<T: FromStr>(directory: &Path, name: &str) -> io::Result<Option<T>> {
     let invalid = |_| io::Error::other(format!("invalid content in {name}"));
 

@@ -117,8 +117,6 @@ def refusals(namespace):
     namespace.install(VALUES)
     with refused(namespace, "cannot be renamed"):
         namespace.upgrade(VALUES | {"fullnameOverride": "registry"})
-    with refused(namespace, "must first be upgraded"):
-        namespace.upgrade(VALUES | {"replicas": 1, "image": {"tag": "0.3.0"}})
     with refused(namespace, "replicas and storage together"):
         namespace.upgrade(VALUES | {"replicas": 1, "storage": {"size": "2Gi"}})
 

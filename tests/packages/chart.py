@@ -76,11 +76,9 @@ class Chart(unittest.TestCase):
             text = json.dumps(render({"replicas": replicas, "members": members}))
             self.assertEqual(len(re.findall(r"nacre-\d\.nacre-nodes", text)), expected)
 
-    def test_the_hook_is_omitted_only_on_request_or_for_an_earlier_image(self):
+    def test_the_hook_is_omitted_only_on_request(self):
         for values, expected in [
             ({"image": {"tag": "latest"}}, 1),
-            ({"image": {"tag": "0.10.0"}}, 1),
-            ({"image": {"tag": "0.3.0"}}, 0),
             ({"scaling": {"enabled": False}}, 0),
         ]:
             self.assertEqual(len(specs(render(values), "Job")), expected, values)

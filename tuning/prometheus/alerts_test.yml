@@ -471,6 +471,8 @@ tests:
     input_series:
       - series: 'nacre_tls_certificate_expiry_timestamp_seconds{job="nacre",instance="a",port="grpc",role="server"}'
         values: 1209900x10
+      - series: 'nacre_tls_certificate_warning_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 1209600x10
     alert_rule_test:
       - {alertname: NacreCertificateExpiring, eval_time: 2m, exp_alerts: []}
       - alertname: NacreCertificateExpiring
@@ -485,6 +487,8 @@ tests:
     input_series:
       - series: 'nacre_tls_certificate_expiry_timestamp_seconds{job="nacre",instance="a",port="grpc",role="server"}'
         values: 173100x10
+      - series: 'nacre_tls_certificate_warning_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 1209600x10
     alert_rule_test:
       - {alertname: NacreCertificateExpiryImminent, eval_time: 2m, exp_alerts: []}
       - alertname: NacreCertificateExpiryImminent

@@ -216,11 +216,10 @@ groups:
         annotations:
           summary: "A user of {{ $labels.instance }} has a well-known password."
           runbook: docs/monitoring.md#nacreknownpassword
-      # Nodes up to 0.5.0 export no warning period.
       - alert: NacreCertificateExpiring
         expr: >-
           nacre_tls_certificate_expiry_timestamp_seconds - time()
-          < (nacre_tls_certificate_warning_seconds or 0 * nacre_tls_certificate_expiry_timestamp_seconds + 14 * 86400)
+          < nacre_tls_certificate_warning_seconds
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires soon."
@@ -228,7 +227,7 @@ groups:
       - alert: NacreCertificateExpiryImminent
         expr: >-
           nacre_tls_certificate_expiry_timestamp_seconds - time()
-          < (clamp_max(nacre_tls_certificate_warning_seconds / 3, 2 * 86400) or 0 * nacre_tls_certificate_expiry_timestamp_seconds + 2 * 86400)
+          < clamp_max(nacre_tls_certificate_warning_seconds / 3, 2 * 86400)
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is about to expire."

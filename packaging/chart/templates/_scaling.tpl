@@ -9,12 +9,6 @@
 {{- ($settings.data).replicas | default ($nodes.spec).replicas | int -}}
 {{- end -}}
 
-{{/* Whether the values pin the image of an earlier release, which cannot run the hook. */}}
-{{- define "nacre.hasOldImage" -}}
-{{- $version := .Values.image.tag | default "" | trimPrefix "v" | trimSuffix "-compat" -}}
-{{- if regexMatch `^0\.[1-4]\.0$` $version }}yes{{ end -}}
-{{- end -}}
-
 {{/* Whether the installed release is known to need no scaling: it has this number of pods and this
 image, and is ready or in maintenance. Never where `lookup` is unavailable, as in Argo CD. */}}
 {{- define "nacre.isSettled" -}}

@@ -1,10 +1,4 @@
-{{- $isEnabled := ne (toString (.Values.scaling).enabled) "false" }}
-{{- if and $isEnabled (include "nacre.hasOldImage" .) }}
-{{- $installed := include "nacre.installedReplicas" . | int }}
-{{- if and $installed (ne $installed (int .Values.replicas)) }}
-{{- fail "nodes up to 0.4.0 must first be upgraded without a change of replicas" }}
-{{- end }}
-{{- else if $isEnabled }}
+{{- if ne (toString (.Values.scaling).enabled) "false" }}
 {{- $pod := include "nacre.scalingPod" . }}
 # Prepares the membership for `replicas`. If it fails, the release is not changed.
 apiVersion: batch/v1

@@ -3,7 +3,8 @@
 
 use crate::startup::scale::{Membership, ScaleRequest};
 
-const UPGRADE_FIRST: &str = "nodes up to 0.4.0 must first be upgraded without a change of replicas";
+const NO_RESPONSE: &str = "no pod responds on its peer port. The nodes must be running, have this \
+    cluster secret, and be reachable from the Job";
 
 const NO_CLUSTER: &str = "no running pod has joined a cluster. If the release has never been ready, \
     set scaling.enabled=false for this upgrade";
@@ -20,7 +21,7 @@ pub struct PodReport {
     /// The node has started, so it may have clients.
     pub is_serving: bool,
     pub voter_count: usize,
-    /// `None` if the node is starting, or its release does not support scaling.
+    /// `None` if the node is starting, or did not respond to this request.
     pub membership: Option<Membership>,
 }
 
@@ -48,13 +49,7 @@ pub fn next_step(pods: &[Pod], installed: usize, replicas: usize) -> Step<'_> {
         Err(reason) => return Step::Blocked(reason),
     };
 
-    let Some(members) = &report.membership else {
-        let has_surplus = surplus.iter().any(|pod| pod.reports(|it| it.is_serving));
-        if report.voter_count == replicas && !has_surplus {
-            return Step::Done;
-        }
-        return unsupported(leader);
-    };
+    let Some(members) = &report.membership else { return not_accepting(leader) };
 
     let is_voter = |pod: &Pod| members.voters.contains(&pod.address);
     let leaving: Vec<_> = surplus.iter().filter(|pod| is_voter(pod)).collect();
@@ -88,10 +83,7 @@ fn find_leader(pods: &[Pod]) -> Result<(&str, &PodReport), String> {
 
     match leaders[..] {
         [leader] => Ok(leader),
-        [] if responding().next().is_none() => Err(format!(
-            "no pod responds on its peer port. The nodes must be running, have this cluster \
-             secret, and be reachable from the Job; {UPGRADE_FIRST}"
-        )),
+        [] if responding().next().is_none() => Err(NO_RESPONSE.to_owned()),
         [] if responding().all(|(_, report)| report.voter_count == 0) => Err(NO_CLUSTER.to_owned()),
         [] => Err("no pod is the leader of a quorum".to_owned()),
         [(first, _), (second, _), ..] => Err(format!("both {first} and {second} are leaders")),
@@ -112,7 +104,7 @@ fn remove_voters<'a>(
 
     let cannot_leave = |report: &PodReport| report.is_serving && report.membership.is_none();
     if let Some(pod) = leaving.iter().find(|pod| pod.reports(cannot_leave)) {
-        return unsupported(&pod.address);
+        return not_accepting(&pod.address);
     }
 
     if leaving.iter().any(|pod| pod.address == leader) {
@@ -126,8 +118,8 @@ fn remove_voters<'a>(
     Step::Send(leaving.iter().map(request).collect())
 }
 
-fn unsupported(address: &str) -> Step<'static> {
-    Step::Blocked(format!("{address} does not accept scaling requests; {UPGRADE_FIRST}"))
+fn not_accepting(address: &str) -> Step<'static> {
+    Step::Blocked(format!("{address} does not accept scaling requests"))
 }
 
 #[cfg(test)]
@@ -136,7 +128,7 @@ mod tests {
     use super::*;
 
     /// One letter per pod: `L` leads, `r` is ready, `u` is not, and `-` does not respond. `O` and
-    /// `o` are a leader and a follower of 0.4.0. An address is one character.
+    /// `o` are a leader and a follower that report no members. An address is one character.
     fn pods(states: &str, voters: &str, invited: &str) -> Vec<Pod> {
         let membership = Membership {
             voters: voters.chars().map(String::from).collect(),
@@ -172,7 +164,7 @@ mod tests {
     #[test]
     fn matching_members_and_those_outside_the_release_stay() {
         for (states, voters, invited, replicas) in
-            [("Lr---", "012x", "", 3), ("Lrr--", "012", "34", 5), ("oOo--", "012", "", 3)]
+            [("Lr---", "012x", "", 3), ("Lrr--", "012", "34", 5)]
         {
             assert_eq!(
                 next_step(&pods(states, voters, invited), 3, replicas),
@@ -199,9 +191,9 @@ mod tests {
             ("L-rrr", "01234", "1 would remain"),
             ("Lrurr", "01234", "2 would remain"),
             ("Lrrrr", "0134", "2 would remain"),
-            ("Lrrro", "01234", "must first be upgraded"),
-            ("Ooooo", "01234", "must first be upgraded"),
-            ("--Ooo", "234", "must first be upgraded"),
+            ("Lrrro", "01234", "does not accept scaling requests"),
+            ("Ooooo", "01234", "does not accept scaling requests"),
+            ("--Ooo", "234", "does not accept scaling requests"),
         ] {
             let pods = pods(states, voters, "");
             let step = next_step(&pods, 5, 3);
