@@ -85,8 +85,6 @@ function withHelpers(me: MeResponse, mirrors: ListedNamespace[]) {
   }
   return {
     ...me,
-    // During an upgrade, a node of an earlier release may have responded.
-    onCall: me.administrator || me.onCall,
     readsAll,
     /** The resources of the read permissions for parts of a namespace. */
     readableParts,

@@ -605,20 +605,6 @@ async function comments({
     "Too many retries",
     MARKUP,
   ]);
-
-  // A node of an earlier release ignores the parameter.
-  await page.route(
-    `${server.url}/v3/console/cs/config`,
-    (route) =>
-      route.continue({ postData: route.request().postData().replace("comment=", "ignored=") }),
-    { times: 1 },
-  );
-  await edit("why.yaml");
-  await write("a: 3");
-  await review();
-  await fill("Comment", "Lost");
-  await submit("Publish");
-  await see("The comment is not in the history.");
 }
 
 async function ciphertext({

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import Plus from "~icons/plus";
 import X from "~icons/x";
-import { ApiError, api } from "@/lib/api";
+import { api } from "@/lib/api";
 import { useQuery } from "@/lib/query";
 import { describeResource } from "@/lib/resources";
 import { useMe } from "@/lib/session";
@@ -42,18 +42,14 @@ function parse(resource: string): Parts | null {
 const format = ({ namespace, group, type, name }: Parts) =>
   `${namespace}:${group}:${type === ALL ? ALL : `${type}/${name}`}`;
 
-/** `null` if a node of an earlier release has responded. */
 const loadPreview = (resource: string, signal?: AbortSignal) =>
-  api.get("auth/permission/preview", { resource }, { signal }).catch((error: unknown) => {
-    if (error instanceof ApiError && error.isNotFound) return null;
-    throw error;
-  });
+  api.get("auth/permission/preview", { resource }, { signal });
 
 /** Throws if a permission that was not in `opened` can never match. */
 export async function checkPermissions(opened: Permission[], edited: Permission[]) {
   for (const { resource } of edited) {
     if (opened.some((old) => old.resource === resource)) continue;
-    if ((await loadPreview(resource))?.valid === false) throw new Error(t.neverMatches(resource));
+    if (!(await loadPreview(resource)).valid) throw new Error(t.neverMatches(resource));
   }
 }
 

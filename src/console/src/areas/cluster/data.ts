@@ -44,8 +44,7 @@ export async function loadStalledClients(signal: AbortSignal): Promise<ClientPag
   do {
     const query = { doesNotRead: true, from, pageSize: MAX_STALLED };
     const part: ClientPage = await api.get("console/nacre/clients", query, { signal });
-    // Nodes of an earlier release ignore the filter.
-    stalled.push(...part.rows.filter((client) => client.doesNotRead));
+    stalled.push(...part.rows);
     from = part.next;
   } while (from && stalled.length < MAX_STALLED);
   return stalled;

@@ -31,7 +31,7 @@ import {
 } from "./api";
 import { PromotionEvidence } from "./audience/Receivers";
 import { receiversOf, useAudience } from "./audience/api";
-import { CommentField, isCommentTooLong, verifyComment } from "./comment";
+import { CommentField, isCommentTooLong } from "./comment";
 import type { Gray } from "./gray";
 import { t } from "./texts";
 
@@ -127,7 +127,6 @@ function PublishDialog({ target, promotes, close, ...props }: Publication & { cl
       query.reload();
       return false;
     }
-    verifyComment(target, comment);
     await props.after?.();
     toast.success(props.success);
     refreshAll();

@@ -61,8 +61,7 @@ export async function getOrphans(
     { ...query, orphanedGrays: true },
     { signal },
   )) as Paged<Orphan>;
-  // Nodes of an earlier release ignore the filter.
-  return { totalCount, rows: pageItems.filter((row) => Object.hasOwn(row, "grayNames")) };
+  return { totalCount, rows: pageItems };
 }
 
 /** In the order in which the server tries them. */

@@ -116,8 +116,6 @@ export const t = defineTexts(
     published: "Config published.",
     comment: "Comment",
     commentPlaceholder: "Optional; shown in the history",
-    commentNotStored:
-      "The comment is not in the history. Nodes of an earlier release do not store comments.",
     encrypted: "Encrypted",
     ciphertextReadOnly:
       "The content is encrypted by a client plugin, so only that client can change it. You can change the other fields.",
@@ -424,7 +422,6 @@ export const t = defineTexts(
     published: "配置已发布。",
     comment: "发布说明",
     commentPlaceholder: "选填，显示在历史版本中",
-    commentNotStored: "历史版本中没有此发布说明。旧版本的节点不保存发布说明。",
     encrypted: "已加密",
     ciphertextReadOnly: "配置内容由客户端插件加密，只能通过该客户端修改。其他字段可以修改。",
     ciphertextChanged: "未发布：配置内容由客户端插件加密，只能通过该客户端修改。",

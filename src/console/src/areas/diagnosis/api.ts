@@ -4,7 +4,7 @@ import { api, orIfForbidden } from "@/lib/api";
 import type { ClientProblem } from "@/lib/messages";
 import { useQuery } from "@/lib/query";
 import { type ResourceKey, configUrl, serviceUrl, urlWith } from "@/lib/router";
-import { nullIfNotFound, paramsOf } from "../configs/api";
+import { paramsOf } from "../configs/api";
 import { serviceParams } from "../naming/api";
 
 const PATH = "console/nacre";
@@ -29,7 +29,7 @@ export const problemsUrl = (filter: ProblemFilter) => urlWith("#/problems", { ..
 export const explainUrl = (type: ResourceType, key: ResourceKey, client?: string) =>
   `${URLS[type](key)}/explain${client ? `?${new URLSearchParams({ client })}` : ""}`;
 
-/** The data is `null` from a node of an earlier release, which lacks the route. */
+/** The data is `null` for a user who may not read the problems. */
 export const useProblems = ({ namespaceId, client }: ProblemFilter = {}) =>
   useQuery(
     (signal) =>
@@ -39,7 +39,6 @@ export const useProblems = ({ namespaceId, client }: ProblemFilter = {}) =>
           { namespaceId: namespaceId || null, client: client || null },
           { signal },
         )
-        .catch(nullIfNotFound)
         .catch(orIfForbidden(null)),
     [namespaceId, client],
     { live: POLL_MS },

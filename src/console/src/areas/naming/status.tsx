@@ -20,8 +20,7 @@ const STATUSES: Record<ResourceStatus, { tone: Tone; label: string }> = {
   healthy: { tone: "success", label: t.healthy },
 };
 
-/** A server of release 0.6.0 reports no status. */
-export const describeStatus = (status: ResourceStatus | undefined) => STATUSES[status ?? "unknown"];
+export const describeStatus = (status: ResourceStatus) => STATUSES[status];
 
 export function StatusBadge({ status }: { status: ResourceStatus }) {
   const { tone, label } = describeStatus(status);

@@ -42,7 +42,7 @@ export const Original = ({ text }: { text: string }) => (
   </details>
 );
 
-/** A reason in the user's language. A node of an earlier release sends only the `text`. */
+/** A reason in the user's language. Without a reason, the `text` is shown. */
 export function ReasonText({ reason, text }: { reason?: Reason | null; text: string }) {
   const me = useMe();
   if (!reason) return <>{text}</>;

@@ -13,7 +13,7 @@ import type {
   SourcedInstance,
 } from "@/lib/messages";
 import type { ResourceKey } from "@/lib/router";
-import { nullIfNotFound, paramsOf } from "../configs/api";
+import { paramsOf } from "../configs/api";
 import { type Instance, serviceParams } from "../naming/api";
 
 const PATH = "console/core/sharing";
@@ -73,17 +73,15 @@ export const listLinked = (
   kind: Kind,
   query: { namespaceId: string; search: string; pageNo?: number; pageSize: number },
   signal: AbortSignal,
-) => api.get(`${KIND_PATHS[kind]}/linked`, query, { signal }).catch(nullIfNotFound);
+) => api.get(`${KIND_PATHS[kind]}/linked`, query, { signal });
 
 export const getConfigSources = (key: ResourceKey, signal?: AbortSignal) =>
-  api.get(`${KIND_PATHS.config}/sources`, paramsOf(key), { signal }).catch(nullIfNotFound);
+  api.get(`${KIND_PATHS.config}/sources`, paramsOf(key), { signal });
 
 export const getServiceSources = (key: ResourceKey, signal: AbortSignal) =>
-  (
-    api.get(`${KIND_PATHS.service}/sources`, serviceParams(key), {
-      signal,
-    }) as Promise<ServiceSourcesWithInstances>
-  ).catch(nullIfNotFound);
+  api.get(`${KIND_PATHS.service}/sources`, serviceParams(key), {
+    signal,
+  }) as Promise<ServiceSourcesWithInstances>;
 
 export const activeSources = (sources: Sources | null | undefined): Source[] =>
   sources?.sources.filter(({ active }) => active) ?? [];

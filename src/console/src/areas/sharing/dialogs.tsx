@@ -180,16 +180,15 @@ function ExportDialog({ opened, close }: { opened: ExportForm; close: () => void
   const isUsed = opened.dependents.length > 0 || !!opened.roles?.length;
   const isNarrowed = isUsed && (isNarrower(rule, opened) || losesInterfaces);
   const isWarned = isLinkLost || lostRoles.length > 0 || isNarrowed;
-  // Defaults are omitted, because nodes of an earlier release reject these fields.
   const submit = () =>
     save(
       "export",
       rule,
       {
         consumers,
-        roles: roles.length > 0 ? roles : undefined,
+        roles,
         dubboInterfaces: interfaces,
-        countInRollouts: counts ? undefined : false,
+        countInRollouts: counts,
       },
       isWarned,
     );

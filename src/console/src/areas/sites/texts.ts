@@ -6,7 +6,7 @@ export const t = defineTexts(
     sites: "Sites",
     subtitle: "A mirror is a read-only namespace with what another cluster exports to this one.",
     unsupported: "This server does not support sites",
-    unsupportedHint: "It was built without this feature, or runs an earlier release.",
+    unsupportedHint: "It was built without this feature.",
     saved: "Saved.",
 
     // Sites.
@@ -169,7 +169,7 @@ export const t = defineTexts(
     sites: "站点",
     subtitle: "镜像是只读的命名空间，包含另一个集群开放给本集群的内容。",
     unsupported: "此服务器不支持站点",
-    unsupportedHint: "它在构建时未包含此功能，或运行的是较早的版本。",
+    unsupportedHint: "它在构建时未包含此功能。",
     saved: "已保存。",
 
     // Sites.

@@ -13,7 +13,6 @@ import { t as sharingTexts } from "../../sharing/texts";
 import { resolve } from "../Conflicts";
 import { grayEditUrl } from "../GrayReleases";
 import { EMPTY_MD5, type Review, authorOf, formatToCheck, publisherOf } from "../api";
-import { verifyComment } from "../comment";
 import { useCrumbs } from "../crumbs";
 import { CodeEditor, type EditorHandle } from "../editor/CodeEditor";
 import { t } from "../texts";
@@ -107,7 +106,6 @@ export function EditForm({ session }: { session: Session }) {
       return false;
     }
     drafts.end();
-    verifyComment(plan.target, comment);
     toast.success(plan.release ? t.grayPublished : t.published);
     if (currentHash.get() === page) navigate(configUrl(plan.target));
     return true;

@@ -57,7 +57,7 @@ export async function masksByLine(
   const masks = secretsByLine(source.content);
   if (shown.length === 0) return masks;
 
-  // Without the keys, as from a node of an earlier release, the console's own patterns remain.
+  // If the keys cannot be read, the console's own patterns remain.
   const list = await listKeys(source, signal).catch(() => null);
   const lines = source.content.split(/\r\n?|\n/);
   const entries = list?.keys.toSorted((a, b) => b.value.line - a.value.line) ?? [];
