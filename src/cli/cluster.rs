@@ -5,18 +5,16 @@ mod visible_clients;
 
 use nacre_admin::commands::client::read_response;
 use nacre_admin::commands::lists::table::{ListRow, Listing};
-use nacre_admin::commands::status::read_health;
 use nacre_admin::commands::trace::text::Trace;
 use nacre_admin::commands::wire::{
     CommandError, CommandResult, ListRequest, ROWS_MAX, Request, Sink, decode,
 };
-use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::health::ClusterHealth;
 use nacre_messages::lists::{Gaps, ListEnd, ListedClient, ListedConfig, ListedService, RowOrigin};
 use nacre_messages::requests::RunCommand;
 use nacre_messages::status::NodeStatus;
 use nacre_messages::traces::TraceOrigin;
 use nacre_remote::client::Client;
-use nacre_remote::release::Feature;
 use nacre_remote::request::Encoded;
 use nacre_remote::{EXIT_DENIED, Error};
 use nacre_types::ResourceName;
@@ -42,26 +40,6 @@ pub type NodeResult = (String, CommandResult);
 /// Converts the parts and the end of a response to its type.
 type ReadResponse<T> = fn(&[Value], &Value) -> Result<T, CommandError>;
 
-/// The findings in the nodes' statuses, for a server whose release reports no verdict.
-pub fn status_findings(statuses: &[NodeResult]) -> Vec<HealthFinding> {
-    let mut all = Vec::new();
-    for (node, result) in statuses {
-        let findings = match result {
-            Ok(status) => read_health(status).findings,
-            Err(error) => vec![HealthFinding::unreadable(&error.text)],
-        };
-
-        // Each upgraded node also reports on the settings of the others.
-        for finding in findings {
-            let finding = if finding.node.is_empty() { finding.on_node(node) } else { finding };
-            if !all.contains(&finding) {
-                all.push(finding);
-            }
-        }
-    }
-    all
-}
-
 pub struct Cluster<'a>(pub &'a Client);
 
 impl Cluster<'_> {
@@ -71,10 +49,7 @@ impl Cluster<'_> {
     }
 
     pub fn health(&self) -> Result<ClusterHealth, CommandError> {
-        match nacre_remote::fetch_health(self.0, true).map_err(command_error)? {
-            Some(health) => Ok(health),
-            None => Ok(ClusterHealth::new(status_findings(&self.send_to_all(&Request::Status)?))),
-        }
+        nacre_remote::fetch_health(self.0, true).map_err(command_error)
     }
 
     /// Sends a request without parts to every node.
@@ -98,18 +73,11 @@ impl Cluster<'_> {
 
         let command = Encoded::with_encoded_body(&RunCommand { node: Some(node.to_owned()) }, body);
         let response = self.0.call(|http| command.stream_from(http, timeout));
-        match response.map_err(command_error)? {
-            Some(mut response) => {
-                let done = read_response(&mut response, sink)?;
-                // Reaching the end of the body keeps the connection, and so a balancer's node.
-                let _ = response.read(&mut [0]);
-                Ok(done)
-            }
-            None => Err(CommandError::cannot_run(format!(
-                "{}, or run the command on its host, with --data",
-                Feature::ADMINISTRATION.missing()
-            ))),
-        }
+        let mut response = response.map_err(command_error)?;
+        let done = read_response(&mut response, sink)?;
+        // Reaching the end of the body keeps the connection, and so a balancer's node.
+        let _ = response.read(&mut [0]);
+        Ok(done)
     }
 
     fn collect<T>(
@@ -336,21 +304,4 @@ fn split_cursor(listing: &ListRequest) -> Result<(String, Option<String>), Comma
 /// Returns `None` for a standalone node.
 fn member_address(node: &str) -> Option<String> {
     (!node.is_empty()).then(|| node.to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn finding_about_another_node_keeps_its_address_and_appears_once() {
-        let own = HealthFinding::unreadable("own");
-        let other = HealthFinding::unreadable("other").on_node("old");
-        let status = serde_json::json!({"fine": false, "findings": [own, other]});
-        let statuses = ["a", "b"].map(|node| (node.to_owned(), Ok(status.clone())));
-
-        let nodes: Vec<_> = status_findings(&statuses).into_iter().map(|it| it.node).collect();
-
-        assert_eq!(nodes, ["a", "old", "b"]);
-    }
 }

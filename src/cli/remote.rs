@@ -1,6 +1,6 @@
 //! Runs the CLI commands that use a server's HTTP API, with credentials and a format checker.
 
-use crate::cli::cluster::{Cluster, NodeResult, status_findings};
+use crate::cli::cluster::{Cluster, NodeResult};
 use crate::cli::command::{Command, NodeCommand};
 use crate::cli::context::{self, Resolved};
 use crate::cli::prompt;
@@ -174,8 +174,6 @@ pub fn run_status(
 }
 
 fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
-    let findings = status_findings(&nodes);
-
     // The JSON is passed on as it is, with the fields of each node's release.
     let entry = |(address, result): &NodeResult| match result {
         Ok(status) => json!({ "address": address, "status": status }),
@@ -190,7 +188,7 @@ fn summarize_nodes(nodes: Vec<NodeResult>) -> NodeStatuses {
     let lists =
         statuses.iter().filter_map(|(node, it)| Some((&**node, &*it.as_ref().ok()?.expiry)));
     let expiry = nacre_messages::expiry::merge(&lists.collect::<Vec<_>>());
-    NodeStatuses { findings, expiry, text, json }
+    NodeStatuses { expiry, text, json }
 }
 
 pub fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {

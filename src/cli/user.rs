@@ -71,16 +71,10 @@ fn remove(
     let mut value = json!({
         "user": name, "done": confirmation.done, "tokens": tokens, "tokensRevoked": revoke_tokens,
     });
-    let tokens = match tokens {
-        Some(tokens) if !tokens.is_empty() => tokens.join(", "),
-        None if revoke_tokens => {
-            return Err(CommandError::rejected(format!(
-                "{done}, but the node runs an earlier release and has revoked no API token; see \
-                 nacre token list"
-            )));
-        }
-        _ => return Ok((format!("{done}\n"), value)),
-    };
+    if tokens.is_empty() {
+        return Ok((format!("{done}\n"), value));
+    }
+    let tokens = tokens.join(", ");
 
     if !revoke_tokens {
         if !ask(&format!("{name} has created the API tokens {tokens}. Revoke them too?")) {

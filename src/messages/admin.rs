@@ -130,8 +130,8 @@ pub struct Confirmation {
 pub struct UserRemoval {
     #[serde(flatten)]
     pub confirmation: Confirmation,
-    /// The valid API tokens that the user had created. Releases up to 0.5.0 do not report them.
-    pub tokens: Option<Vec<String>>,
+    /// The valid API tokens that the user had created.
+    pub tokens: Vec<String>,
 }
 
 #[cfg(test)]

@@ -34,7 +34,6 @@ pub struct DrainReport {
 #[serde(rename_all = "kebab-case")]
 pub enum MaintenanceRestriction {
     Permission,
-    ClusterVersion,
     Limit,
 }
 

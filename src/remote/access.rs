@@ -115,14 +115,12 @@ fn resource_text(args: &PermissionArgs) -> String {
 }
 
 /// Treats a resource that can never match as a risk, and warns of one that matches nothing yet.
-/// Returns `None` if the server is an earlier release.
 fn check_resource(
     client: &Client,
     resource: &str,
     on_risk: OnRisk,
-) -> Result<Option<PermissionPreview>, Error> {
-    let found = client.send_if_found(&PreviewPermission { resource: resource.to_owned() })?;
-    let Some(preview) = &found else { return Ok(None) };
+) -> Result<PermissionPreview, Error> {
+    let preview = client.send(&PreviewPermission { resource: resource.to_owned() })?;
 
     if !preview.valid {
         on_risk.confirm(
@@ -133,7 +131,7 @@ fn check_resource(
     } else if preview.unmatched && !resource.ends_with(":*:*") {
         note(&format!("warning: {resource} covers no existing config or service"));
     }
-    Ok(found)
+    Ok(preview)
 }
 
 fn print_preview(output: Output, resource: &str, preview: &PermissionPreview) -> Result<(), Error> {
@@ -177,9 +175,7 @@ pub fn run_permission(
         let on_risk = if *dry_run { OnRisk::Refuse } else { on_risk };
         let preview = check_resource(&session.client, resource, on_risk)?;
         if *dry_run {
-            let too_old =
-                || Error::Request("--dry-run needs a server of a later release".to_owned());
-            return print_preview(session.output, resource, &preview.ok_or_else(too_old)?);
+            return print_preview(session.output, resource, &preview);
         }
     }
 

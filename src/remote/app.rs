@@ -6,7 +6,6 @@ use crate::diagnosis::format_problem;
 use crate::error::Error;
 use crate::listing::{Listing, Part};
 use crate::output::{format_time, mark_shortage, mark_status, note, pluralize, table, time_cell};
-use crate::release::Feature;
 use crate::restarts::describe_status;
 use crate::{namespace, timeline};
 use nacre_messages::applications::{
@@ -44,7 +43,7 @@ pub fn run(session: &mut Session, command: &AppCommand) -> Result<(), Error> {
 
 pub fn fetch_applications(session: &Session) -> Result<ApplicationList, Error> {
     let request = ListApplications { namespace_id: Some(session.namespace.clone()) };
-    session.client.send_feature(Feature::APPLICATIONS, &request)
+    session.client.send(&request)
 }
 
 fn list(session: &Session) -> Result<Part, Error> {

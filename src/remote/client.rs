@@ -5,7 +5,6 @@ use crate::error::{Error, format_list};
 use crate::explain::DenialReason;
 use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
-use crate::release;
 use crate::variable::{self, Environment};
 use nacre_messages::expiry::{self, Expiry};
 use nacre_messages::requests::{ChangeParams, NamespaceParam, ServiceParams};
@@ -233,9 +232,12 @@ impl Client {
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
             _ if error.is_not_found() && error.code != 0 => Error::NotFound(text),
-            404 if error.text.starts_with("unknown path: HTTP API") => {
-                release::unknown_route(http.base_url())
-            }
+            404 if error.text.starts_with("unknown path: HTTP API") => Error::Request(format!(
+                "{}: the server lacks this command (HTTP 404); if it runs an earlier release, \
+                 upgrade it to nacre {}",
+                http.base_url(),
+                env!("CARGO_PKG_VERSION")
+            )),
             _ => Error::Request(text),
         }
     }

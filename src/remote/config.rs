@@ -252,7 +252,6 @@ fn read_config_and_check_md5(
 
 /// Rejects a config that only its clients can encrypt: a publish would drop its data key.
 fn reject_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Result<(), Error> {
-    // Earlier server releases do not report `is_ciphertext`.
     if data_key.trim().is_empty() || key.data_id.starts_with("cipher-aes-") && !is_ciphertext {
         return Ok(());
     }

@@ -6,7 +6,6 @@ use crate::config::api::Key;
 use crate::error::Error;
 use crate::links::describe_source;
 use crate::output::{Output, format_time, pluralize, table};
-use crate::release::Feature;
 use crate::restarts;
 use crate::{namespace, outage};
 use nacre_messages::explain::{
@@ -27,7 +26,7 @@ pub fn fetch_problems(
     client: &Client,
     request: &ListClientProblems,
 ) -> Result<ClientProblems, Error> {
-    client.send_feature(Feature::DIAGNOSIS, request)
+    client.send(request)
 }
 
 pub fn fetch_service(
@@ -37,7 +36,7 @@ pub fn fetch_service(
 ) -> Result<ServiceExplanation, Error> {
     let client = client.map(|address| address.to_string());
     let request = ExplainService { service: session.service_params(name), client };
-    session.client.send_feature(Feature::DIAGNOSIS, &request)
+    session.client.send(&request)
 }
 
 /// Joins lines, which may contain the texts of clients.
@@ -257,7 +256,7 @@ fn explain_config(
         namespace: session.namespace_param(),
         client: client.map(|address| address.to_string()),
     };
-    let found = session.client.send_feature(Feature::DIAGNOSIS, &request)?;
+    let found = session.client.send(&request)?;
 
     // A connected client has labels, which may select another version than its address does.
     let connected = found.clients.iter().find(|it| it.client.namespace_id == session.namespace);

@@ -15,8 +15,6 @@ use nacre_messages::requests::{self, DrainOptions, EndDrain, ListDrains, StartDr
 use nacre_messages::to_json;
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape::one_line;
-use nacre_shards::durable::answer::UPGRADE_REMEDY;
-use nacre_shards::durable::version::DRAIN_KINDS;
 use nacre_transport::outbound::authority;
 use std::time::Duration;
 
@@ -47,7 +45,8 @@ pub fn run(
     let verb = if args.dry_run { "would drain" } else { "drained" };
     let report = send(&client, &Encoded::new(&request), scope, verb)?;
 
-    if let Some(reason) = describe_restriction(&report).filter(|_| args.maintenance) {
+    if let Some(reason) = report.restriction.map(describe_restriction).filter(|_| args.maintenance)
+    {
         note_lines(&format!("warning: instances that register later may get traffic: {reason}"));
     }
     if !report.emptied.is_empty() {
@@ -106,16 +105,10 @@ fn send(
     Ok(report)
 }
 
-fn describe_restriction(report: &DrainReport) -> Option<String> {
-    use MaintenanceRestriction::{ClusterVersion, Limit, Permission};
-    match report.restriction {
-        Some(Permission) => Some("you may not write all services of their namespaces".to_owned()),
-        Some(Limit) => Some("too many hosts are in maintenance".to_owned()),
-        None if !report.hosts.is_empty() => None,
-        // An earlier release reports neither hosts nor a restriction.
-        Some(ClusterVersion) | None => {
-            Some(format!("repeat this command in cluster version {DRAIN_KINDS}: {UPGRADE_REMEDY}"))
-        }
+fn describe_restriction(restriction: MaintenanceRestriction) -> &'static str {
+    match restriction {
+        MaintenanceRestriction::Permission => "you may not write all services of their namespaces",
+        MaintenanceRestriction::Limit => "too many hosts are in maintenance",
     }
 }
 

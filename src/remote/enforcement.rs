@@ -4,7 +4,6 @@ use crate::args::auth::AuthCommand;
 use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::output::{Output, note, pluralize, table, time_cell};
-use crate::release::Feature;
 use nacre_messages::enforcement::{DeniedAccess, EnforcementCheck, NamespaceEnforcement};
 use nacre_messages::requests::{CheckEnforcement, SetEnforcement};
 use nacre_messages::to_json;
@@ -25,7 +24,7 @@ pub fn run(client: &Client, output: Output, command: &AuthCommand) -> Result<u8,
         namespace_id: Some(namespace.to_owned()),
         window_seconds: Some(i32::try_from(window_s).unwrap_or(i32::MAX)),
     };
-    let check = client.send_feature(Feature::ENFORCEMENT, &request)?;
+    let check = client.send(&request)?;
     let report = || {
         let printed = output.print(&to_json(&check), || format_check(namespace, &check));
         printed.map(|()| check.verdict.exit_code())

@@ -3,7 +3,7 @@
 use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
 use arc_swap::ArcSwapOption;
-use nacre_messages::reasons::{Reason, ReasonCode};
+use nacre_messages::reasons::Reason;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::auth::api_token;
 use nacre_transport::outbound::http::{self, Agent, Body, RequestError, Response};
@@ -322,7 +322,7 @@ impl HttpClient {
         self.parse_json_data(path, &text)
     }
 
-    /// Posts JSON and returns the body while it arrives; `None` if the server has no such route.
+    /// Posts JSON and returns the body while it arrives.
     /// The client's timeout applies to the head of the response, and `timeout` to its body.
     pub fn post_stream(
         &self,
@@ -330,7 +330,7 @@ impl HttpClient {
         query: &[Pair<'_>],
         body: &str,
         timeout: Option<Duration>,
-    ) -> Result<Option<impl Read + use<>>, HttpError> {
+    ) -> Result<impl Read + use<>, HttpError> {
         self.with_token(&|token| {
             let request = self.agent.post(format!("{}{path}", self.base)).config();
             let head_timeout = self.agent.config().timeouts().global;
@@ -344,9 +344,8 @@ impl HttpClient {
             let sent = request.content_type("application/json").send(body);
             let response = sent.map_err(|error| self.transport_error(error))?;
             match response.status().as_u16() {
-                200 => Ok(Some(response.into_body().into_reader())),
-                404 => Ok(None),
-                _ => self.read_body(response).map(|_| None),
+                200 => Ok(response.into_body().into_reader()),
+                _ => Err(self.read_error(response)),
             }
         })
     }
@@ -472,31 +471,40 @@ impl HttpClient {
     }
 
     fn read_body(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
-        let status = response.status().as_u16();
-        if status == 407 {
-            return Err(self.request_error(&RequestError::ProxyAuthentication));
+        match response.status().as_u16() {
+            200 => self.read_bytes(response),
+            _ => Err(self.read_error(response)),
         }
+    }
 
-        let body = http::read_body(response, RESPONSE_BYTES_MAX);
-        let body = body.map_err(|error| match error {
+    fn read_bytes(&self, response: Response<Body>) -> Result<Vec<u8>, HttpError> {
+        http::read_body(response, RESPONSE_BYTES_MAX).map_err(|error| match error {
             http::Error::BodyExceedsLimit(_) => HttpError {
                 exceeded: Some(RequestLimit::ResponseSize),
                 ..HttpError::no_response("the response is too large")
             },
             error => self.transport_error(error),
-        })?;
-        if status == 200 {
-            return Ok(body);
+        })
+    }
+
+    fn read_error(&self, response: Response<Body>) -> HttpError {
+        let status = response.status().as_u16();
+        if status == 407 {
+            return self.request_error(&RequestError::ProxyAuthentication);
         }
-        let parsed = parse_error(status, &body, &self.login);
-        Err(match parsed.denial == Some(DenialReason::LoginRequired) {
+
+        let parsed = match self.read_bytes(response) {
+            Ok(body) => parse_error(status, &body, &self.login),
+            Err(error) => return error,
+        };
+        match parsed.denial == Some(DenialReason::LoginRequired) {
             // Name the server in the message, because imports and bridges talk to two servers.
             true => {
                 let text = format!("{}: {}{}", self.base, parsed.text, self.login_hint);
                 HttpError { text, ..parsed }
             }
             false => parsed,
-        })
+        }
     }
 
     /// Calls `send` until it reaches a node that can verify the token of this client's own login.
@@ -597,15 +605,7 @@ fn parse_error(status: u16, body: &[u8], login: &Auth) -> HttpError {
     // Servers report an oversized page with a generic error code, so only the text identifies it.
     let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
     let reason = serde_json::from_value(json["reason"].clone()).ok();
-    let reason = reason.or_else(|| decode_uncoded_refusal(&text));
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, reason, exceeded }
-}
-
-/// Gives a reason code to the refusal of a risky edit by a server of 0.4.0, which sends none.
-fn decode_uncoded_refusal(text: &str) -> Option<Box<Reason>> {
-    let (risk, advice) = text.rsplit_once(": ")?;
-    let is_refusal = advice.contains("or use --force");
-    is_refusal.then(|| Box::new(Reason::new(ReasonCode::ForceRequired, risk.to_owned())))
 }
 
 /// Unwraps Nacos' `Result` (code 0) or `RestResult` (code 200) envelope, if there is one.
@@ -640,13 +640,6 @@ pub fn base_url(address: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
-
-    #[test]
-    fn refusal_of_an_earlier_release_gets_a_reason_code() {
-        let reason = decode_uncoded_refusal("no export: export it first, or use --force").unwrap();
-        assert!(reason.has_code(ReasonCode::ForceRequired) && reason.text == "no export");
-        assert_eq!(decode_uncoded_refusal("invalid name: too long"), None);
-    }
 
     #[test]
     fn base_url_adds_default_scheme_and_context_path() {

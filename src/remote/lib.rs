@@ -29,7 +29,6 @@ mod namespace;
 mod outage;
 pub mod output;
 pub mod parallel;
-pub mod release;
 pub mod request;
 pub mod resolver;
 mod restarts;

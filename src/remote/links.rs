@@ -26,12 +26,12 @@ pub fn config_sources(session: &Session, key: &Key) -> Result<ConfigSources, Err
         group_name: key.group.clone(),
         namespace: session.namespace_param(),
     };
-    Ok(session.client.send_if_found(&request)?.unwrap_or_default())
+    session.client.send(&request)
 }
 
 pub fn service_sources(session: &Session, name: &ServiceName) -> Result<ServiceSources, Error> {
     let request = GetServiceSources { service: session.service_params(name) };
-    Ok(session.client.send_if_found(&request)?.unwrap_or_default())
+    session.client.send(&request)
 }
 
 /// The source of a config that the namespace does not have itself.

@@ -6,7 +6,6 @@ use crate::client::{Client, Session};
 use crate::error::Error;
 use crate::namespace;
 use crate::output::{Output, format_time, note, pluralize, table, time_cell};
-use crate::release::Feature;
 use nacre_messages::requests::{DismissOutage, ListOutages};
 use nacre_messages::timeline::{OpenOutage, OpenOutages, ServiceOutage, TimelineName};
 use nacre_messages::to_json;
@@ -50,7 +49,7 @@ fn fetch_list(client: &Client, namespace: &str, is_strict: bool) -> Result<OpenO
         per_service: true,
         strict: is_strict,
     };
-    client.send_feature(Feature::OUTAGES, &request)
+    client.send(&request)
 }
 
 /// Exits with 1 if a service is down, and with 2 if the server cannot tell.

@@ -3,7 +3,6 @@
 use crate::client::{Client, parse_response};
 use crate::error::Error;
 use crate::http::{HttpClient, HttpError, Method, Pair};
-use crate::release::Feature;
 use nacre_messages::requests::{self, ApiRequest};
 use nacre_messages::to_json;
 use serde::de::DeserializeOwned;
@@ -66,7 +65,7 @@ impl Encoded {
         &self,
         http: &HttpClient,
         timeout: Option<Duration>,
-    ) -> Result<Option<impl Read + use<>>, HttpError> {
+    ) -> Result<impl Read + use<>, HttpError> {
         http.post_stream(
             self.path,
             &self.pairs(),
@@ -107,17 +106,5 @@ impl Client {
             result => result.map(Some),
         })?;
         value.map(|value| parse_response(request.path, value)).transpose()
-    }
-
-    /// Like [`Client::send`], for a route that came with `feature`.
-    pub(crate) fn send_feature<R>(
-        &self,
-        feature: Feature,
-        request: &R,
-    ) -> Result<R::Response, Error>
-    where
-        R: ApiRequest<Body = (), Response: DeserializeOwned>,
-    {
-        self.send_if_found(request)?.ok_or_else(|| feature.missing())
     }
 }

@@ -59,7 +59,6 @@ impl OnRisk {
         let send = |http: &HttpClient, force| request(Some(force)).send_to(http).map(drop);
 
         if !is_forced {
-            // A server of 0.4.0 also rejects a risky edit without the parameter.
             let risk = client.call(|http| match send(http, false) {
                 Ok(()) => Ok(None),
                 Err(error) if self == Self::Refuse => Err(error),

@@ -4,7 +4,6 @@ use crate::args::site::{MirrorArgs, MirroredInstance, SiteArgs, SiteCommand};
 use crate::client::Client;
 use crate::error::{Error, SUCCESS};
 use crate::output::{Output, format_time, pluralize, table, time_cell};
-use crate::release::Feature;
 use crate::request::Encoded;
 use crate::risk::OnRisk;
 use nacre_messages::requests::{
@@ -112,7 +111,7 @@ fn put_instance(client: &Client, args: &MirroredInstance, enabled: bool) -> Resu
 
 fn print_check(client: &Client, output: Output, namespace: &str) -> Result<u8, Error> {
     let found = client.send_if_found(&CheckFailover { namespace_id: namespace.to_owned() })?;
-    let check: FailoverCheck = found.ok_or_else(|| missing(Feature::FAILOVER_CHECK))?;
+    let check: FailoverCheck = found.ok_or_else(missing_sites_error)?;
 
     output.print(&to_json(&check), || format_check(&check))?;
     Ok(check.verdict.exit_code())
@@ -182,11 +181,11 @@ fn mirror_request(args: &MirrorArgs) -> Result<MirrorRequest, Error> {
 
 fn fetch(client: &Client) -> Result<Sites, Error> {
     let found = client.send_if_found(&ListSites {})?;
-    found.ok_or_else(|| missing(Feature::SITES))
+    found.ok_or_else(missing_sites_error)
 }
 
-fn missing(feature: Feature) -> Error {
-    feature.missing().with_hint("A later release lacks it too, if it was built without sites.")
+fn missing_sites_error() -> Error {
+    Error::Request("the server was built without sites".to_owned())
 }
 
 fn silent_lines(all: &Sites) -> String {

@@ -16,16 +16,15 @@ use serde_json::{Value, json};
 
 /// The status of every node, which needs the on-call permission.
 pub struct NodeStatuses {
-    pub findings: Vec<HealthFinding>,
     pub expiry: Vec<Expiry>,
     pub json: Value,
     pub text: String,
 }
 
-/// Fetches the server's verdict; `None` if its release reports none. Details need a login.
-pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<ClusterHealth>, Error> {
+/// Fetches the server's verdict. Details need a login.
+pub fn fetch_health(client: &Client, with_details: bool) -> Result<ClusterHealth, Error> {
     if with_details {
-        match client.send_if_found(&GetVerdictDetails {}) {
+        match client.send(&GetVerdictDetails {}) {
             // Behind a load balancer, a node with another signing key rejects the login's token.
             Err(Error::Denied(reason)) => note(&format!(
                 "a node rejects the token; for details, query one node directly: {reason}"
@@ -34,29 +33,13 @@ pub fn fetch_health(client: &Client, with_details: bool) -> Result<Option<Cluste
         }
     }
 
-    // During an upgrade, another of the addresses may have the verdict.
-    let fetch = |http: &HttpClient| {
-        serde_json::from_value(Encoded::new(&GetVerdict {}).send_to(http).ok()?).ok()
-    };
-    let health = client.send_if_found(&GetVerdict {})?;
-    Ok(health.or_else(|| client.servers().into_iter().find_map(fetch)))
+    client.send(&GetVerdict {})
 }
 
 /// Adds to the server's verdict what only the caller can see: whether it reaches each address.
-fn assess(
-    reported: Option<ClusterHealth>,
-    nodes: Option<&NodeStatuses>,
-    servers: &[Value],
-    members: Option<&[Value]>,
-) -> ClusterHealth {
+fn assess(reported: ClusterHealth, servers: &[Value], members: Option<&[Value]>) -> ClusterHealth {
     let fault = |check, message: &str| HealthFinding::new(Verdict::No, check, message);
-    let mut findings = match (reported, nodes) {
-        (Some(health), _) => health.findings,
-        (None, Some(nodes)) => nodes.findings.clone(),
-        (None, None) => vec![HealthFinding::unreadable(
-            "this release shows its health only to an administrator, or with --data on its host",
-        )],
-    };
+    let mut findings = reported.findings;
 
     if let Some(members) = members
         && findings.iter().all(|it| it.verdict != Verdict::No)
@@ -90,7 +73,7 @@ pub fn run(
         Err(error) => return Err(error),
     };
     let nodes = members.is_some().then(nodes).flatten();
-    // Problems of clients do not make the cluster unhealthy. Earlier releases do not report them.
+    // Problems of clients do not make the cluster unhealthy.
     let problems = members
         .as_ref()
         .and_then(|_| diagnosis::fetch_problems(client, &ListClientProblems::default()).ok());
@@ -102,7 +85,7 @@ pub fn run(
     };
 
     let reported = fetch_health(client, members.is_some())?;
-    let health = assess(reported, nodes.as_ref(), &servers, members.as_deref());
+    let health = assess(reported, &servers, members.as_deref());
     let expiry = list_expiry(client, nodes.as_ref());
     let status = json!({
         "healthy": health.verdict == Verdict::Yes, "verdict": health.verdict,

@@ -18,10 +18,11 @@ use crate::args::{ApplyArgs, DiffArgs, PullArgs};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, ContentValidator, FormatCheck};
-use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
+use crate::config::delivery::{self, ExpectedVersion};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
 use crate::{key_text, links, parallel};
+use batch::NO_BASELINES;
 use directory::ConfigDirectory;
 use nacre_runtime::escape;
 use nacre_terminal::colour::mark_diff;
@@ -147,7 +148,7 @@ pub fn diff(
     let superseded =
         OpenChanges::fetch(session, &workspace, diff.scope.group.as_deref())?.superseded;
     superseded.iter().for_each(|change| note(&format!("apply would cancel change {}", change.id)));
-    let detects_drift = workspace.unsupported.is_none();
+    let detects_drift = workspace.has_baselines;
     let json =
         json!({ "changes": changes, "source": workspace.source, "detectsDrift": detects_drift });
     // Record the diff only after printing it, because only then does it count as reviewed.
@@ -192,8 +193,7 @@ pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) ->
 
     // Save the state now, so that a read-only directory fails before the first publish.
     workspace.save()?;
-    let expected =
-        if mode.wait { expected_versions(session, &workspace.items)? } else { Vec::new() };
+    let expected = if mode.wait { expected_versions(&workspace.items) } else { Vec::new() };
     let result = upload::write_changes(session, &mut workspace, apply, &mut report)
         .and_then(|()| pending::cancel_changes(session, open.superseded_by_write(&written)))
         .and_then(|()| upload::confirm_unchanged(session, &workspace))
@@ -219,7 +219,7 @@ fn check_writes(
     report: &mut SyncReport,
 ) -> Result<(), Error> {
     let denial = match upload::write_changes(session, workspace, apply, report) {
-        Err(denial @ Error::Denied(_)) if workspace.unsupported.is_none() => denial,
+        Err(denial @ Error::Denied(_)) if workspace.has_baselines => denial,
         result => return result,
     };
     if !crate::change::admin::has_policies(session) {
@@ -233,17 +233,12 @@ fn check_writes(
 
 /// Returns the config versions that `--wait` expects clients to receive. Includes unchanged
 /// configs, because an earlier run may have just published them.
-fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVersion>, Error> {
-    let mut expected = Vec::new();
-    for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
-        let mut pollers = LongPollSnapshot::default();
-        if item.action.is_write() {
-            pollers = LongPollSnapshot::read(session, &item.key, item.versions.server.as_deref())?;
-        }
-        let md5 = item.versions.file.clone().unwrap_or_default();
-        expected.push(ExpectedVersion { key: item.key.clone(), md5, pollers });
-    }
-    Ok(expected)
+fn expected_versions(items: &[Item]) -> Vec<ExpectedVersion> {
+    let version = |item: &Item| ExpectedVersion {
+        key: item.key.clone(),
+        md5: item.versions.file.clone().unwrap_or_default(),
+    };
+    items.iter().filter(|it| it.content.is_some() || it.action.is_write()).map(version).collect()
 }
 
 fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -> String {
@@ -351,14 +346,13 @@ fn plan_apply(
         Vec::from_iter(workspace.items.iter().filter(|it| it.action == action).map(|it| &it.key))
     });
     links::note_writes(session, &created, &deleted);
-    if let Some(unsupported) = workspace.unsupported {
+    if !workspace.has_baselines {
         let updated = workspace.items.iter().filter(|item| item.action == Action::Update);
         let unverified = updated.filter(|item| item.versions.record.base != item.versions.server);
         let unverified: Vec<_> = unverified.map(|item| item.key.to_string()).collect();
         note(&format!(
-            "warning: drift cannot be detected without the state file, because {}; --prune deletes \
-             only what this working copy applied or pulled",
-            unsupported.message()
+            "warning: drift cannot be detected without the state file, because {NO_BASELINES}; \
+             --prune deletes only what this working copy applied or pulled"
         ));
         if !unverified.is_empty() {
             note_lines(&format_list(

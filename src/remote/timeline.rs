@@ -7,7 +7,6 @@ mod text;
 use crate::client::Client;
 use crate::error::Error;
 use crate::output::{Output, local_time, note};
-use crate::release::Feature;
 use clap::{ArgGroup, Args};
 use nacre_messages::requests::{EventFilter, ListEvents};
 use nacre_messages::timeline::{ClockOffset, TimelineEvent, TimelinePage, TimelineRequest};
@@ -105,7 +104,7 @@ pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<Timeline
         page_size: Some(limit.unwrap_or(PAGE_ROWS) as u64),
         cursor: text(request.cursor.clone()),
     };
-    client.send_feature(Feature::TIMELINE, &request)
+    client.send(&request)
 }
 
 /// Prints all pages. Returns the exit code, which says unknown if a node's events are missing.

@@ -7,7 +7,7 @@ use crate::change::{self, proposal};
 use crate::client::{STATE_PATH, Session};
 use crate::config::api::{self, Key};
 use crate::config::content::md5_hex;
-use crate::config::delivery::{self, ExpectedVersion, LongPollSnapshot};
+use crate::config::delivery::{self, ExpectedVersion};
 use crate::error::Error;
 use crate::output::note;
 use nacre_messages::changes::{Change, DraftRequest, ItemAction, ItemRequest};
@@ -265,7 +265,7 @@ fn wait_for_listeners(
     md5s: Vec<(Key, String)>,
     mode: &WriteModeArgs,
 ) -> Result<(), Error> {
-    let version = |(key, md5)| ExpectedVersion { key, md5, pollers: LongPollSnapshot::default() };
+    let version = |(key, md5)| ExpectedVersion { key, md5 };
     let expected = md5s.into_iter().map(version).collect();
     delivery::fail_if_undelivered(&delivery::wait_for_delivery(
         session,

@@ -63,7 +63,7 @@ pub async fn apply_change<E: Display>(
             CommandError::rejected(format!("failed to revoke API token {name}: {error}; retry"))
         })?;
     }
-    Ok(to_json(&UserRemoval { confirmation, tokens: Some(tokens) }))
+    Ok(to_json(&UserRemoval { confirmation, tokens }))
 }
 
 async fn commit_change<E: Display>(

@@ -9,7 +9,7 @@ use super::stored::details;
 use crate::caller::Caller;
 use crate::context::Context;
 use nacre_messages::drains::{DrainReport, MaintainedHost, MaintenanceRestriction};
-use nacre_node::reactor::proposal::{needs_upgrade, propose};
+use nacre_node::reactor::proposal::propose;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::denial::describe_missing;
@@ -78,9 +78,6 @@ pub(super) async fn start(
     match result {
         Ok(()) => report.hosts.extend(describe(ip, &command.rules)),
         Err(error) if access.allowed.is_empty() => return Err(error),
-        Err(error) if needs_upgrade(&error) => {
-            report.restriction = Some(MaintenanceRestriction::ClusterVersion);
-        }
         Err(error) if error.reason == ErrorKind::TooLarge => {
             report.restriction = Some(MaintenanceRestriction::Limit);
         }

@@ -298,24 +298,6 @@ pub fn publish(
             _ => Err(concurrent_change_error(key)),
         },
         result => check_write_result(result, "publish", key),
-    }?;
-    if let Some(comment) = comment {
-        warn_if_comment_not_stored(session, key, comment);
-    }
-    Ok(())
-}
-
-/// Warns if a publish comment was not stored, because older servers ignore the parameter.
-fn warn_if_comment_not_stored(session: &Session, key: &Key, comment: &str) {
-    /// How many history entries to search, since other publishes may have followed this one.
-    const ENTRIES: usize = 20;
-    match get_history(session, key, ENTRIES) {
-        Ok(entries) if entries.iter().any(|entry| entry.comment == comment) => {}
-        Ok(_) => note(&format!(
-            "warning: {key} was published, but the comment is not in its history; earlier server \
-             releases do not store comments"
-        )),
-        Err(error) => note(&format!("warning: failed to verify the comment on {key}: {error}")),
     }
 }
 

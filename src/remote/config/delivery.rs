@@ -5,13 +5,11 @@ use crate::client::{JOBS, Session};
 use crate::error::{Error, format_list};
 use crate::output::note;
 use crate::parallel;
-use crate::release::Feature;
 use crate::request::Encoded;
 use nacre_messages::requests::GetConfigDelivery;
 use nacre_runtime::executor::now;
 use nacre_transport::outbound::Backoff;
 use serde::Deserialize;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -24,19 +22,6 @@ pub struct ExpectedVersion {
     pub key: Key,
     /// The config's expected MD5; empty if it was deleted.
     pub md5: String,
-    pub pollers: LongPollSnapshot,
-}
-
-/// A config's long-polling clients before a change. Older servers forget such a client after
-/// responding to it, so `--wait` waits until the same number of clients poll again.
-#[derive(Default)]
-pub struct LongPollSnapshot {
-    /// True if the server does not report outdated long polls, so this command must count them.
-    is_counted_locally: bool,
-    count: u64,
-    /// The clients' addresses. Includes gRPC listeners, as the API does not distinguish them.
-    addresses: Vec<String>,
-    replaced_md5: String,
 }
 
 #[derive(Deserialize)]
@@ -48,8 +33,8 @@ struct DeliveryReport {
     /// Up to 100 listeners, outdated ones first.
     rows: Vec<ConfigListenerRow>,
     silent: Vec<String>,
-    versions: Option<Vec<NodeVersion>>,
-    /// Clients still polling with the old content; `None` if a node is too old to report them.
+    versions: Vec<NodeVersion>,
+    /// Clients still polling with the old content; `None` if a node did not report them.
     outdated_polls: Option<OutdatedLongPolls>,
 }
 
@@ -74,28 +59,8 @@ struct ConfigListenerRow {
 #[derive(Deserialize)]
 struct NodeVersion {
     node: String,
-    /// The MD5 that the node serves; `None` if the node is too old to report it.
-    md5: Option<String>,
-}
-
-impl LongPollSnapshot {
-    /// Counts the long polls on a config. Call this before its content (`replaced_md5`) is changed.
-    pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
-        let report = fetch_delivery_report(session, key, false)?;
-        if report.versions.is_none() {
-            return Err(Feature::WAIT.missing());
-        }
-        let is_counted_locally = report.outdated_polls.is_none();
-        if !is_counted_locally || report.long_polls == 0 {
-            return Ok(Self { is_counted_locally, ..Self::default() });
-        }
-        Ok(Self {
-            is_counted_locally,
-            count: report.long_polls,
-            addresses: fetch_listener_md5s(session, key)?.into_keys().collect(),
-            replaced_md5: replaced_md5.unwrap_or_default().to_owned(),
-        })
-    }
+    /// The MD5 that the node serves.
+    md5: String,
 }
 
 fn fetch_delivery_report(
@@ -110,33 +75,14 @@ fn fetch_delivery_report(
     }))
 }
 
-fn fetch_listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct ListenersResponse {
-        listeners_status: BTreeMap<String, String>,
-    }
-    let path = "/v3/console/cs/config/listener";
-    Ok(session.client.get::<ListenersResponse>(path, &key.query_params(session))?.listeners_status)
-}
-
 fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
     let mut lagging = Vec::new();
     for node in &report.silent {
         lagging.push(format!("node {node} did not respond, so its listeners are unknown"));
     }
-    if report.versions.is_none() {
-        lagging.push("the server is too old to report its version".to_owned());
-    }
-    for NodeVersion { node, md5: node_md5 } in report.versions.iter().flatten() {
+    for NodeVersion { node, .. } in report.versions.iter().filter(|it| it.md5 != md5) {
         let node = if node.is_empty() { "the server".to_owned() } else { format!("node {node}") };
-        match node_md5 {
-            None => lagging.push(format!("{node} is too old to report its version")),
-            Some(node_md5) if node_md5 != md5 => {
-                lagging.push(format!("{node} has another version"))
-            }
-            Some(_) => {}
-        }
+        lagging.push(format!("{node} has another version"));
     }
     let listeners: Vec<_> = report.rows.iter().filter(|row| !row.has_newest).collect();
     for ConfigListenerRow { client_id, ip, app_name, .. } in &listeners {
@@ -164,30 +110,13 @@ fn find_undelivered(
     expected: &ExpectedVersion,
     with_names: bool,
 ) -> Result<(Vec<String>, u64), Error> {
-    let ExpectedVersion { key, md5, pollers } = expected;
+    let ExpectedVersion { key, md5 } = expected;
     let report = fetch_delivery_report(session, key, with_names)?;
     let mut lagging = find_outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
-    if report.outdated_polls.is_none() && !pollers.is_counted_locally {
+    if report.outdated_polls.is_none() {
         lagging.push("a node did not report its long-polling clients".to_owned());
-    }
-    if pollers.count == 0 || pollers.replaced_md5 == *md5 {
-        return Ok((lagging, listeners));
-    }
-    let current = fetch_listener_md5s(session, key)?;
-    let missing = pollers.count.saturating_sub(report.long_polls);
-    if missing > 0 {
-        lagging
-            .push(format!("{missing} of {} long-polling clients have not returned", pollers.count));
-    }
-    for address in &pollers.addresses {
-        let is_named = report.rows.iter().any(|row| row.ip == *address && !row.has_newest);
-        let is_outdated =
-            current.get(address).map_or(missing > 0, |it| *it == pollers.replaced_md5);
-        if is_outdated && !is_named {
-            lagging.push(format!("listener {address}"));
-        }
     }
     Ok((lagging, listeners))
 }
@@ -242,18 +171,14 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn listeners_of_a_lagging_or_older_node_do_not_count_as_current() {
+    fn listeners_of_a_lagging_node_do_not_count_as_current() {
         let report = json!({
             "clients": 5, "haveNewest": 3, "longPolls": 0, "rows": [], "silent": [],
             "versions": [
-                {"node": "a", "md5": "new"}, {"node": "b", "md5": "old"}, {"node": "c", "md5": null},
+                {"node": "a", "md5": "new"}, {"node": "b", "md5": "old"},
             ],
         });
-        let expected = [
-            "node b has another version",
-            "node c is too old to report its version",
-            "2 more listeners",
-        ];
+        let expected = ["node b has another version", "2 more listeners"];
         assert_eq!(find_outdated(&serde_json::from_value(report).unwrap(), "new"), expected);
     }
 }

@@ -8,7 +8,6 @@ use crate::error::{Error, format_list};
 use crate::namespace::warn_if_unknown;
 use crate::output::local_time;
 use crate::output::{note, pluralize};
-use crate::release::Feature;
 use crate::risk::OnRisk;
 use crate::timeline::period::{self, TimeSpec};
 use crate::write;
@@ -112,7 +111,7 @@ impl Rollback<'_> {
                 group_name: self.args.group.clone(),
                 from: self.plan.next.clone(),
             };
-            let page = self.session.client.send_feature(Feature::ROLLBACK_TO_TIME, &request)?;
+            let page = self.session.client.send(&request)?;
 
             let plan = &mut self.plan;
             plan.items.extend(page.items);

@@ -2,7 +2,7 @@
 
 use super::api::{self, Config, Key, Metadata};
 use super::content::md5_hex;
-use super::delivery::{self, ExpectedVersion, LongPollSnapshot};
+use super::delivery::{self, ExpectedVersion};
 use crate::args::WriteModeArgs;
 use crate::client::Session;
 use crate::error::Error;
@@ -99,12 +99,10 @@ impl SingleWrite<'_> {
         result
     }
 
-    /// Uses Nacos' own routes, which every release has.
+    /// Uses Nacos' own routes.
     fn write_directly(&self, session: &Session) -> Result<(), Error> {
         let Self { key, new, mode, .. } = *self;
         let replaces = self.base_md5();
-        let pollers =
-            mode.wait.then(|| LongPollSnapshot::read(session, key, replaces)).transpose()?;
 
         match new {
             _ if self.is_unchanged() => {}
@@ -120,11 +118,12 @@ impl SingleWrite<'_> {
             // Fetch the stored config's MD5, because listeners report the MD5 of the ciphertext.
             md5 = api::get_config(session, key)?.map(|stored| stored.md5);
         }
-        let pending = pollers.map_or_else(Vec::new, |pollers| {
+        let mut pending = Vec::new();
+        if mode.wait {
             let expected =
-                ExpectedVersion { key: key.clone(), md5: md5.clone().unwrap_or_default(), pollers };
-            delivery::wait_for_delivery(session, vec![expected], mode.wait_timeout)
-        });
+                ExpectedVersion { key: key.clone(), md5: md5.clone().unwrap_or_default() };
+            pending = delivery::wait_for_delivery(session, vec![expected], mode.wait_timeout);
+        }
 
         let (json, line) = self.describe(md5, &pending);
         session.output.print(&json, || line)?;

@@ -2,18 +2,18 @@
 
 use super::order::ApplyLogEntry;
 use super::workspace::Item;
-use crate::client::{Session, parse_response};
+use crate::client::Session;
 use crate::config::api::{self, Key, Metadata};
 use crate::error::Error;
-use crate::release::Feature;
 use crate::request::Encoded;
 use nacre_messages::requests::{ApplyBatch, GetBaselines};
-use nacre_shards::durable::answer::CommitError;
-use nacre_shards::durable::version;
 use nacre_shards::limits::{BATCH_BYTES_MAX, BATCH_ITEMS_MAX};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+
+/// A server with an external database applies config batches, but keeps no baselines or changes.
+pub const NO_BASELINES: &str = "the server stores configs in an external database";
 
 /// Upper bound on the bytes that the server adds to an item: namespace, author and limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
@@ -29,45 +29,10 @@ pub struct SyncBaseline {
     pub owner: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum NoBaselinesReason {
-    /// The server uses an external database, so it applies config batches but keeps no baselines.
-    Database,
-    /// The cluster version is too low: the server validates batches, but cannot apply them.
-    ClusterVersion,
-    /// The server is an earlier release without batches.
-    #[serde(other)]
-    Release,
-}
-
-impl NoBaselinesReason {
-    pub fn message(self) -> &'static str {
-        match self {
-            Self::Database => "the server stores configs in an external database",
-            Self::ClusterVersion => "the cluster version is below 4",
-            Self::Release => "the server is an earlier release",
-        }
-    }
-
-    /// The error of a proposal: a server without baselines has no changes either.
-    pub fn changes_error(self) -> Error {
-        match self {
-            Self::Database => {
-                Error::Request(format!("changes are unavailable, because {}", self.message()))
-            }
-            Self::ClusterVersion => {
-                let error = CommitError::ClusterVersion { required: version::CHANGES };
-                Error::Request(error.message().to_owned())
-            }
-            Self::Release => Feature::CHANGES.missing(),
-        }
-    }
-}
-
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Deserialize)]
 pub struct Baselines {
-    pub unsupported: Option<NoBaselinesReason>,
+    /// Why the server keeps no baselines.
+    pub unsupported: Option<String>,
     pub items: Vec<SyncBaseline>,
     pub applies: Vec<ApplyLogEntry>,
 }
@@ -83,13 +48,15 @@ pub fn fetch_baselines(
         group_name: group.map(str::to_owned),
         source: Some(source.to_owned()),
     };
-    let parse = |all| parse_response(Encoded::new(&request).path, all);
-    let all = session.client.send_if_found(&request).and_then(|all| all.map(parse).transpose());
+    let all = session.client.send_encoded::<Baselines>(&Encoded::new(&request));
     let all = all.map_err(|error| error.context("failed to read the baselines"))?;
-    Ok(all.unwrap_or(Baselines {
-        unsupported: Some(NoBaselinesReason::Release),
-        ..Baselines::default()
-    }))
+
+    match all.unsupported.as_deref() {
+        None | Some("database") => Ok(all),
+        Some(reason) => {
+            Err(Error::Request(format!("the server keeps no baselines ({reason}); upgrade it")))
+        }
+    }
 }
 
 pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str>)>) -> String {

@@ -36,14 +36,14 @@ impl OpenChanges {
         workspace: &Workspace,
         group: Option<&str>,
     ) -> Result<Self, Error> {
-        if workspace.unsupported.is_some() {
+        if !workspace.has_baselines {
             return Ok(Self::default());
         }
         let request = ListChanges { namespace: session.namespace_param(), open: true };
-        let mut all = match session.client.send_if_found(&request) {
+        let mut all = match session.client.send(&request) {
             // A user who cannot list the changes cannot have submitted any.
             Err(Error::Denied(_)) => Vec::new(),
-            all => all.map_err(|it| it.context("failed to list the changes"))?.unwrap_or_default(),
+            all => all.map_err(|it| it.context("failed to list the changes"))?,
         };
 
         let in_scope = |open: &&ChangeItem| group.is_none_or(|group| group == open.group_name);

@@ -1,5 +1,6 @@
 //! Submits the writes of `nacre config apply` as a change, for a review or a rollout.
 
+use super::batch::NO_BASELINES;
 use super::pending::{self, OpenChanges};
 use super::report::SyncReport;
 use super::upload::{encode_batch_items, record_unchanged_baselines};
@@ -22,8 +23,8 @@ fn build_draft(
     apply: &ApplyArgs,
     open: &OpenChanges,
 ) -> Result<Option<DraftRequest>, Error> {
-    if let Some(cause) = workspace.unsupported {
-        return Err(cause.changes_error());
+    if !workspace.has_baselines {
+        return Err(Error::Request(format!("changes are unavailable, because {NO_BASELINES}")));
     }
 
     let entry = workspace.apply_log_entry();

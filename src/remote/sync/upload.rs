@@ -1,10 +1,10 @@
 //! Sends the writes of `nacre config apply`, and baselines of unchanged configs, to the server.
 
-use super::batch::{self, BatchPurpose, NoBaselinesReason};
+use super::batch::{self, BatchPurpose};
+use super::download_configs;
 use super::plan::{Action, Owner};
 use super::report::SyncReport;
 use super::workspace::{Item, Workspace};
-use super::{download_configs, read_planned_version};
 use crate::args::ApplyArgs;
 use crate::client::{JOBS, Session};
 use crate::config::{api, default_metadata};
@@ -20,18 +20,24 @@ pub fn write_changes(
     apply: &ApplyArgs,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
-    let (unsupported, comment) = (workspace.unsupported, apply.mode.comment.as_deref());
+    let comment = apply.mode.comment.as_deref();
     let mut entry = workspace.apply_log_entry().as_ref().map(nacre_messages::to_json);
-    let source = if unsupported.is_none() { &*workspace.source } else { "" };
+    let source = if workspace.has_baselines { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     // Sort deletions last, so that a rename split across batches creates the new config first.
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode_batch_items(session, &mut items, comment)?;
     let batches = batch::batches(&encoded);
-    let no_batches = unsupported.filter(|it| *it != NoBaselinesReason::Database);
-    warn_if_not_atomic(items.len(), batches.len(), no_batches);
-    let is_atomic = no_batches.is_none() && batches.len() == 1;
-    if unsupported != Some(NoBaselinesReason::Release) && (apply.mode.dry_run || !is_atomic) {
+    if batches.len() > 1 {
+        note(&format!(
+            "warning: {} changes are too large for one atomic batch ({BATCH_ITEMS_MAX} configs, \
+             {} MiB), so they are applied in {} batches",
+            items.len(),
+            BATCH_BYTES_MAX >> 20,
+            batches.len()
+        ));
+    }
+    if apply.mode.dry_run || batches.len() > 1 {
         let check =
             |encoded: &&[String]| batch::send(session, source, encoded, BatchPurpose::Check);
         batches.iter().try_for_each(check).map_err(|error| error.context("nothing was changed"))?;
@@ -39,15 +45,6 @@ pub fn write_changes(
     if apply.mode.dry_run {
         items.iter().for_each(|item| report.add(item));
         return Ok(());
-    }
-    let mut written = |item: &mut Item| {
-        item.set_synchronized(item.versions.file.clone());
-        report.add(item);
-    };
-    if no_batches.is_some() {
-        return items
-            .into_iter()
-            .try_for_each(|item| write_single(session, item, comment).map(|()| written(item)));
     }
     let (mut rest, group) = (&mut items[..], apply.changes.scope.group.as_deref());
     for encoded in batches {
@@ -61,7 +58,10 @@ pub fn write_changes(
             }
             result => result.map_err(|error| error.context("the batch was rejected"))?,
         }
-        items.iter_mut().for_each(|item| written(item));
+        for item in items {
+            item.set_synchronized(item.versions.file.clone());
+            report.add(item);
+        }
     }
     Ok(())
 }
@@ -90,38 +90,11 @@ pub fn encode_batch_items(
     Ok(encoded)
 }
 
-fn warn_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBaselinesReason>) {
-    match no_batches {
-        Some(NoBaselinesReason::Release) if changes > 0 => note(
-            "warning: the server is an earlier release, so configs are published one at a time, \
-             and permissions and quotas are not checked first",
-        ),
-        Some(cause) if changes > 1 => note(&format!(
-            "warning: {}, so configs are published one at a time, not atomically",
-            cause.message()
-        )),
-        None if batches > 1 => note(&format!(
-            "warning: {changes} changes are too large for one atomic batch ({BATCH_ITEMS_MAX} \
-             configs, {} MiB), so they are applied in {batches} batches",
-            BATCH_BYTES_MAX >> 20
-        )),
-        _ => {}
-    }
-}
-
-fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
-    // Deletions have no compare-and-set, so this read is their only conflict check.
-    let current = read_planned_version(session, item)?;
-    let Some(content) = &item.content else { return api::delete_config(session, &item.key) };
-    let metadata = current.map_or_else(|| default_metadata(&item.key), |config| config.metadata);
-    api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
-}
-
 /// If the apply wrote nothing, confirms through the Raft log that the configs are unchanged.
 /// Without this check, the plan could rest on the stale state of an isolated node.
 pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
-    let Workspace { items, unsupported, .. } = workspace;
-    if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
+    let Workspace { items, has_baselines, .. } = workspace;
+    if !has_baselines || items.iter().any(|item| item.action.is_write()) {
         return Ok(());
     }
     let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
@@ -191,7 +164,7 @@ pub fn record_unchanged_baselines(session: &Session, workspace: &Workspace, forc
 /// Records the server's versions as baselines. Each group is sent separately, because some groups
 /// may be read-only. A failure only warns: a missing baseline causes a conflict, not an overwrite.
 pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Item, bool)]) {
-    if workspace.unsupported.is_some() {
+    if !workspace.has_baselines {
         return;
     }
     let (mut failed, mut first_error) = (0, None);

@@ -1,6 +1,6 @@
 //! Matches up a directory's config files, its recorded sync state and the server's configs.
 
-use super::batch::{self, Baselines, NoBaselinesReason, SyncBaseline};
+use super::batch::{self, Baselines, SyncBaseline};
 use super::directory::ConfigDirectory;
 use super::order::{ApplyCandidate, ApplyLogEntry, OutdatedReason};
 use super::plan::{Action, ConfigVersions, Owner, REASON_NO_FILE};
@@ -47,8 +47,8 @@ pub struct Workspace {
     pub source: String,
     /// The names of the sync sources that have a baseline in any config group.
     pub sources: BTreeSet<String>,
-    /// The reason why the server stores no sync baselines; `None` if it does.
-    pub unsupported: Option<NoBaselinesReason>,
+    /// False if the server uses an external database.
+    pub has_baselines: bool,
     pub outdated: Option<OutdatedReason>,
     candidate: ApplyCandidate,
     /// The server's log of the applies from this sync source, oldest first.
@@ -122,7 +122,7 @@ impl Workspace {
             items,
             source,
             sources,
-            unsupported,
+            has_baselines: unsupported.is_none(),
             outdated,
             candidate,
             applies,
@@ -134,7 +134,7 @@ impl Workspace {
 
     /// Turns all writes into conflicts if the source has applied a later version of the directory.
     pub fn detect_outdated_checkout(&mut self, options: &DiffArgs, force: bool) {
-        if self.unsupported.is_some() {
+        if !self.has_baselines {
             return;
         }
         let line = |item: &Item| {
@@ -178,7 +178,7 @@ impl Workspace {
         let is_outdated =
             self.outdated.is_some_and(|it| it == OutdatedReason::OlderCommit || lacks_files);
         let after = last.map_or(0, |last| last.number);
-        (self.unsupported.is_none() && !is_known && !is_outdated).then(|| changes::ApplyLogEntry {
+        (self.has_baselines && !is_known && !is_outdated).then(|| changes::ApplyLogEntry {
             after,
             group: group.clone(),
             digest: digest.clone(),

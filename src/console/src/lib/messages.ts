@@ -451,7 +451,7 @@ export type ReasonCode =
  */
 export type Verdict = "yes" | "unknown" | "no";
 export type ItemAction = "publish" | "delete" | "keep" | "claim";
-export type MaintenanceRestriction = "permission" | "cluster-version" | "limit";
+export type MaintenanceRestriction = "permission" | "limit";
 export type StreamedEvent = (InstanceEvent | ConfigEvent) & {
   group: string;
   kind: string;

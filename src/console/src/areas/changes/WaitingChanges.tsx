@@ -5,6 +5,7 @@ import { ALL_NAMESPACES } from "@/lib/router";
 import { useMe } from "@/lib/session";
 import { common } from "@/lib/texts";
 import { Alert, Async, Badge, Button, Card, type Column, Table, Time, type Tone } from "@/ui";
+import { nullIfNotFound } from "../configs/api";
 import { t as configTexts } from "../configs/texts";
 import { changeUrl, listWaiting } from "./api";
 import { commentOf, detailOf } from "./events";
@@ -48,7 +49,7 @@ interface Props {
 export function WaitingChanges({ scope = ALL_NAMESPACES, except }: Props) {
   const me = useMe();
   const [showsAll, setShowsAll] = useState(false);
-  const query = useQuery((signal) => listWaiting(signal), [], {
+  const query = useQuery((signal) => listWaiting(signal).catch(nullIfNotFound), [], {
     live: POLL_MS,
   });
   const { rows: all = [], total = 0 } = query.data ?? {};

@@ -32,7 +32,6 @@ export const t = defineTexts(
     restricted: "Instances that start later may get traffic",
     restrictions: {
       permission: "You may not write all services of their namespaces.",
-      "cluster-version": "Upgrade all nodes, and then start the maintenance again.",
       limit: "Too many hosts are in maintenance.",
     },
     ended: "The drain has ended",
@@ -83,7 +82,6 @@ export const t = defineTexts(
     restricted: "之后启动的实例仍可能收到流量",
     restrictions: {
       permission: "您没有这些命名空间中所有服务的写权限。",
-      "cluster-version": "请升级所有节点，然后重新发起维护。",
       limit: "处于维护中的主机过多。",
     },
     ended: "摘流已结束",
