@@ -31,6 +31,7 @@ pub mod listen;
 mod monitor;
 mod overload;
 pub mod passwords;
+mod peer_check;
 pub mod ports;
 pub mod prepare;
 mod progress;

@@ -28,6 +28,7 @@ mod networks;
 pub mod ownership;
 pub mod query;
 mod record;
+mod replay;
 pub mod services;
 pub mod sharing;
 pub mod sites;

@@ -15,7 +15,7 @@ use nacre_auth::ext_authz::Protocol;
 use nacre_auth::token::Claims;
 use nacre_node::audit;
 use nacre_node::hooks::{PluginSettings, encryption};
-use nacre_node::reactor::proposal::{over_limit_error, propose_request};
+use nacre_node::reactor::proposal::{over_limit_error, propose};
 use nacre_node::reactor::read_barrier::ReadBarrier;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::metrics;
@@ -449,7 +449,7 @@ impl ChangeSession<'_> {
         comment: &str,
         batch: &[u8],
     ) -> Result<u64, CallError> {
-        propose_request(self.shard_client, self.metrics, self.request(operation, comment)?, batch)
+        propose(self.shard_client, self.metrics, self.request(operation, comment)?.encode(batch))
             .await
     }
 

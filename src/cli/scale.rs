@@ -14,7 +14,6 @@ use nacre_runtime::executor::{self, now, resolve, sleep};
 use nacre_storage::raft::network::PeerChannel;
 use plan::{Pod, PodReport, Step};
 use serde_json::json;
-use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -181,17 +180,7 @@ fn open_links(secret_file: &Path) -> Result<Rc<Links>, String> {
         .and_then(|text| Secret::parse(&text).map_err(|error| error.to_string()))
         .map_err(|error| format!("the cluster secret {}: {error}", secret_file.display()))?;
 
-    let local = LocalNode {
-        address: String::new(),
-        incarnation: 0,
-        list_checksum: 0,
-        identity: Cell::new(None),
-        clients: Cell::new(0),
-        cluster_version: Cell::new(1),
-        view: RefCell::default(),
-        grace_ends_at: Cell::new(None),
-        inbound: Default::default(),
-    };
+    let local = LocalNode::new(String::new(), 0, 0);
     Ok(Links::new(Rc::new(local), CurrentSecret::new(secret)))
 }
 

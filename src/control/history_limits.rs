@@ -7,10 +7,9 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor;
 use nacre_shards::budget::history_limit;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::config::rules::{ConfigSettings, Eviction, Limits};
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::history::{History, SWEEP_ROWS_MAX};
-use nacre_shards::durable::version::LAST_CONTENTS;
+use nacre_shards::durable::history::SWEEP_ROWS_MAX;
 use nacre_shards::retention::RetentionSetting;
 use nacre_storage::raft::Group;
 use std::rc::Rc;
@@ -82,14 +81,15 @@ async fn trim_if_leading(
     let mut memory_trims = 0;
     while is_leader(group) {
         let limits = settings.limits().with_peers(cx.tables.retention());
-        let limits = limits.in_cluster_version(replica.cluster_version());
         let memory_max = history_limit(cx.tables.retention_memory_bytes());
         let retention_ms = DAY_MS * u64::from(settings.retention_days);
         let expired_before_ms = cx.now().unix_ms.saturating_sub(retention_ms);
         let next = group.try_with_machine(|machine| {
             let history = machine.state().history();
-            let command = trim_command(replica, history, &limits, memory_max, expired_before_ms)?;
-            Some((command.encode(), history.memory_bytes() > memory_max))
+            let trim = history
+                .needed_marker(expired_before_ms)
+                .or_else(|| history.needed_trim(limits.history_bytes_max, memory_max))?;
+            Some((Command::TrimHistory(trim).encode(), history.memory_bytes() > memory_max))
         });
 
         let Some((command, exceeds_memory)) = next.flatten() else { break };
@@ -107,33 +107,6 @@ async fn trim_if_leading(
             "deleted config history, because its index exceeded its share of \
              nacre.memory.limit"
         );
-    }
-}
-
-fn trim_command(
-    replica: &ReplicaHandle,
-    history: &History,
-    limits: &Limits,
-    memory_max: u64,
-    expired_before_ms: u64,
-) -> Option<Command<'static>> {
-    match limits.eviction {
-        Eviction::Fair => {
-            // A marker deletes nothing, so a standalone node does not raise its version for it.
-            let (trim, is_current) = match history.needed_marker(expired_before_ms) {
-                Some(marker) => (marker, replica.cluster_version() >= LAST_CONTENTS),
-                None => (
-                    history.needed_trim(limits.history_bytes_max, memory_max)?,
-                    replica.accepts_version(LAST_CONTENTS),
-                ),
-            };
-
-            Some(if is_current { Command::TrimHistory(trim) } else { Command::LegacyTrim(trim) })
-        }
-        // A member of an earlier release would ignore a trim.
-        Eviction::OldestFirst => {
-            history.sweep_cutoff_ms(memory_max).map(|before_ms| Command::SweepHistory { before_ms })
-        }
     }
 }
 

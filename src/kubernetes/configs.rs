@@ -2,7 +2,7 @@
 //! visits only the slots of the config table that have changed.
 
 use super::configurations::{md5, parse_mirror_group};
-use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
+use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::Text;
 use nacre_shards::config::entry::Variant;
 use nacre_shards::config::table::{Slot, Tables};
@@ -119,19 +119,6 @@ pub fn conditional_write_call(
     Call::Config(message::config::Call::Batch { batch, source: write_source() })
 }
 
-/// Builds a compare-and-swap publish, which fails if the config exists and differs from `current`.
-pub fn cas_publish_call(
-    namespace: &str,
-    id: &ConfigId,
-    content: String,
-    current: Option<&Config>,
-) -> Call {
-    let mut request = update_request(namespace, id, content, current);
-    // To require that the config is absent, expect the MD5 of "", which no stored config has.
-    request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
-    Call::Config(message::config::Call::Publish { request, source: write_source() })
-}
-
 fn stored_md5(config: &Config) -> String {
     config.variant.md5.to_hex()
 }
@@ -158,13 +145,6 @@ pub fn backup_config_call(namespace: &str, (group, data_id): &ConfigId, content:
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
     let request = new_publish_request(namespace, &id, content);
     Call::Config(message::config::Call::Publish { request, source: write_source() })
-}
-
-pub fn remove_config_call(namespace: &str, (group, data_id): &ConfigId) -> Call {
-    let [data_id, group, tenant] =
-        [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
-    let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
-    Call::Config(message::config::Call::Remove { request, source: write_source() })
 }
 
 fn new_publish_request(

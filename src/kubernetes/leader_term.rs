@@ -13,7 +13,6 @@ pub struct LogPosition {
     pub session: u32,
     pub applied_at_election: u64,
     pub applied: u64,
-    pub cluster_version: u16,
 }
 
 impl LogPosition {

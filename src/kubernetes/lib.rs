@@ -132,14 +132,7 @@ impl RaftCoreSyncServer {
                 current.unwrap_or((status.term, status.last_log.unwrap_or(0)));
             election.set(Some((term, applied_at_election)));
             let (cluster, applied) = (status.cluster, status.applied.unwrap_or(0));
-            let cluster_version = replica.cluster_version();
-            leader.set_position(LogPosition {
-                cluster,
-                session,
-                applied_at_election,
-                applied,
-                cluster_version,
-            });
+            leader.set_position(LogPosition { cluster, session, applied_at_election, applied });
             // A new leader first applies its log, or recent configs would look deleted or reverted.
             leader.set_term(
                 (replica.tables.is_ready() && applied >= applied_at_election).then_some(term),

@@ -18,7 +18,6 @@ use nacre_node::hooks::encryption;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{ClusterId, Observation, Replica, Version};
 use nacre_shards::durable::answer::CommitError;
-use nacre_shards::durable::version::BATCHES;
 use nacre_shards::message::result::CallResult;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -337,29 +336,12 @@ impl SyncPass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
-        // Use batches only if the cluster version allows them already: raising it bars downgrades.
-        let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
             let SyncAction::Write { target: Replica::Local, .. } = item.action else { continue };
             let (id, current) = (&item.id, snapshot.configs.get(&item.id));
-            let call = match snapshot.remote_content(id) {
-                content if has_batches => {
-                    configs::conditional_write_call(namespace, id, content, current)
-                }
-                // Non-batch writes have weaker preconditions, so re-read the config first.
-                _ if self.configs.get(namespace, id).as_ref() != current => {
-                    results.insert(id.clone(), Err(WriteError::Superseded));
-                    continue;
-                }
-                Some(content) => configs::cas_publish_call(namespace, id, content, current),
-                None => {
-                    let reply = self.shards.call(configs::remove_config_call(namespace, id))?;
-                    results.insert(id.clone(), to_write_result(&reply));
-                    continue;
-                }
-            };
+            let content = snapshot.remote_content(id);
             ids.push(id);
-            calls.push(call);
+            calls.push(configs::conditional_write_call(namespace, id, content, current));
         }
         for (id, reply) in ids.into_iter().zip(self.shards.call_all(calls)?) {
             let has_changed =

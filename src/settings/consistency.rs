@@ -20,6 +20,17 @@ pub struct ConsistencySettings {
 pub(super) fn read(reader: &mut Reader<'_>) -> ConsistencySettings {
     let max_version = match reader.integer(&keys::MAX_VERSION) as u16 {
         0 => version::SUPPORTED,
+        limit @ ..version::OLDEST => {
+            let (value, origin) = reader.text(&keys::MAX_VERSION);
+            let (oldest, release) = (version::OLDEST, version::PREVIOUS_RELEASE);
+            let reason = format!(
+                "this release needs cluster version {oldest}, so only {release} remains as a way \
+                 back. Remove the setting on every node, or set it to {oldest}; in a cluster, do \
+                 that on {release}, and upgrade once `nacre status` shows that version"
+            );
+            reader.reject(&keys::MAX_VERSION, &value, origin, reason);
+            limit
+        }
         limit => limit.min(version::SUPPORTED),
     };
     let check_interval = match reader.integer(&keys::STATE_CHECK_INTERVAL) {

@@ -463,7 +463,8 @@ keys! {
         count(1, 1_000_000), config().fuzzy_matches_max,
         "Maximum number of configs that one fuzzy watch pattern matches.";
     MAX_VERSION = "nacre.cluster.max-version", [], count(0, 65_535), "0",
-        "Highest cluster version that this node agrees to; keeps rollback possible. 0: no limit.";
+        "Highest cluster version that this node agrees to, at least 11; keeps rollback possible. \
+        0: no limit.";
     STATE_CHECK_INTERVAL = "nacre.cluster.state-check-interval-ms", [],
         ValueType::Integer { min: 0, max: 86_400_000, unit: "milliseconds" }, "60000",
         "Interval of comparing the members' replicated state, at least 100. 0: no checks.";

@@ -2,7 +2,7 @@
 
 use super::{Reader, Settings, keys};
 use nacre_proto::list;
-use nacre_shards::config::rules::{ConfigSettings, DefaultQuotas, Eviction};
+use nacre_shards::config::rules::{ConfigSettings, DefaultQuotas};
 use nacre_shards::health::policy::{Network, Policy};
 use nacre_shards::naming::rules::NamingSettings;
 use nacre_shards::settings::Settings as ShardSettings;
@@ -30,7 +30,6 @@ pub(super) fn complete(settings: &mut Settings) {
     settings.shard.has_ai = settings.is_ai_enabled();
     settings.shard.records_history = settings.tracks_outages();
     settings.shard.naming.index_dns_labels = !settings.dns_addresses().is_empty();
-    settings.shard.config.eviction = if has_peers { Eviction::OldestFirst } else { Eviction::Fair };
 }
 
 fn read_naming(reader: &mut Reader<'_>, listens_on_loopback: bool) -> NamingSettings {
@@ -81,7 +80,6 @@ fn read_config(reader: &mut Reader<'_>) -> ConfigSettings {
         fuzzy_batch_size: reader.integer(&keys::CONFIG_BATCH) as usize,
         fuzzy_patterns_max: reader.integer(&keys::CONFIG_PATTERNS) as usize,
         fuzzy_matches_max: reader.integer(&keys::CONFIG_MATCHES) as usize,
-        ..ConfigSettings::default()
     }
 }
 

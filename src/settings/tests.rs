@@ -1,5 +1,5 @@
 use super::*;
-use nacre_shards::config::rules::{ConfigSettings, Eviction};
+use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::health::policy::{Network, Policy};
 use nacre_shards::naming::rules::NamingSettings;
 
@@ -40,8 +40,7 @@ fn empty_file_yields_defaults() {
     // A key that took its default from another field, or was read into one, would show here.
     let probe_policy = Policy { loopback: true, ..Policy::default() };
     assert_eq!(settings.shard.naming, NamingSettings { probe_policy, ..NamingSettings::default() });
-    let eviction = Eviction::Fair;
-    assert_eq!(settings.shard.config, ConfigSettings { eviction, ..ConfigSettings::default() });
+    assert_eq!(settings.shard.config, ConfigSettings::default());
     assert_eq!(settings.warnings, Vec::<String>::new());
 }
 

@@ -8,7 +8,6 @@ use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
 use nacre_node::cluster::core_links::setup::IncomingLinkRequest;
 use nacre_node::cluster::hello::LocalNode;
-use nacre_node::cluster::inbound::InboundConnections;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, InboundPeer, PeerPort, ResponseFuture};
 use nacre_node::cluster::probe::{ObservationsByAddress, Prober};
@@ -152,17 +151,8 @@ impl Node {
         listeners: Vec<TcpListener>,
         console: ConsoleHandler,
     ) -> io::Result<Rc<Self>> {
-        let local_node = Rc::new(LocalNode {
-            address: settings.address.clone(),
-            incarnation: u64::from_le_bytes(random()?),
-            list_checksum: list_checksum(&settings.members),
-            identity: Cell::new(None),
-            clients: Cell::new(0),
-            cluster_version: Cell::new(1),
-            view: RefCell::default(),
-            inbound: InboundConnections::default(),
-            grace_ends_at: Cell::new(None),
-        });
+        let (incarnation, list) = (u64::from_le_bytes(random()?), list_checksum(&settings.members));
+        let local_node = Rc::new(LocalNode::new(settings.address.clone(), incarnation, list));
         let secret = CurrentSecret::new(settings.secret.clone());
         let links = Links::new(local_node.clone(), secret.clone());
         let map = CoreMap { cores: shared.cores };

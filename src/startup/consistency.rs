@@ -54,11 +54,10 @@ pub fn start(
 ) -> Result<(), FatalError> {
     let Some(group) = replica.raft_group() else { return Ok(()) };
     group.set_max_supported_version(settings.consistency.max_version);
-    // A standalone node raises its cluster version only on demand, to keep downgrades possible.
+    executor::spawn(upgrade::raise_cluster_version(replica.clone(), group.clone())).detach();
     if settings.cluster.is_none() {
         return Ok(());
     }
-    executor::spawn(upgrade::raise_cluster_version(replica.clone(), group.clone())).detach();
     let interval = settings.consistency.check_interval;
     if let Some(interval) = interval {
         executor::spawn(state_check::propose_checks(replica.clone(), group.clone(), interval))

@@ -11,6 +11,7 @@ use crate::startup::saved_instances::SavedInstances;
 use crate::startup::store_check::{CheckedStore, node_kind};
 use nacre_admin::commands::database_marker;
 use nacre_auth::AuthPolicy;
+use nacre_node::consistency::upgrade::try_raise_version;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor;
 use nacre_runtime::process::stop::Stop;
@@ -133,6 +134,11 @@ pub async fn open_raft_group(
     {
         return Ok(());
     }
+    // This comes last, so that a node that fails to start can still return to its release.
+    if cluster.is_none() {
+        group.set_max_supported_version(settings.consistency.max_version);
+    }
+    try_raise_version(&group, replica.cluster_version()).await;
     replica.tables.set_ready();
     executor::spawn(mark_store_with_configs(replica.clone(), settings.data.clone())).detach();
     executor::spawn(saved.clone().run(stop.clone())).detach();

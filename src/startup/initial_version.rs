@@ -5,14 +5,14 @@ use crate::startup::cluster::Node;
 use nacre_node::consistency::upgrade::try_set_initial_version;
 use nacre_node::reactor::replica::Replica;
 use nacre_runtime::executor::{now, sleep};
-use nacre_shards::durable::version::INITIAL;
+use nacre_shards::durable::version::OLDEST;
 use nacre_storage::raft::Group;
 use nacre_storage::raft::runtime::spawn;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// How long the formation waits for a running node to report its version. After that, the cluster
-/// forms at the initial version, and raises it as in an upgrade.
+/// forms, and raises its version as in an upgrade.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -26,7 +26,7 @@ pub fn start(node: &Rc<Node>, group: &Group<Replica>, max_version: u16) {
         group.set_max_supported_version(max_version);
     }
 
-    if group.is_forming() && node.local_node.cluster_version.get() == INITIAL {
+    if group.is_forming() && node.local_node.cluster_version.get() < OLDEST {
         group.set_formation_paused(true);
         spawn(choose_version(node.clone(), group.clone()));
     }

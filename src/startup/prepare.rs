@@ -6,7 +6,7 @@ use crate::startup::dns::DnsSockets;
 use crate::startup::host::HostCapabilities;
 use crate::startup::ports::ReservedPorts;
 use crate::startup::store_check::{CheckedStore, check_store};
-use crate::startup::{address_server, host_check};
+use crate::startup::{address_server, host_check, peer_check};
 use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
@@ -59,6 +59,9 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     }
 
     let store = check_store(&settings, &signals)?;
+    if let Some(cluster) = &settings.cluster {
+        peer_check::check_peers(cluster, &store)?;
+    }
 
     data.discard_interrupted_exchange().map_err(|error| FatalError::new(exit::DATA, error.0))?;
     if let Some(list) = &settings.address_server_list {

@@ -315,23 +315,6 @@ fn maintenance_and_its_end_stay_within_the_permissions_of_the_caller() {
 }
 
 #[test]
-fn cluster_version_8_has_the_default_deadline_and_maintains_current_instances() {
-    let server = Server::start_with(&["-D", "nacre.cluster.max-version=8"]);
-    let cli = Cli::new(&server.address());
-    let _first = register(client(&server), 1);
-
-    let chosen = send(&server, "POST", &format!("{HOOK}?stopping=true&deadlineSeconds=5"));
-    assert_eq!(chosen.status, 503);
-    assert_contains(&cli.ok("drain 127.0.0.1 --stopping --deadline 90"), "restart or");
-
-    assert_contains(&cli.exits(0, "drain 127.0.0.1 --maintenance").stderr, "upgrade all nodes");
-    let _later = register(client(&server), 2);
-    assert_eq!(listed_ports(&server), [2]);
-    cli.ok("undrain 127.0.0.1");
-    assert_eq!(listed_ports(&server), [1, 2]);
-}
-
-#[test]
 fn stopped_node_is_named_but_does_not_fail_the_wait() {
     let mut nodes = Nodes::start(3);
     let cli = Cli::new(&nodes.nodes[0].address());

@@ -234,23 +234,3 @@ fn directory_larger_than_one_batch_is_validated_before_any_write() {
     cli.fails(0, "config apply d", "too large for one atomic batch");
     assert_eq!(cli.ok("config diff d"), "");
 }
-
-#[test]
-fn apply_warns_of_no_atomicity_or_drift_check_below_cluster_version_4() {
-    let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
-    let cli = Cli::new(&server.address());
-    write_checkout(&cli, "d", &[("a", "1"), ("b", "1")]);
-    cli.fails(0, "config apply d", "one at a time, not atomically");
-    write_checkout(&cli, "d", &[("a", "2"), ("b", "1")]);
-    cli.fails(1, "config diff d", "drift cannot be detected");
-    cli.fails(0, "config apply d", "may overwrite changes on the server in:\n  G/a");
-
-    // After the upgrade, the state file is the baseline until an apply has recorded one.
-    server.kill();
-    server.remove_setting("nacre.cluster.max-version");
-    server.start_again();
-    cli.write("d/G/a", "3");
-    assert_eq!(cli.exits(0, "config apply d").stderr, "");
-    write_checkout(&cli, "d", &[("a", "4"), ("b", "2")]);
-    assert_contains(&cli.ok("config apply d"), "2 updated");
-}

@@ -1,16 +1,13 @@
 //! The cluster version: when it rises, and what it allows.
 
-use crate::cluster::upgrade::{cluster_version, wait_for_highest_cluster_version};
+use crate::cluster::upgrade::{cluster_version, old_binary, wait_for_highest_cluster_version};
 use nacre_testkit::catalog;
-use nacre_testkit::http::{self, metric};
+use nacre_testkit::http;
 use nacre_testkit::nodes::{Nodes, WAIT};
-use nacre_testkit::server::{self, Server, binary, free_port, setting_args};
+use nacre_testkit::server::{Server, binary};
+use nacre_testkit::tool::data_dir;
 use nacre_testkit::wait::until;
 use std::fs;
-
-fn has_version(node: &Server, version: u64) -> bool {
-    metric(node, "nacre_cluster_version") == Some(version as f64)
-}
 
 fn publish_with_comment(node: &Server) {
     let target = "/nacos/v3/admin/cs/config?dataId=app&groupName=g&content=a&comment=first";
@@ -41,62 +38,63 @@ fn an_absent_node_does_not_hold_back_the_version_of_a_new_cluster() {
     publish_with_comment(&nodes.nodes[2]);
 }
 
-#[test]
-fn any_running_node_limits_the_version_of_a_new_cluster() {
-    for limited in 0..3 {
-        let ports = [free_port(), free_port(), free_port()];
-        let members = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
-        let home = server::Directory::new("secret");
-        let secret = home.path().join("secret");
-        fs::write(&secret, "a secret that all of them know").unwrap();
+/// Starts a cluster of the previous release, with all members limited to `version`.
+fn start_previous_release_at(version: u16) -> Option<Nodes> {
+    let limit = format!("nacre.cluster.max-version={version}");
+    let nodes = Nodes::start_binary_with(old_binary()?, 3, &[&limit]);
+    until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
+    Some(nodes)
+}
 
-        let spawn = |index: usize| {
-            let max_version = if index == limited { 3 } else { 0 };
-            let settings = [
-                format!("nacos.member.list={members}"),
-                format!("nacre.cluster.secret.file={}", secret.display()),
-                format!("nacre.cluster.max-version={max_version}"),
-            ];
-            Server::spawn_on(ports[index], &setting_args(&settings))
-        };
-        for node in &mut [0, 1, 2].map(spawn) {
-            node.wait_ready();
-            assert_eq!(node.run_command(&["status", "--json"]).json()["cluster_version"], 3);
+#[test]
+#[ignore = "needs the previous release: tests/run --part upgrade"]
+fn downgrade_is_possible_for_all_nodes_while_the_version_is_held() {
+    let Some(mut nodes) = start_previous_release_at(11) else { return };
+
+    for (round, binary) in [binary(), old_binary().unwrap()].into_iter().enumerate() {
+        for node in 0..3 {
+            nodes.nodes[node].set_binary(binary.clone());
+            nodes.nodes[node].kill_and_restart();
+            until("a write", || nodes.publish(node, &format!("{round}-{node}"), "written"));
+            assert_eq!(cluster_version(&nodes.nodes[node]), 11);
         }
+    }
+
+    for name in ["0-0", "0-1", "0-2", "1-0", "1-1", "1-2"] {
+        assert_eq!(nodes.content(2, name).as_deref(), Some("written"), "{name}");
     }
 }
 
 #[test]
-fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
-    let settings = ["nacre.cluster.max-version=1", "nacre.log=nacre::consistency=info"];
-    let mut nodes = Nodes::start_with(3, &settings);
-    until("the cluster accepts writes", || nodes.publish(0, "kept", "before"));
-    let text = nodes.nodes[0].run_command(&["status"]).stdout;
-    assert!(text.contains("; held by nacre.cluster.max-version on this node"), "{text}");
+#[ignore = "needs the previous release: tests/run --part upgrade"]
+fn upgrade_is_refused_while_a_peer_holds_a_lower_version() {
+    let Some(mut nodes) = start_previous_release_at(10) else { return };
+    let holder = nodes.nodes[1].address();
+    let node = &mut nodes.nodes[0];
+    node.kill();
+    let read_store = |node: &Server| {
+        ["log.wal", "state.redb"].map(|it| fs::read(data_dir(node).join("raft").join(it)).unwrap())
+    };
+    let store = read_store(node);
 
-    nodes.nodes[2].kill();
-    for node in &mut nodes.nodes {
+    node.remove_setting("nacre.cluster.max-version");
+    node.set_binary(binary());
+    node.respawn();
+
+    assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
+    assert!(node.log().contains(&format!("{holder} sets nacre.cluster.max-version=10")));
+    assert!(read_store(node) == store);
+
+    // The other way: all nodes stop, and a quorum starts with this release.
+    for node in &mut nodes.nodes[1..] {
+        node.kill();
         node.remove_setting("nacre.cluster.max-version");
+        node.set_binary(binary());
     }
-    nodes.nodes[..2].iter_mut().for_each(Server::kill);
     nodes.nodes[..2].iter_mut().for_each(Server::respawn);
-    let blocked = format!("[\"{}\"]", nodes.nodes[2].address());
-    until("the leader reports the member that is down", || {
-        nodes.nodes[..2].iter().any(|node| node.log().contains(&blocked))
-    });
-    until("the version stays at 1", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
-    let text = nodes.nodes[0].run_command(&["status"]).stdout;
-    assert!(text.contains("; held while a member is down"), "{text}");
-    let text = nodes.nodes[0].run_command(&["cluster", "status"]).stdout;
-    assert!(text.contains("; held while a member is down"), "{text}");
-
-    nodes.nodes[2].start_again();
-    let supported = catalog::cluster_version();
-    until("the version rises", || {
-        nodes.nodes.iter().all(|node| has_version(node, supported.into()))
-    });
-    let text = nodes.nodes[0].run_command(&["status"]).stdout;
-    assert!(text.contains(&format!("{supported} (this node supports {supported})\n")), "{text}");
+    until("a write", || nodes.publish(1, "raised", "after"));
+    assert_eq!(cluster_version(&nodes.nodes[1]), 11);
+    assert_eq!(nodes.content(1, "kept").as_deref(), Some("before"));
 }
 
 #[test]

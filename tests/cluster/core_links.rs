@@ -1,10 +1,11 @@
-//! From cluster version 3 on, each core replicates its hash slots over its own peer connections.
+//! Each core replicates its hash slots over its own peer connections.
 
 use crate::cluster::availability::connect;
 use nacre_client::{Client, ServiceName, instance, sorted_addrs};
 use nacre_testkit::http::{get_text, send_ok};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::Server;
+use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
 use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
 use nacre_testkit::wait::until;
 
@@ -145,31 +146,26 @@ fn provider_that_moves_to_another_node_causes_no_push() {
 }
 
 #[test]
-fn heartbeats_are_forwarded_on_core_links_from_version_10() {
-    for (version, connection) in [(9, "control"), (10, "core_link")] {
-        let max_version = format!("nacre.cluster.max-version={version}");
-        let nodes = Nodes::start_with(3, &["nacre.shards=2", &max_version]);
-        let node = &nodes.nodes[0];
-        let forwarded = |label| metric_sum(node, "nacre_forwarded_calls_total", &[label]);
-        let call = |method, path, number: usize| {
-            let query = format!("serviceName=DEFAULT_GROUP@@s{number}&ip=127.0.1.{number}&port=80");
-            send_ok(node.http_port(), method, &format!("/nacos/v1/ns/instance{path}?{query}"))
-        };
-        until("the links are open", || link_counts(node, 2) == [[2, 2], [2, 2]]);
+fn heartbeats_are_forwarded_on_core_links() {
+    let nodes = Nodes::start_with(3, &["nacre.shards=2"]);
+    let node = &nodes.nodes[0];
+    let forwarded = |label| metric_sum(node, "nacre_forwarded_calls_total", &[label]);
+    let call = |method, path, number: usize| {
+        let query = format!("serviceName=DEFAULT_GROUP@@s{number}&ip=127.0.1.{number}&port=80");
+        send_ok(node.http_port(), method, &format!("/nacos/v1/ns/instance{path}?{query}"))
+    };
+    until("the links are open", || link_counts(node, 2) == [[2, 2], [2, 2]]);
 
-        for number in 0..SERVICES {
-            call("POST", "", number);
-        }
-        until("heartbeats are forwarded", || {
-            (0..SERVICES)
-                .for_each(|number| assert_eq!(call("PUT", "/beat", number).code(), 10_200));
-            forwarded(connection) > 2 * SERVICES
-        });
+    for number in 0..SERVICES {
+        call("POST", "", number);
+    }
+    until("heartbeats are forwarded", || {
+        (0..SERVICES).for_each(|number| assert_eq!(call("PUT", "/beat", number).code(), 10_200));
+        forwarded("core_link") > 2 * SERVICES
+    });
 
-        assert_eq!(forwarded("core_link") > 0, version == 10);
-        for unknown in SERVICES..2 * SERVICES {
-            assert_eq!(call("PUT", "/beat", unknown).code(), 20_404);
-        }
+    for unknown in SERVICES..2 * SERVICES {
+        assert_eq!(call("PUT", "/beat", unknown).code(), 20_404);
     }
 }
 
@@ -209,58 +205,13 @@ fn restarted_node_receives_the_instances_compressed() {
 }
 
 #[test]
-fn upgrade_to_per_core_replication_links_pushes_no_empty_instance_list() {
-    const LIMIT: &str = "nacre.cluster.max-version";
-    let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);
-    restart_with_setting(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
-    nodes.nodes.iter_mut().for_each(Server::wait_ready);
-    let (provider, watcher) = (nodes.client(0), nodes.client(1));
-    register_in_all_services(&provider, "10.0.0.1");
-    await_instance_lists(&nodes, &["10.0.0.1"]);
-    assert!(distro_bytes_received(&nodes.nodes[1], "control") > SERVICES * PAYLOAD_BYTES);
-    assert_eq!(distro_bytes_received(&nodes.nodes[1], "core_link"), 0);
-    for number in 0..SERVICES {
-        watcher.subscribe(&service(number), "").expect("subscribe");
-    }
-
-    nodes.nodes[2].kill();
-    nodes.nodes[2].remove_setting(LIMIT);
-    nodes.nodes[2].respawn();
-    // Keep changing instances while the cluster version rises.
-    let mut round = 0;
-    until("the links are open", || {
-        round += 1;
-        for number in 0..SERVICES {
-            let changed = instance("10.0.0.1", 80, &[("round", &round.to_string())]);
-            provider.register(&service(number), &changed).expect("register");
-        }
-        link_counts(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
-    });
-    nodes.nodes[2].wait_ready();
-    register_in_all_services(&provider, "10.0.0.2");
-    await_instance_lists(&nodes, &["10.0.0.2"]);
-    assert!(distro_bytes_received(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
-    let mut current = std::collections::BTreeSet::new();
-    while current.len() < SERVICES {
-        let (_, info) = watcher.wait_for_push(WAIT, |_| true).expect("a push");
-        assert_eq!(info.hosts.len(), 1, "{info:?}");
-        current.extend((sorted_addrs(&info) == ["10.0.0.2:80"]).then(|| info.name.clone()));
-    }
-}
-
-#[test]
 fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
-    // The per-core replication links open only once node 2 restarts without this version limit.
-    bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
     bed.start_three_nodes();
     let [provider, reader] = [0, 1].map(|node| connect(&bed, node));
     register_in_all_services(&provider, "10.0.0.1");
-    wait_until("the control connection", || all_services_have_ips(&reader, &["10.0.0.1"]));
-    bed.network.block_new_connections(0, 1);
-    bed[2].kill();
-    bed[2].settings.pop();
-    bed[2].start();
+    wait_until("the replication", || all_services_have_ips(&reader, &["10.0.0.1"]));
+    bed.network.add_rule(Rule::REJECT.from(0).to(1).with_kind(ConnectionKind::CoreLink));
 
     let status = wait_for("the alert", || {
         let status = bed[1].status();

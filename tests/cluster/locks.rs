@@ -233,14 +233,6 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     });
 }
 
-pub fn assert_rejected_by_cluster_version(node: &TypedClient) {
-    let status = node.try_acquire("k", "a", 1).unwrap_err();
-    assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");
-    let response = NacosClient::connect(node, "a").call("ACQUIRE", "k", &json!({}));
-    assert_eq!(response["errorCode"], 503, "{response}");
-    assert!(response["message"].to_string().contains("upgrade all nodes"), "{response}");
-}
-
 #[test]
 fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
     let (mut bed, _) = Testbed::start_cluster(&[]);

@@ -86,9 +86,6 @@ fn a_store_of_cluster_version_2_is_loaded() {
     run_nacre(&home, &["verify"]);
     let server = Server::start_in(home.clone(), &["-D", "nacre.store.reserve-bytes=0"], &[]);
     assert_fixture_data(&server);
-    assert!(
-        run_nacre(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2")
-    );
 }
 
 /// In the fixture, one config comment is in the checkpoint and one only in the log.

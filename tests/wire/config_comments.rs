@@ -23,10 +23,6 @@ fn comments(server: &Server) -> Value {
     get_history(server).iter().map(|row| row["comment"].clone()).collect()
 }
 
-fn cluster_version(server: &Server) -> Value {
-    run_tool(&data_dir(server), &["status", "--json"]).json()["cluster_version"].take()
-}
-
 #[test]
 fn publish_comments_survive_history_trimming_restart_and_restore() {
     let mut server = Server::start_with(&["-D", "nacre.config.history.max-entries=4"]);
@@ -52,28 +48,15 @@ fn publish_comments_survive_history_trimming_restart_and_restore() {
 }
 
 #[test]
-fn only_an_accepted_publish_with_a_comment_raises_the_cluster_version() {
+fn blank_comment_is_omitted_and_a_long_one_is_rejected() {
     let server = Server::start();
     publish(&server, "1", " ");
     let rejected =
         send(&server, "POST", &format!("{CONFIG}&content=2&comment={}", "x".repeat(513)));
     assert_eq!(rejected.status, 400);
     assert!(rejected.text().contains("too long comment, over 512"), "{rejected:?}");
-    assert_eq!((comments(&server), cluster_version(&server)), (json!([null]), json!(1)));
+    assert_eq!(comments(&server), json!([null]));
     let longest = "配".repeat(512);
     publish(&server, "2", &longest);
-    assert_eq!((comments(&server), cluster_version(&server)), (json!([longest, null]), json!(3)));
-}
-
-#[test]
-fn below_cluster_version_3_a_publish_with_a_comment_is_rejected() {
-    let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
-    publish(&server, "1", "");
-    let v1 = "/nacos/v1/cs/configs?group=g&dataId=d&content=2";
-    for target in [&*format!("{CONFIG}&content=2"), GRAY, v1] {
-        let rejected = send(&server, "POST", &format!("{target}&comment=why"));
-        assert_eq!(rejected.status, 400, "{target}");
-        assert!(rejected.text().contains("A comment needs cluster version 3"), "{rejected:?}");
-    }
-    assert_eq!((comments(&server), cluster_version(&server)), (json!([null]), json!(1)));
+    assert_eq!(comments(&server), json!([longest, null]));
 }

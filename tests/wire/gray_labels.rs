@@ -212,12 +212,3 @@ fn console_api_lists_and_changes_gray_releases() {
     send_ok(&server, "DELETE", &release);
     assert_eq!(get(&target(""))["grayNames"], json!([]));
 }
-
-#[test]
-fn label_rules_require_cluster_version_2() {
-    let server = Server::start_with(&["-D", "nacre.cluster.max-version=1"]);
-    let rejected = publish_gray(&server, "d", "north", "zone=north", 0);
-    assert!(rejected.status == 503 && rejected.text().contains("version"), "{rejected:?}");
-    let beta = "dataId=d&grayName=ips&content=x&grayType=beta&grayVersion=1.0.0&grayRuleExp=::1";
-    send_ok(&server, "POST", &format!("{GRAY}&{beta}"));
-}

@@ -40,10 +40,6 @@ fn status(server: &Server) -> String {
     server.run_command(&["status"]).expect_ok()
 }
 
-fn cluster_version(server: &Server) -> Value {
-    server.run_command(&["status", "--json"]).json()["cluster_version"].take()
-}
-
 #[test]
 fn busy_config_costs_no_other_config_its_history_and_is_reported() {
     let server = Server::start_with(&["-D", ONE_MIB]);
@@ -54,7 +50,6 @@ fn busy_config_costs_no_other_config_its_history_and_is_reported() {
     publish(&server, "prod", "deleted", "precious");
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?tenant=prod&group=g&dataId=deleted");
     assert!(!status(&server).contains("WARNING"));
-    assert_eq!(cluster_version(&server), 1, "an earlier release still opens the data");
 
     publish_large(&server, "dev", "rules", 30);
 
@@ -71,7 +66,6 @@ fn busy_config_costs_no_other_config_its_history_and_is_reported() {
     let warning = status.lines().find(|line| line.contains("WARNING history")).expect(&status);
     assert!(warning.contains("nacre.config.history.max-bytes"), "{warning}");
     assert!(warning.contains("space is taken by dev/g/rules"), "{warning}");
-    assert_eq!(cluster_version(&server), 11);
 }
 
 #[test]
@@ -93,20 +87,6 @@ fn job_with_unique_names_leaves_the_content_from_before_a_bad_edit() {
 
     assert!(history(&server, "prod", "main") == [good]);
     assert!(history(&server, "prod", "job-0").is_empty());
-}
-
-#[test]
-fn node_that_is_held_at_version_10_still_trims() {
-    let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=10"]);
-    publish_large(&server, "dev", "rules", 15);
-    assert!(server.terminate().success());
-
-    server.add_arguments(&["-D", ONE_MIB]);
-    server.start_again();
-    until_metric(&server, &evicted("bytes", "change"), 4.0);
-    publish_large(&server, "dev", "rules", 2);
-
-    assert_eq!(cluster_version(&server), 1);
 }
 
 #[test]
@@ -136,7 +116,6 @@ fn lowered_size_limit_applies_without_a_write() {
 
     until_metric(&server, &evicted("bytes", "change"), 19.0);
     assert_eq!(history(&server, "prod", "payments"), ["good"]);
-    assert_eq!(cluster_version(&server), 11);
 }
 
 #[test]

@@ -26,11 +26,6 @@ fn extension(value: &impl Encodable) -> Vec<u8> {
     Some(writer.finish()).filter(|bytes| bytes.iter().any(|byte| *byte != 0)).unwrap_or_default()
 }
 
-/// Whether `value` uses an added field, so that earlier releases cannot read it.
-pub fn has_extension(value: &impl Encodable) -> bool {
-    !extension(value).is_empty()
-}
-
 /// Writes a value and its extension. [`read_extended`] needs them to be the last bytes.
 pub fn write_extended(value: &impl Encodable, writer: &mut Writer) {
     value.write(writer);

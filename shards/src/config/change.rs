@@ -250,7 +250,7 @@ pub struct Extras {
 }
 
 impl Extras {
-    pub(crate) fn needs_version_10(&self) -> bool {
+    fn has_check_fields(&self) -> bool {
         self.check.is_some() || !self.evidence.is_empty() || self.known_problems.is_some()
     }
 }
@@ -261,7 +261,7 @@ impl Encodable for Extras {
             self.overrides.write(writer);
             self.gate.write(writer);
         }
-        if self.needs_version_10() {
+        if self.has_check_fields() {
             self.check.write(writer);
             self.evidence.write(writer);
             self.known_problems.write(writer);

@@ -64,15 +64,6 @@ impl RuleKind {
         }
     }
 
-    /// The first [cluster version](crate::durable::version) whose members can store the rule.
-    pub const fn min_cluster_version(self) -> u16 {
-        match self {
-            RuleKind::Beta | RuleKind::Tag => 1,
-            RuleKind::SingleLabel | RuleKind::MultiLabel => 2,
-            RuleKind::Rollout => 5,
-        }
-    }
-
     pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
         match self {
             RuleKind::Beta | RuleKind::Tag | RuleKind::Rollout => Ok(()),

@@ -19,8 +19,6 @@ pub struct ConfigSettings {
     pub history_entries_max: u32,
     /// `nacre.config.history.max-bytes`: maximum total size of all config history.
     pub history_bytes_max: u64,
-    /// [`Eviction::Fair`] on a standalone node. In a cluster, the cluster version decides.
-    pub eviction: Eviction,
     /// The default quotas (`defaultClusterQuota`, `defaultTenantQuota`, `defaultMaxSize`) if
     /// `isCapacityLimitCheck` is on. With `None`, usage is counted but not limited.
     pub quotas: Option<DefaultQuotas>,
@@ -45,7 +43,6 @@ impl Default for ConfigSettings {
             retention_days: 30,
             history_entries_max: 1_000,
             history_bytes_max: 1 << 30,
-            eviction: Eviction::OldestFirst,
             quotas: None,
             push_timeout_ms: 3_000,
             push_tries_max: 50,
@@ -63,7 +60,6 @@ impl ConfigSettings {
             grays_max: self.grays_max,
             history_entries_max: self.history_entries_max,
             history_bytes_max: self.history_bytes_max,
-            eviction: self.eviction,
             quotas: self.quotas,
         }
     }
@@ -77,21 +73,8 @@ pub struct Limits {
     /// Maximum history rows per config, or [`Self::NO_HISTORY`].
     pub history_entries_max: u32,
     pub history_bytes_max: u64,
-    pub eviction: Eviction,
     /// `None`: capacity is not enforced.
     pub quotas: Option<DefaultQuotas>,
-}
-
-/// Which history rows a write deletes at a limit.
-///
-/// A standalone node asks for `Fair` in each command, so that it need not raise its cluster
-/// version. An earlier release reads that as a very high size limit, and can still replay the log.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Eviction {
-    /// The oldest rows, unless the cluster version implies `Fair`.
-    OldestFirst,
-    /// Repeats first, then the rows of the namespace and config that hold the most.
-    Fair,
 }
 
 /// Default capacity limits for namespaces and groups that have no quota set (`config.md` 12).
@@ -107,12 +90,8 @@ impl DefaultQuotas {
 }
 
 impl Limits {
-    /// Value of `history_entries_max` that disables history and removes the config's rows. Cluster
-    /// versions that predate this value keep one row instead.
+    /// Value of `history_entries_max` that disables history and removes the config's rows.
     pub const NO_HISTORY: u32 = 0;
-
-    /// Added to the encoded size limit for [`Eviction::Fair`], which therefore must be lower.
-    const FAIR_OFFSET: u64 = 1 << 62;
 
     /// Raises the history's limits to the most generous ones among the cluster's members.
     #[must_use]
@@ -130,10 +109,7 @@ impl Limits {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.u64(u64::from(self.grays_max));
         writer.u64(u64::from(self.history_entries_max));
-        writer.u64(match self.eviction {
-            Eviction::OldestFirst => self.history_bytes_max,
-            Eviction::Fair => Self::FAIR_OFFSET + self.history_bytes_max.min(Self::FAIR_OFFSET - 1),
-        });
+        writer.u64(self.history_bytes_max);
         match self.quotas {
             None => writer.u8(0),
             Some(quotas) => {
@@ -148,16 +124,11 @@ impl Limits {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let grays_max = reader.u32()?;
         let history_entries_max = reader.u32()?;
-        let (eviction, history_bytes_max) = match reader.u64()? {
-            bytes if bytes / Self::FAIR_OFFSET == 1 => (Eviction::Fair, bytes - Self::FAIR_OFFSET),
-            bytes => (Eviction::OldestFirst, bytes),
-        };
 
         Ok(Self {
             grays_max,
             history_entries_max,
-            history_bytes_max,
-            eviction,
+            history_bytes_max: reader.u64()?,
             quotas: match reader.u8()? {
                 0 => None,
                 1 => Some(DefaultQuotas {

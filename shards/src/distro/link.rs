@@ -9,9 +9,6 @@
 use crate::key::{Core, CoreMap, PeerId, SLOTS};
 use bytes::Bytes;
 
-/// The first cluster version with core links.
-pub const MIN_VERSION: u16 = 3;
-
 /// The slots `first..end`; never empty.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SlotRange {

@@ -11,9 +11,6 @@ use crate::limits::DISTRO_BATCH_BYTES_MAX;
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 
-/// The first cluster version in which links carry calls.
-pub const MIN_VERSION: u16 = 10;
-
 /// Starts a [`CallBatch`], in place of the number of items of a replication message.
 const BATCH_MARKER: [u8; 4] = [0xfe, 0xff, 0xff, 0xff];
 

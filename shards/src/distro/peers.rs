@@ -8,7 +8,7 @@
 //!   digest comparison shows which slots must be sent again.
 //! - A starting node first receives the publications that the others retain for departed nodes,
 //!   including its own previous run, because those clients may not have reconnected yet.
-//! - From cluster version 3 on, the cores send changes and repairs themselves: see `links`.
+//! - The cores send changes and repairs themselves: see `links`.
 //! - A node that keeps serving without a member's changes fetches its slots: see `polling`.
 //! - The publications of a departed node stay listed for a limited time: see `retention`.
 

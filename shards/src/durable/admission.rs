@@ -228,7 +228,6 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a>
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::TrimHistory(_)
-        | Command::LegacyTrim(_)
         | Command::RaiseVersion { .. }
         | Command::CheckState => UsageImpact::Essential,
     }

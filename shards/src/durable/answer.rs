@@ -105,5 +105,5 @@ const fn too_low_message(required: u16) -> &'static str {
             }
         };
     }
-    for_versions!(2 3 4 5 6 7 8 9 10 11)
+    for_versions!(11)
 }

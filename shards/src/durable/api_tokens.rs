@@ -1,12 +1,12 @@
 //! The replicated state of API tokens. It stays in the Raft log even with an external database.
 
 use crate::auth::api_token::{ApiToken, ApiTokens, TOKENS_MAX};
-use crate::codec::fields::{has_extension, read_extended, write_extended};
+use crate::codec::fields::{read_extended, write_extended};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{Table, record, version};
+use crate::durable::{Table, record};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
@@ -43,14 +43,7 @@ impl ApiTokenState {
 impl ResourceKind for ApiTokenState {
     const TABLES: &[Table] = &[Table::ApiToken];
     const OPCODES: &[u8] = &[opcode::CREATE_TOKEN, opcode::REVOKE_TOKEN];
-    const MIN_VERSION: u16 = version::CHANGES;
     const IN_DATABASE: bool = false;
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        let is_extended = matches!(command, Command::CreateToken { token, .. }
-            if decode_token(token).is_ok_and(|token| has_extension(&token)));
-        if is_extended { version::EXTENSIONS } else { Self::MIN_VERSION }
-    }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let key = |name: &str| Bytes::copy_from_slice(name.as_bytes());

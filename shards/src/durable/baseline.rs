@@ -33,14 +33,6 @@ pub struct SourceState {
     pub applies: Arc<NamespaceApplies>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BaselinesUnsupported {
-    /// The external database has Nacos' schema, which cannot store baselines.
-    Database,
-    /// The cluster version is too low for config batches, which write the baselines.
-    ClusterVersion,
-}
-
 /// Baselines by namespace. A namespace's map is shared with queries and copied on write.
 #[derive(Debug, Default)]
 pub(super) struct Baselines(BTreeMap<Box<str>, Arc<NamespaceBaselines>>);

@@ -10,7 +10,6 @@ pub(super) mod examples;
 pub mod request;
 pub(super) mod store;
 mod transitions;
-mod versions;
 mod writes;
 
 #[cfg(test)]

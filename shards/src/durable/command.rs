@@ -3,8 +3,6 @@
 //! A command's first two bytes are its version and opcode. A node halts on an unknown committed
 //! command, so a new opcode needs a new [cluster version](super::version).
 
-mod legacy_trim;
-
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{CapacityLimits, Scope};
 use crate::config::details::Details;
@@ -79,9 +77,6 @@ pub enum Command<'a> {
     },
     /// Removes config history beyond its limits, a limited number of rows per command.
     TrimHistory(HistoryTrim),
-    /// The same in the encoding from before [`super::version::LAST_CONTENTS`]. Only a standalone
-    /// node, or a cluster of version [`super::version::FAIR_HISTORY`], may propose it.
-    LegacyTrim(HistoryTrim),
     SetCapacity(CapacityDraft<'a>),
     Identity(IdentityChange<'a>),
     Naming(naming::NamingChange<'a>),
@@ -185,7 +180,7 @@ impl<'a> Command<'a> {
             Command::Publish(publish) if publish.is_author_verified => opcode::PUBLISH_VERIFIED,
             Command::Publish(publish) if publish.comment.is_empty() => opcode::PUBLISH,
             Command::Publish(_) => opcode::PUBLISH_WITH_COMMENT,
-            Command::Remove(_) | Command::LegacyTrim(_) => opcode::REMOVE,
+            Command::Remove(_) => opcode::REMOVE,
             Command::TrimHistory(_) => opcode::TRIM_HISTORY,
             Command::Batch(_) => opcode::BATCH,
             Command::CreateNamespace(_) => opcode::CREATE_NAMESPACE,
@@ -242,7 +237,6 @@ impl<'a> Command<'a> {
             Command::DeleteNamespace { id } => writer.text(id),
             Command::SweepHistory { before_ms } => writer.u64(*before_ms),
             Command::TrimHistory(trim) => trim.write(&mut writer),
-            Command::LegacyTrim(trim) => legacy_trim::to_remove(*trim).write(&mut writer),
             Command::SetCapacity(draft) => draft.write(&mut writer),
             Command::Identity(change) => change.write(&mut writer),
             Command::Naming(change) => change.write(&mut writer),
@@ -290,17 +284,6 @@ impl<'a> Command<'a> {
         }
     }
 
-    /// The size limit of the history that the command's writes apply; `None` if it has none.
-    pub fn history_bytes_max(&self) -> Option<u64> {
-        match self {
-            Command::Publish(Publish { limits, .. }) | Command::Remove(Remove { limits, .. }) => {
-                Some(limits.history_bytes_max)
-            }
-            Command::Batch(batch) => batch.commands().next()?.history_bytes_max(),
-            _ => None,
-        }
-    }
-
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.u8()? != VERSION {
@@ -315,7 +298,7 @@ impl<'a> Command<'a> {
                 let publish = Publish::read(reader)?;
                 Command::Publish(Publish { comment: reader.text()?, is_author_verified, ..publish })
             }
-            opcode::REMOVE => legacy_trim::to_command(Remove::read(reader)?),
+            opcode::REMOVE => super::replay::decode_removal(Remove::read(reader)?),
             opcode::TRIM_HISTORY => Command::TrimHistory(HistoryTrim::read(reader)?),
             opcode::BATCH => Command::Batch(Batch::read(reader)?),
             opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),

@@ -15,11 +15,11 @@ use crate::durable::answer::CommandReply;
 use crate::durable::baseline::{ApplyLogs, Baselines};
 use crate::durable::capacity::Capacities;
 use crate::durable::changes::store::ChangeStore;
-use crate::durable::command::{Command, Publish, opcode};
+use crate::durable::command::{Command, opcode};
 use crate::durable::history::{History, LoadedRow};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
 use crate::durable::ownership::PrivateResourceIndex;
-use crate::durable::{Table, footprint, record, version};
+use crate::durable::{Table, footprint, record};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
 use std::collections::BTreeMap;
@@ -136,22 +136,7 @@ impl ResourceKind for Configs {
         opcode::PUBLISH_VERIFIED,
         opcode::CHANGE,
     ];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        match command {
-            Command::Change(change) => change.decode_request().required_version(),
-            Command::Publish(Publish { is_author_verified: true, .. }) => version::CHANGES,
-            Command::Publish(publish) if !publish.comment.is_empty() => version::COMMENTS,
-            Command::Publish(Publish { gray: Some(gray), .. }) => {
-                gray.rule.kind.min_cluster_version()
-            }
-            Command::Batch(_) => version::BATCHES,
-            Command::TrimHistory(_) => version::LAST_CONTENTS,
-            _ => Self::MIN_VERSION,
-        }
-    }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match command {
@@ -175,8 +160,7 @@ impl ResourceKind for Configs {
                 self.history.sweep(*before_ms, &mut cx.records);
                 cx.done_reply()
             }
-            Command::TrimHistory(trim) | Command::LegacyTrim(trim) => {
-                self.history.protect_last_contents(cx.cluster_version >= version::LAST_CONTENTS);
+            Command::TrimHistory(trim) => {
                 self.history.trim(*trim, &mut cx.records);
                 cx.done_reply()
             }
@@ -246,7 +230,6 @@ impl ResourceKind for Configs {
     fn finish_loading(&mut self, cx: &ApplyContext) {
         let rows = std::mem::take(&mut self.unsorted);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        self.history.protect_last_contents(cx.cluster_version >= version::LAST_CONTENTS);
         self.history.load(rows, &self.entries);
 
         let preloaded = std::mem::take(&mut self.preload.dirty);

@@ -7,7 +7,7 @@ use crate::codec::DecodeError;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{Table, record, version};
+use crate::durable::{Table, record};
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
@@ -20,7 +20,6 @@ pub(super) struct EnforcementState {
 impl ResourceKind for EnforcementState {
     const TABLES: &[Table] = &[Table::Enforcement];
     const OPCODES: &[u8] = &[opcode::SET_ENFORCEMENT];
-    const MIN_VERSION: u16 = version::ENFORCEMENT;
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

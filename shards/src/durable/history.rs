@@ -19,6 +19,7 @@ pub mod since;
 
 pub use eviction::{HistoryTrim, NewRow};
 pub use kind::{LoadedRow, RowKind};
+pub(super) use shares::Order;
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;
@@ -33,7 +34,7 @@ use ahash::RandomState;
 use chain::{ChainRow, RowChain};
 use horizon::Horizon;
 use losses::Losses;
-use shares::{Holding, Order, Shares};
+use shares::{Holding, Shares};
 use std::collections::VecDeque;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -181,9 +182,7 @@ impl History {
     }
 
     /// Selects the order of eviction. A change of it visits every config.
-    pub fn protect_last_contents(&mut self, is_enabled: bool) {
-        let order = if is_enabled { Order::LastContents } else { Order::Largest };
-
+    pub(super) fn set_order(&mut self, order: Order) {
         if std::mem::replace(&mut self.order, order) != order {
             self.rebuild_shares();
         }
@@ -265,12 +264,6 @@ impl History {
             }
         }
         (numbers, (at > 0).then(|| self.items[at - 1].number + 1))
-    }
-
-    /// If the index exceeds `bytes_max`, returns a cutoff time for [`Self::sweep`] to shrink it.
-    pub fn sweep_cutoff_ms(&self, bytes_max: u64) -> Option<u64> {
-        let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
-        (self.memory_bytes() > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }
 
     pub fn remove_rows_of_config(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {

@@ -14,7 +14,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{Record, Table, record, version};
+use crate::durable::{Record, Table, record};
 use bytes::Bytes;
 use change::IdentityChange;
 use nacre_proto::code::Code;
@@ -53,19 +53,6 @@ pub fn require_administrator(command: Bytes, name: &str) -> Bytes {
     Command::Identity(IdentityChange::IfAdministrator { name, change: &writer.finish() }).encode()
 }
 
-/// Removes that condition for a cluster version that cannot remove administrators.
-pub fn adapt_to_version(command: Bytes, cluster_version: u16) -> Bytes {
-    if cluster_version < version::ADMINISTRATORS
-        && let Ok(Command::Identity(change)) = Command::decode(&command)
-    {
-        let plain = Command::Identity(change.unconditional());
-        if plain.required_version() < version::ADMINISTRATORS {
-            return plain.encode();
-        }
-    }
-    command
-}
-
 fn invalid_reply(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandReply {
     CommandReply::rejected(Code::InvalidParam, text)
 }
@@ -73,21 +60,11 @@ fn invalid_reply(text: impl Into<std::borrow::Cow<'static, str>>) -> CommandRepl
 impl ResourceKind for IdentityState {
     const TABLES: &[Table] = &[Table::Identity];
     const OPCODES: &[u8] = &[opcode::IDENTITY];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
 
     /// Nacos' schema has no table for the signing key of tokens.
     fn is_in_database(command: &Command<'_>) -> bool {
         !matches!(command, Command::Identity(IdentityChange::InitKey { .. }))
-    }
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        match command {
-            Command::Identity(
-                IdentityChange::SetAdministrator { .. } | IdentityChange::IfAdministrator { .. },
-            ) => version::ADMINISTRATORS,
-            _ => Self::MIN_VERSION,
-        }
     }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

@@ -5,7 +5,7 @@ use crate::codec::DecodeError;
 use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
-use crate::durable::{Record, Table};
+use crate::durable::{Record, Table, version};
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
@@ -15,14 +15,13 @@ pub(super) trait ResourceKind: Default {
     const TABLES: &[Table];
     /// The opcodes of this kind's commands. Each opcode belongs to one kind.
     const OPCODES: &[u8];
-    /// The cluster version that introduced this kind.
-    const MIN_VERSION: u16;
     /// True if an external database, when configured, stores this kind instead of the Raft log.
     const IN_DATABASE: bool;
 
-    /// The cluster version that a command requires. Override it for commands added later.
+    /// The cluster version that a command requires. Override it for those that the previous
+    /// release cannot apply.
     fn required_version(_: &Command<'_>) -> u16 {
-        Self::MIN_VERSION
+        version::OLDEST
     }
 
     /// Returns true if this command is stored in the external database. Override it if some
@@ -91,7 +90,6 @@ pub(super) struct ApplyContext {
     pub ledger: Ledger,
     /// Incremented by every change. It also supplies config ids and history row numbers.
     pub revision: u64,
-    pub cluster_version: u16,
     /// The records that the current command has changed.
     pub records: Vec<Record>,
 }

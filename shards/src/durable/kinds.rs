@@ -16,7 +16,6 @@ pub struct KindDescriptor {
     pub name: &'static str,
     pub tables: &'static [Table],
     pub opcodes: &'static [u8],
-    pub min_version: u16,
     pub in_database: bool,
     /// Encoded commands that succeed in this order on an empty state.
     pub examples: fn() -> Vec<bytes::Bytes>,
@@ -34,7 +33,6 @@ macro_rules! kinds {
             name: stringify!($name),
             tables: <$kind>::TABLES,
             opcodes: <$kind>::OPCODES,
-            min_version: <$kind>::MIN_VERSION,
             in_database: <$kind>::IN_DATABASE,
             examples: <$kind>::examples,
         },)+];

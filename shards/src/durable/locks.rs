@@ -301,7 +301,6 @@ impl LockHeader {
 impl ResourceKind for Locks {
     const TABLES: &[Table] = &[Table::Lock];
     const OPCODES: &[u8] = &[opcode::LOCK];
-    const MIN_VERSION: u16 = 3;
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

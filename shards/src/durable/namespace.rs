@@ -103,7 +103,6 @@ impl ResourceKind for Namespaces {
     const TABLES: &[Table] = &[Table::Namespace];
     const OPCODES: &[u8] =
         &[opcode::CREATE_NAMESPACE, opcode::UPDATE_NAMESPACE, opcode::DELETE_NAMESPACE];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = true;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

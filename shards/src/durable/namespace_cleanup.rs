@@ -1,8 +1,8 @@
 //! Decides, for every table, what happens to the records of a namespace that is deleted.
 
+use crate::durable::Table;
 use crate::durable::configs::Configs;
 use crate::durable::kind::ApplyContext;
-use crate::durable::{Table, version};
 use crate::key::PUBLIC;
 
 /// Deletes the dependent records of a namespace, whether or not it had a record of its own.
@@ -10,7 +10,7 @@ use crate::key::PUBLIC;
 /// As in Nacos, clients keep receiving the namespace's configs and services. While it has configs,
 /// the policies and quotas that protect them stay too, so that a deletion cannot bypass those.
 pub(super) fn delete_dependents(configs: &mut Configs, namespace: &str, cx: &mut ApplyContext) {
-    if cx.cluster_version < version::NAMESPACE_CLEANUP || namespace == PUBLIC {
+    if namespace == PUBLIC {
         return;
     }
     let has_configs = configs.entries.iter().any(|entry| entry.key.name().namespace == namespace);

@@ -5,7 +5,7 @@ use crate::codec::DecodeError;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::{Table, record, version};
+use crate::durable::{Table, record};
 use crate::naming::networks::{AllowedNetworks, NetworkRules};
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -22,7 +22,6 @@ pub(super) struct NetworkState {
 impl ResourceKind for NetworkState {
     const TABLES: &[Table] = &[Table::Networks];
     const OPCODES: &[u8] = &[opcode::SET_NETWORKS];
-    const MIN_VERSION: u16 = version::NETWORKS;
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
@@ -107,7 +106,7 @@ mod tests {
 
     fn new_state() -> ReplicatedState {
         let mut state = ReplicatedState::new(Arc::default());
-        apply(&mut state, &Command::RaiseVersion { version: version::NETWORKS });
+        apply(&mut state, &Command::RaiseVersion { version: crate::durable::version::OLDEST });
         state
     }
 

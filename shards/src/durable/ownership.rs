@@ -5,7 +5,7 @@ use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
 use crate::config::layout;
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::config::table::Tables;
 use crate::durable::command::{Command, Publish};
 use crate::key::ConfigKey;
@@ -157,7 +157,6 @@ pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Opti
         grays_max: 0,
         history_entries_max: Limits::NO_HISTORY,
         history_bytes_max: u64::MAX,
-        eviction: Eviction::OldestFirst,
         quotas: None,
     };
     let publish = Publish {

@@ -9,7 +9,7 @@ use crate::config::details::PackedDetails;
 use crate::config::entry::{Entry, Variant};
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::durable::baseline::{BaselinesUnsupported, SourceState};
+use crate::durable::baseline::SourceState;
 use crate::durable::capacity::Capacity;
 use crate::durable::command::Scope;
 use crate::durable::history::since::{Lookback, PastConfig, PastQuery, WrittenConfigs};
@@ -105,7 +105,8 @@ pub enum StateReply {
     /// All namespaces by ID, `public` first, each with its number of formal (non-gray) configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
-    Baselines(Result<SourceState, BaselinesUnsupported>),
+    /// `None` with an external database, whose schema cannot store baselines.
+    Baselines(Option<SourceState>),
     /// The response to [`StateQuery::ReadIndex`] and [`StateQuery::SyncConfigs`].
     UpToDate,
     /// The memory budget is too low to load the row's content.
@@ -306,7 +307,7 @@ impl ReplicatedState {
             StateQuery::Baselines { namespace } => {
                 let baselines = self.kinds.configs.baselines.in_namespace(namespace);
                 let applies = self.kinds.configs.applies.in_namespace(namespace);
-                Lookup::StateReply(StateReply::Baselines(Ok(SourceState { baselines, applies })))
+                Lookup::StateReply(StateReply::Baselines(Some(SourceState { baselines, applies })))
             }
             StateQuery::Capacity { scope, id } => {
                 Lookup::StateReply(StateReply::Capacity(self.capacities().get(*scope, id).copied()))
@@ -412,8 +413,6 @@ mod tests {
         let history = fixture.state.history();
         let recent = |before| history.recent_rows("public", (before, 2), |_, _| true);
         assert_eq!((recent(u64::MAX), recent(2)), ((vec![3, 2], Some(2)), (vec![1], None)));
-        assert_eq!(history.sweep_cutoff_ms(10_000), None);
-        assert!(history.sweep_cutoff_ms(100) > history.oldest_ms());
     }
 
     #[test]

@@ -13,17 +13,15 @@ mod record;
 
 pub(super) use record::to_cluster;
 
-use crate::codec::fields::has_extension;
 use crate::codec::{DecodeError, Reader};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
-use crate::durable::drain::DrainCommand;
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRef, InstanceRefs,
     NamingChange, OverrideEdit, ServiceRef, ServiceSettingsDraft,
 };
-use crate::durable::{Table, footprint, version};
+use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
 use crate::naming::host::Host;
 use crate::naming::replicated::{Cluster, Entry, ExplicitSettings, Override, PersistentInstance};
@@ -200,24 +198,7 @@ fn too_many_overrides_reply() -> CommandReply {
 impl ResourceKind for DurableServices {
     const TABLES: &[Table] = &[Table::Instance, Table::Metadata];
     const OPCODES: &[u8] = &[opcode::NAMING];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = false;
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        match command {
-            Command::Naming(NamingChange::Maintenance { .. }) => version::DRAIN_KINDS,
-            Command::Naming(NamingChange::Drain { body })
-                if DrainCommand::decode(body).is_ok_and(|it| has_extension(&it)) =>
-            {
-                version::DRAIN_KINDS
-            }
-            Command::Naming(
-                NamingChange::Drain { .. }
-                | NamingChange::Edit { edit: OverrideEdit { mode: EditMode::Reset, .. }, .. },
-            ) => version::DRAINS,
-            _ => Self::MIN_VERSION,
-        }
-    }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Naming(change) = command else { return kind::unhandled_reply() };

@@ -5,15 +5,14 @@
 pub mod examples;
 pub(super) mod guard;
 
-use crate::codec::fields::{Encodable, has_extension, write_extended};
+use crate::codec::fields::{Encodable, write_extended};
 use crate::codec::{DecodeError, Writer};
 use crate::config::sharing::record::{Edit, EditRequest, Header, Side, decode};
 use crate::config::sharing::rules::{ByNamespace, RuleSet};
-use crate::config::sharing::sites::SiteEdit;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
-use crate::durable::{Table, record, sites, version};
+use crate::durable::{Table, record, sites};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -69,30 +68,7 @@ impl SharingState {
 impl ResourceKind for SharingState {
     const TABLES: &[Table] = &[Table::Sharing, Table::Site];
     const OPCODES: &[u8] = &[opcode::SHARING, opcode::SITE];
-    const MIN_VERSION: u16 = version::SHARING;
     const IN_DATABASE: bool = false;
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        if let Command::Site { edit } = command
-            && decode::<SiteEdit>(edit).is_ok_and(|edit| has_extension(&edit))
-        {
-            return version::FAILOVER_OPTIONS;
-        }
-
-        let Command::Sharing { request } = command else { return version::SITES };
-        let Ok(request) = decode::<EditRequest>(request) else { return Self::MIN_VERSION };
-        match &request.edit {
-            Edit::PutExport { export } if export.includes_dubbo.0 => version::FAILOVER_OPTIONS,
-            Edit::PutLink { link } if link.includes_dubbo => version::FAILOVER_OPTIONS,
-            Edit::ChangeConsumers { .. } => version::CONSUMER_PATTERNS,
-            Edit::PutExport { export } if export.consumer_patterns().next().is_some() => {
-                version::CONSUMER_PATTERNS
-            }
-            Edit::PutExport { export } if export.roles().next().is_some() => version::SITES,
-            _ if has_extension(&request) => version::EXTENSIONS,
-            _ => Self::MIN_VERSION,
-        }
-    }
 
     /// Applies a command that the caller has validated with [`guard::SharingValidator::check`].
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

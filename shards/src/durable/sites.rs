@@ -9,7 +9,7 @@ mod guard;
 
 use crate::codec::fields::write_extended;
 use crate::codec::{DecodeError, Writer};
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::config::sharing::record::decode;
 use crate::config::sharing::rules::RuleSet;
 use crate::config::sharing::sites::{MIRROR_SOURCE, SiteEdit};
@@ -112,7 +112,6 @@ fn remove_all_configs(configs: &Configs, namespace: &str, user: &str, at_ms: u64
         grays_max: 0,
         history_entries_max: Limits::NO_HISTORY,
         history_bytes_max: u64::MAX,
-        eviction: Eviction::OldestFirst,
         quotas: None,
     };
 

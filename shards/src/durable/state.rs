@@ -22,7 +22,7 @@ use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
 use crate::durable::sharing::guard::SharingValidator;
-use crate::durable::{Record, RecordError, Table, namespace_cleanup, record, sites};
+use crate::durable::{Record, RecordError, Table, namespace_cleanup, record, replay, sites};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,15 +40,7 @@ impl ReplicatedState {
 
     pub fn with_scope(tables: Arc<Tables>, scope: StateScope) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
-        let cx = ApplyContext {
-            tables,
-            scope,
-            index: 0,
-            ledger,
-            revision: 0,
-            cluster_version: 0,
-            records: Vec::new(),
-        };
+        let cx = ApplyContext { tables, scope, index: 0, ledger, revision: 0, records: Vec::new() };
         Self { kinds: Kinds::default(), cx }
     }
 
@@ -58,8 +50,8 @@ impl ReplicatedState {
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
         let before = self.cx.revision;
-        self.cx.cluster_version = self.cluster_version();
         let reply = match Command::decode(command) {
+            Ok(command) if replay::is_needed(self) => replay::apply(self, command),
             Ok(command) => self.apply_decoded(&command),
             Err(reason) => CommandReply::rejected(Code::ServerError, reason),
         };
@@ -70,15 +62,19 @@ impl ReplicatedState {
         reply
     }
 
-    fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
+    pub(super) fn check_sharing(&self, command: &Command<'_>) -> Result<(), CommandReply> {
         let Kinds { sharing, namespaces, configs, .. } = &self.kinds;
         let (changes, config_counts) = (&configs.changes.table, &configs.counts);
-        let (rules, cluster_version) = (&sharing.rules, self.cx.cluster_version);
-        let guard = SharingValidator { rules, namespaces, changes, cluster_version, config_counts };
-        if let Err(rejection) = guard.check(command) {
+        SharingValidator { rules: &sharing.rules, namespaces, changes, config_counts }
+            .check(command)
+    }
+
+    pub(super) fn apply_decoded(&mut self, command: &Command<'_>) -> CommandReply {
+        if let Err(rejection) = self.check_sharing(command) {
             return rejection;
         }
 
+        let Kinds { sharing, configs, .. } = &self.kinds;
         if let Command::Site { edit } = command {
             for implied in sites::implied_commands(&sharing.rules, configs, edit) {
                 let applied = Command::decode(&implied).map(|it| self.apply_checked(&it));
@@ -175,7 +171,6 @@ impl ReplicatedState {
     /// the first start, readers see it only once the log has been replayed ([`Tables::set_ready`]).
     /// Returns the changes that every core must be notified of, which are none at the first start.
     pub fn finish_loading(&mut self) -> Arc<[ConfigChange]> {
-        self.cx.cluster_version = self.cluster_version();
         self.kinds.finish_loading(&self.cx);
         self.swap_tables()
     }

@@ -19,7 +19,7 @@ use crate::durable::namespace::Namespace;
 use crate::durable::query::HistoryRow;
 use crate::durable::record;
 use crate::durable::state::{ReplicatedState, StateScope};
-use crate::durable::{Record, Table};
+use crate::durable::{Record, Table, version};
 use crate::key::PUBLIC;
 use crate::key::{ConfigKey, ConfigName};
 use std::sync::Arc;
@@ -211,6 +211,7 @@ impl ScratchState {
             self.0.kinds.configs.counts.reset_to(namespace, usage.total, usage.in_namespace);
         }
         let mut records = Vec::new();
+        self.0.kinds.version.0 = version::SUPPORTED;
         let reply = self.0.apply(0, &command.encode(), &mut records);
         let result =
             self.changed_rows(&records).map(|(rows, history)| DryRun { reply, rows, history });

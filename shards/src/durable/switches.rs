@@ -46,7 +46,6 @@ impl SwitchState {
 impl ResourceKind for SwitchState {
     const TABLES: &[Table] = &[Table::Global];
     const OPCODES: &[u8] = &[opcode::SET_SWITCH];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = false;
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {

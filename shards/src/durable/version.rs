@@ -1,8 +1,10 @@
 //! The cluster version: the replicated number that gates new commands.
 //!
+//! Only two versions are ever live: [`OLDEST`], which the previous release supports, and the next.
+//!
 //! To add a command, a variant of one, a table or a record format: increment [`SUPPORTED`] (once
-//! per release) and make it the `MIN_VERSION` of a new resource kind, or return it from the
-//! `required_version` of an existing kind for the commands that use the addition.
+//! per release) and return it from the kind's `required_version` for the commands that use the
+//! addition. After that release, raise [`OLDEST`] to it, and delete those gates again.
 
 use crate::codec::DecodeError;
 use crate::durable::Table;
@@ -13,77 +15,20 @@ use crate::durable::naming::INVALID_SERVICE_NAME;
 use crate::durable::record::{open_value, put, value_writer};
 use bytes::Bytes;
 
-/// The cluster version of a state without a version record.
-pub const INITIAL: u16 = 1;
+/// The cluster version of a state without a version record. It accepts no writes.
+pub const UNSET: u16 = 1;
+
+/// The lowest cluster version in which a node accepts writes: that of [`PREVIOUS_RELEASE`].
+pub const OLDEST: u16 = 11;
+
+/// The oldest release that can be a peer, and the only one that can still open this node's data.
+pub const PREVIOUS_RELEASE: &str = "0.7.0";
 
 /// The highest cluster version that this binary supports.
 pub const SUPPORTED: u16 = 11;
 
-/// The first cluster version in which a config publish can carry a comment.
-pub const COMMENTS: u16 = 3;
-
-/// The first cluster version with atomic batches and credential baselines (for token revocation).
-pub const BATCHES: u16 = 4;
-
-/// The first cluster version in which a write can skip the history.
-pub const NO_HISTORY: u16 = 4;
-
-/// The first cluster version with config changes, approval policies and API tokens.
-pub const CHANGES: u16 = 5;
-
-/// The first cluster version with exports and links.
-pub const SHARING: u16 = 5;
-
-/// The first cluster version with the extensions of changes, policies, API tokens and exports:
-/// rollouts that select clients, metric conditions, rejections, retries and minimum plans.
-pub const EXTENSIONS: u16 = 6;
-
-/// The first cluster version with consumer patterns in exports, and edits of single consumers.
-pub const CONSUMER_PATTERNS: u16 = 7;
-
-/// The first cluster version with sites, mirrors, and exports to roles.
-pub const SITES: u16 = 7;
-
-/// The first cluster version that shares Dubbo metadata, and in which a mirror can disable one
-/// instance or release one config.
-pub const FAILOVER_OPTIONS: u16 = 8;
-
-/// The first cluster version in which overrides are staged, and a gate's counts are replicated.
-pub const GATE_RECORDS: u16 = 8;
-
-/// The first cluster version in which the observe mode can enforce namespaces.
-pub const ENFORCEMENT: u16 = 8;
-
-/// The first cluster version in which deleting a namespace also deletes its dependent records.
-pub const NAMESPACE_CLEANUP: u16 = 8;
-
-/// The first cluster version with drains, and with resets of single fields of an override.
-pub const DRAINS: u16 = 8;
-
-/// The first cluster version with the maintenance of hosts, and with chosen deadlines of drains.
-pub const DRAIN_KINDS: u16 = 9;
-
-/// The first cluster version with the gate's finding `most-stopped`.
-pub const MOST_STOPPED: u16 = 9;
-
-/// The first cluster version in which administrators can be added and removed.
-pub const ADMINISTRATORS: u16 = 9;
-
-/// The first cluster version in which a rollout can have a check, and keeps its evidence.
-pub const CHECKS: u16 = 10;
-
-/// The first cluster version in which the history's limits take from whoever holds the most. A
-/// standalone node does so in any version; see [`crate::config::rules::Eviction`].
-pub const FAIR_HISTORY: u16 = 10;
-
-/// The first cluster version in which a namespace can restrict the networks of registrations.
-pub const NETWORKS: u16 = 10;
-
-/// The first cluster version in which each config's last different content is evicted last, and in
-/// which a trim of the history has its own opcode.
-pub const LAST_CONTENTS: u16 = 11;
-
-const KEY: &[u8] = b"version";
+/// The key of the version record, in [`Table::Cluster`].
+pub const KEY: &[u8] = b"version";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedError {
@@ -107,37 +52,20 @@ pub fn check_command_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     }
 }
 
-impl Command<'_> {
-    /// The cluster version from which the command has its full effect. It is also valid, with less
-    /// effect, from [`Self::required_version`] on.
-    pub fn preferred_version(&self) -> u16 {
-        match self {
-            Self::DeleteNamespace { .. } => NAMESPACE_CLEANUP,
-            _ if self.keeps_history() => self.required_version(),
-            _ => self.required_version().max(NO_HISTORY),
-        }
-    }
-}
-
 /// The replicated cluster version. It never decreases.
 #[derive(Debug)]
 pub(super) struct ClusterVersion(pub u16);
 
 impl Default for ClusterVersion {
     fn default() -> Self {
-        Self(INITIAL)
+        Self(UNSET)
     }
 }
 
 impl ResourceKind for ClusterVersion {
     const TABLES: &[Table] = &[Table::Cluster];
     const OPCODES: &[u8] = &[opcode::RAISE_VERSION, opcode::CHECK_STATE];
-    const MIN_VERSION: u16 = 1;
     const IN_DATABASE: bool = false;
-
-    fn required_version(command: &Command<'_>) -> u16 {
-        if matches!(command, Command::CheckState) { 2 } else { Self::MIN_VERSION }
-    }
 
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         match *command {
@@ -182,7 +110,7 @@ impl ResourceKind for ClusterVersion {
     }
 }
 
-fn decode_version_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
+pub fn decode_version_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
     if key != KEY {
         return Err("unknown key");
     }
@@ -208,7 +136,7 @@ mod tests {
 
     #[test]
     fn rejection_names_the_required_version_and_the_remedy() {
-        for required in INITIAL + 1..=SUPPORTED {
+        for required in OLDEST..=SUPPORTED {
             assert_eq!(
                 CommitError::ClusterVersion { required }.message(),
                 format!("This operation needs cluster version {required}: {UPGRADE_REMEDY}.")
@@ -219,15 +147,12 @@ mod tests {
     #[test]
     fn cluster_version_never_decreases_and_loads_from_its_record() {
         let mut state = ReplicatedState::new(Arc::default());
-        assert_eq!(
-            (state.cluster_version(), raise_version(&mut state, INITIAL)),
-            (INITIAL, vec![])
-        );
+        assert_eq!((state.cluster_version(), raise_version(&mut state, UNSET)), (UNSET, vec![]));
         let records = raise_version(&mut state, 2);
         assert_eq!((raise_version(&mut state, 1), raise_version(&mut state, 2)), (vec![], vec![]));
         assert_eq!((state.cluster_version(), state.revision()), (2, 0));
         state.clear();
-        assert_eq!(state.cluster_version(), INITIAL);
+        assert_eq!(state.cluster_version(), UNSET);
         records.into_iter().for_each(|record| state.load(record).unwrap());
         assert_eq!(state.cluster_version(), 2);
     }

@@ -6,7 +6,7 @@ use nacre_api::http_api::typed_reply::Json;
 use nacre_api::names;
 use nacre_messages::requests::{CreateToken, ListTokens, RevokeToken};
 use nacre_messages::tokens;
-use nacre_node::reactor::proposal::{needs_upgrade, propose};
+use nacre_node::reactor::proposal::propose;
 use nacre_shards::auth::api_token::{self, ApiToken};
 use nacre_shards::auth::identities::ROLE_ADMIN;
 use nacre_shards::durable::api_tokens::encode_create;
@@ -76,7 +76,7 @@ async fn create(
     }
     let (text, now) = (api_token::format_token(name, &rand::random()), api.authenticator.now());
     let creator = input.claims.as_ref().map(|claims| &claims.user);
-    let mut token = ApiToken {
+    let token = ApiToken {
         role: role.to_owned(),
         hash: api_token::hash_token(&text),
         created_by: creator.map(|user| user.name.to_string()).unwrap_or_default(),
@@ -86,14 +86,7 @@ async fn create(
     };
 
     evict_expired(api, now.unix_ms).await?;
-    let mut result = propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await;
-    // Until the upgrade has ended, only the creator's name can be stored.
-    if result.as_ref().is_err_and(needs_upgrade)
-        && !std::mem::take(&mut token.creator_id).is_empty()
-    {
-        result = propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await;
-    }
-    result?;
+    propose(&api.shard_client, &api.metrics, encode_create(name, &token)).await?;
 
     Ok(Json::new(&tokens::CreatedApiToken { info: to_message(name, &token), token: text }))
 }

@@ -10,6 +10,8 @@ use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::process::cores;
+use nacre_shards::durable::command::Command;
+use nacre_shards::durable::version;
 use nacre_storage::at_rest;
 use nacre_storage::raft::check::{self, CheckDepth};
 use nacre_storage::raft::files::ReadOnlyDirectory;
@@ -81,7 +83,11 @@ pub fn handle(
             let files = open_store_files(dir, kms).map_err(open_error)?;
             with_store(data, kms, files, false, async |group| {
                 let tables = group.with_machine(|replica| replica.state().tables().clone());
-                let put = async |command| group.propose_and_wait(command).await;
+                let put = async |command| {
+                    let raise = Command::RaiseVersion { version: version::OLDEST };
+                    group.propose_and_wait(raise.encode()).await?;
+                    group.propose_and_wait(command).await
+                };
                 users::apply_change(&tables, put, change).await
             })
         }

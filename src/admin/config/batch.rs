@@ -21,7 +21,6 @@ use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies;
-use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{self, BatchAction, BatchItem, ConfigBatchRequest};
@@ -193,10 +192,7 @@ pub(super) async fn get_baselines(
     let StateReply::Baselines(all) = history::query_state(api, query).await? else {
         return Err(unexpected_reply().into());
     };
-    let unsupported = all.as_ref().err().map(|reason| match reason {
-        BaselinesUnsupported::Database => "database",
-        BaselinesUnsupported::ClusterVersion => "clusterVersion",
-    });
+    let unsupported = all.is_none().then_some("database");
     let (all, reader) = (all.unwrap_or_default(), ReadAccess::new(api, input));
     let mut readable = Vec::new();
     for_each(all.baselines.iter(), |(key, baselines)| {

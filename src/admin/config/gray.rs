@@ -1,7 +1,7 @@
 //! Named gray releases, the beta variant (created by `betaIps`), and config details.
 
 use nacre_api::http_api::config::detail::find_requested_config;
-use nacre_api::http_api::config::write::{map_comment_error, parse_publish, send_remove_request};
+use nacre_api::http_api::config::write::{parse_publish, send_remove_request};
 use nacre_api::http_api::config::{
     HandlerResult, NameParams, check_committed, config_not_found, render, success_response,
     write_source,
@@ -107,8 +107,7 @@ pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     api.info.plugins.prepare(&api.tables, &mut request).await?;
     let call =
         ConfigCall::PublishGray { request: Box::new(request), gray, source: write_source(input) };
-    let outcome = check_committed(api.call_shard(Call::Config(call)).await?);
-    outcome.map_err(|error| map_comment_error(input, error))?;
+    check_committed(api.call_shard(Call::Config(call)).await?)?;
     Ok(success_response(input.version))
 }
 

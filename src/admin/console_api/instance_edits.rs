@@ -8,7 +8,6 @@ use nacre_api::http_api::{Api, instance};
 use nacre_control::drain::stored;
 use nacre_messages::requests::EditInstances;
 use nacre_messages::services::InstancesEdited;
-use nacre_node::reactor::proposal::needs_upgrade;
 use nacre_proto::text::Pairs;
 use nacre_shards::durable::naming::EditMode;
 use nacre_shards::message::call::{Call, RawName};
@@ -93,8 +92,5 @@ pub async fn set_fields(
 
     stored::reject_if_drained(control(api), &name.required_key()?, addresses)?;
     write(edit, mode).await?;
-    match write(Edit { enabled: Some(true), ..Edit::default() }, EditMode::Reset).await {
-        Err(error) if needs_upgrade(&error) => Ok(()),
-        result => result,
-    }
+    write(Edit { enabled: Some(true), ..Edit::default() }, EditMode::Reset).await
 }

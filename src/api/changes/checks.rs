@@ -2,7 +2,7 @@
 
 use super::ChangeSession;
 use nacre_node::audit;
-use nacre_node::reactor::proposal::propose_request;
+use nacre_node::reactor::proposal::propose;
 use nacre_node::telemetry::counter::Counter;
 use nacre_shards::auth::Action;
 use nacre_shards::config::change::check::{CheckAction, CheckReport};
@@ -37,7 +37,7 @@ impl ChangeSession<'_> {
         let target = ChangeRef { id: change.id, digest: change.digest };
         let request = self.request(ChangeOperation::Check { target, report }, "")?;
         let request = ChangeRequest { comment, finding, ..request };
-        propose_request(self.shard_client, self.metrics, request, &[]).await?;
+        propose(self.shard_client, self.metrics, request.encode(&[])).await?;
 
         // A heartbeat is housekeeping, and a start or a result is audited as a transition.
         audit::current().inspect(|request| request.omit_record());

@@ -3,7 +3,7 @@
 use super::ChangeSession;
 use bytes::Bytes;
 use nacre_node::jobs;
-use nacre_node::reactor::proposal::{needs_upgrade, over_limit_error, propose_request, to_result};
+use nacre_node::reactor::proposal::{over_limit_error, propose, to_result};
 use nacre_proto::code::Code;
 use nacre_runtime::heap;
 use nacre_shards::auth::Action;
@@ -39,36 +39,15 @@ impl ChangeSession<'_> {
     /// Saves a draft, or returns the caller's identical open change, which keeps its approvals.
     pub async fn save_draft(&self, draft: ChangeDraft) -> Result<Arc<StoredChange>, CallError> {
         let replaces = draft.replaces;
-        let (mut change, batch) = self.prepare_draft(draft).await?;
-
-        match self.submit_draft(&change, replaces, &batch).await {
-            // Before cluster version 8, an override is a creation like any other.
-            Err(error) if needs_upgrade(&error) && !change.extras.overrides.is_empty() => {
-                change.extras.overrides.clear();
-                if change.staged_items().next().is_none() {
-                    change.plan = None;
-                    change.digest = digest(&batch, None).await?;
-                }
-                self.submit_draft(&change, replaces, &batch).await
-            }
-            result => result,
-        }
-    }
-
-    async fn submit_draft(
-        &self,
-        change: &Change,
-        replaces: Option<ChangeRef>,
-        batch: &[u8],
-    ) -> Result<Arc<StoredChange>, CallError> {
-        if let (Some(same), None) = (self.find_identical(change), replaces) {
+        let (change, batch) = self.prepare_draft(draft).await?;
+        if let (Some(same), None) = (self.find_identical(&change), replaces) {
             return self.add_comment(same, &change.comment).await;
         }
 
         let Change { digest, plan, comment, extras, .. } = change.clone();
         let save = ChangeOperation::Save { replaces, digest, plan };
         let request = ChangeRequest { extras, ..self.request(save, &comment)? };
-        let revision = propose_request(self.shard_client, self.metrics, request, batch).await?;
+        let revision = propose(self.shard_client, self.metrics, request.encode(&batch)).await?;
         match replaces {
             Some(ChangeRef { id, .. }) => self.find(id, None).await,
             None => self.find_by_creation_revision(revision),

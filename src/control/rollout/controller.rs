@@ -7,18 +7,17 @@ use super::{problems, survey};
 use crate::context::Context;
 use futures_lite::future::BoxedLocal;
 use futures_util::{StreamExt, stream};
-use nacre_node::reactor::proposal::{cluster_number, needs_upgrade, propose_request};
+use nacre_node::reactor::proposal::{cluster_number, propose};
 use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{run_blocking, sleep};
 use nacre_shards::config::change::evidence::Evidence;
-use nacre_shards::config::change::finding::{Finding, FindingCode};
+use nacre_shards::config::change::finding::Finding;
 use nacre_shards::config::change::limits::closed_bytes_max;
 use nacre_shards::config::change::step::Step;
 use nacre_shards::config::change::table::StoredChange;
-use nacre_shards::config::change::{Actor, Change, ChangeState, Extras, Reason};
+use nacre_shards::config::change::{Actor, Change, Extras, Reason};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRequest};
-use nacre_shards::durable::version;
 use nacre_shards::message::result::{CallError, ErrorKind, UnavailableCause};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,22 +119,7 @@ async fn commit_step(
     if let Err(error) = &result {
         let is_rejected = error.reason == ErrorKind::Invalid
             || matches!(error.cause, Some(UnavailableCause::Write(CommitError::Rejected(_))));
-        if needs_upgrade(error) {
-            if change.state == ChangeState::Paused {
-                return;
-            }
-            let finding = Finding::new(FindingCode::UpgradePending, &[&version::EXTENSIONS]);
-            let pause = Step::Pause { reason: finding.code.pause_reason() };
-            result = propose_step(
-                cx,
-                change,
-                pause,
-                finding.to_string(),
-                Some(finding),
-                Extras::default(),
-            )
-            .await;
-        } else if is_rejected && change.progress.pause_reason != Some(Reason::WriteRejected) {
+        if is_rejected && change.progress.pause_reason != Some(Reason::WriteRejected) {
             let pause = Step::Pause { reason: Reason::WriteRejected };
             result =
                 propose_step(cx, change, pause, error.text.to_string(), None, Extras::default())
@@ -180,7 +164,7 @@ async fn propose_step(
         finding,
         extras,
     };
-    propose_request(&cx.shard_client, &cx.metrics, request, &[]).await?;
+    propose(&cx.shard_client, &cx.metrics, request.encode(&[])).await?;
 
     if let Some((counter, outcome)) = alert {
         cx.metrics.inc(counter);

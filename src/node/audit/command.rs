@@ -112,7 +112,6 @@ fn describe_command(command: Command<'_>) -> Option<AuditEntry> {
         Command::Lock(_) => return None,
         Command::SweepHistory { .. }
         | Command::TrimHistory(_)
-        | Command::LegacyTrim(_)
         | Command::RaiseVersion { .. }
         | Command::CheckState => return None,
     })

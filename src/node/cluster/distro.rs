@@ -15,9 +15,9 @@ use nacre_runtime::executor::{now, tick, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::RunId;
-use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
+use nacre_shards::distro::link::{LinkRequest, SlotRange};
 use nacre_shards::distro::peers::{MessageSource, PeerAction, PeerIdentity, Peers, SyncStatus};
-use nacre_shards::distro::{ForwardedCall, Request, link_calls};
+use nacre_shards::distro::{ForwardedCall, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::runtime::{
@@ -73,7 +73,8 @@ impl Distro {
 
     pub fn start(self: &Rc<Self>, node_id: u64, stop: Stop) {
         self.peers.borrow_mut().start(node_id);
-        self.enable_links_if_supported();
+        self.peers.borrow_mut().enable_core_links();
+        self.peers.borrow_mut().enable_link_calls();
         self.run_actions();
         let distro = self.clone();
         spawn(async move {
@@ -85,21 +86,11 @@ impl Distro {
         let distro = self.clone();
         spawn(async move {
             loop {
-                distro.enable_links_if_supported();
                 distro.peers.borrow_mut().tick(distro.now_ms());
                 distro.run_actions();
                 tick(MEMBER_CHECK_INTERVAL).await;
             }
         });
-    }
-
-    fn enable_links_if_supported(&self) {
-        if self.links.cluster_version() >= link::MIN_VERSION {
-            self.peers.borrow_mut().enable_core_links();
-        }
-        if self.links.cluster_version() >= link_calls::MIN_VERSION {
-            self.peers.borrow_mut().enable_link_calls();
-        }
     }
 
     pub fn set_peers(self: &Rc<Self>, addresses: &[String]) {
@@ -174,7 +165,7 @@ impl Distro {
         compression::announce(reply.await.unwrap_or_default())
     }
 
-    /// Handles a peer's core link request, even before the cluster version enables links here.
+    /// Handles a peer's core link request.
     pub fn handle_link_request(
         self: &Rc<Self>,
         from: &Hello,

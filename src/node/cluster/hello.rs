@@ -7,6 +7,7 @@ use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::distro::assessment::{AssessmentReport, ListState};
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::late_members::LateMembers;
+use nacre_shards::durable::version::{OLDEST, PREVIOUS_RELEASE, SUPPORTED, UNSET};
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -17,9 +18,7 @@ const MAGIC: u32 = 0x6e63_7231;
 
 /// The highest cluster version that this binary supports. Fields appended to a message need no new
 /// version, because older nodes ignore them.
-pub const VERSION: u16 = nacre_shards::durable::version::SUPPORTED;
-
-const VERSION_OLDEST: u16 = 1;
+pub const VERSION: u16 = SUPPORTED;
 
 const ADDRESS_BYTES_MAX: usize = 512;
 
@@ -42,7 +41,7 @@ pub struct LocalNode {
     pub inbound: InboundConnections,
 }
 
-/// A node's view of its cluster. Nodes on cluster version 1 do not send one.
+/// A node's view of its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterView {
     /// The address of the leader, if the node is in contact with one.
@@ -63,14 +62,13 @@ pub struct ClusterView {
     /// The node's memory limit in bytes, reduced if its overhead is unusually high; 0 if unknown.
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
-    /// The node's report on how complete its instance lists are. `None` until the node has joined,
-    /// and from releases before 0.2.0.
+    /// The node's report on how complete its instance lists are. `None` until the node has joined.
     pub report: Option<AssessmentReport>,
     /// The IP addresses from which peers are connected to the node. Sent only with a report.
     pub peer_ips: PeerIps,
     /// Addresses that have belonged to members, and no longer do. Sent only with a report.
     pub former_members: Vec<String>,
-    /// The node is behind with its input. Sent only with a report, and not by releases up to 0.6.0.
+    /// The node is behind with its input. Sent only with a report.
     pub is_late: bool,
 }
 
@@ -90,6 +88,21 @@ pub struct Hello {
 }
 
 impl LocalNode {
+    /// A node that belongs to no cluster yet, and serves no clients.
+    pub fn new(address: String, incarnation: u64, list_checksum: u64) -> Self {
+        Self {
+            address,
+            incarnation,
+            list_checksum,
+            identity: Cell::new(None),
+            grace_ends_at: Cell::new(None),
+            clients: Cell::new(0),
+            cluster_version: Cell::new(UNSET),
+            view: RefCell::default(),
+            inbound: InboundConnections::default(),
+        }
+    }
+
     pub fn is_serving(&self) -> bool {
         self.grace_ends_at.get().is_some()
     }
@@ -149,8 +162,11 @@ pub enum HelloError {
     Address,
     #[error("unknown connection type {0}")]
     Lane(u8),
-    #[error("unsupported peer protocol version {0}: expected {VERSION_OLDEST} to {VERSION}")]
-    Protocol(u16),
+    #[error(
+        "the peer runs a release before {PREVIOUS_RELEASE}, which supports only cluster version \
+         {0}; upgrade it"
+    )]
+    OldRelease(u16),
     #[error(
         "{address} supports cluster version {supported}, but the cluster requires {required}; \
          upgrade it"
@@ -169,17 +185,17 @@ impl Hello {
         Some(RunId { node: self.identity?.node, incarnation: self.incarnation })
     }
 
-    /// Whether the node's cluster has a leader. For a version 1 node, `is_serving` implies that.
+    /// Whether the node's cluster has a leader.
     pub fn has_quorum(&self) -> bool {
-        if self.version == 1 { self.is_serving } else { self.view.leader.is_some() }
+        self.view.leader.is_some()
     }
 
     pub fn has_multi_node_quorum(&self) -> bool {
-        self.has_quorum() && (self.version == 1 || self.view.voters > 1)
+        self.has_quorum() && self.view.voters > 1
     }
 
     pub fn is_ready(&self) -> bool {
-        if self.version == 1 { self.is_serving } else { self.view.is_ready }
+        self.view.is_ready
     }
 
     /// Whether clients may be redirected to the node, given the members that are `late`.
@@ -206,7 +222,7 @@ impl Hello {
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
         bytes.put_u64_le(identity.node);
         bytes.put_u128_le(identity.cluster);
-        // An empty list of bootstrap members, which only version 1 uses.
+        // Reserved.
         bytes.put_u16_le(0);
         bytes.put_u8(u8::from(self.is_settled));
         bytes.put_u64_le(self.clients);
@@ -221,8 +237,8 @@ impl Hello {
             return Err(HelloError::Magic);
         }
         let version = bytes.try_get_u16_le().map_err(truncated)?;
-        if version < VERSION_OLDEST {
-            return Err(HelloError::Protocol(version));
+        if version < OLDEST {
+            return Err(HelloError::OldRelease(version));
         }
         let channel = match bytes.try_get_u8().map_err(truncated)? {
             0 => PeerChannel::Control,
@@ -232,39 +248,25 @@ impl Hello {
         };
         let address = read_prefixed_string(&mut bytes)?;
         let incarnation = bytes.try_get_u64_le().map_err(truncated)?;
-        let list = bytes.try_get_u64_le().map_err(truncated)?;
+        let list_checksum = bytes.try_get_u64_le().map_err(truncated)?;
         let node = bytes.try_get_u64_le().map_err(truncated)?;
         let cluster = bytes.try_get_u128_le().map_err(truncated)?;
         let identity = (node != 0).then_some(Identity { node, cluster });
-        for _ in 0..bytes.try_get_u16_le().map_err(truncated)? {
-            read_prefixed_string(&mut bytes)?;
-            bytes.try_get_u64_le().map_err(truncated)?;
-        }
-        // Hello messages from the oldest releases end here and lack the following fields.
-        let (is_settled, clients) = match bytes.is_empty() {
-            true => (false, 0),
-            false => (
-                bytes.try_get_u8().map_err(truncated)? != 0,
-                bytes.try_get_u64_le().map_err(truncated)?,
-            ),
-        };
-        // Hello messages from releases that predate `is_serving` end here.
-        let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
-        let view = if bytes.is_empty() {
-            ClusterView::default()
-        } else {
-            ClusterView::decode(&mut bytes)?
-        };
+        let _reserved = bytes.try_get_u16_le().map_err(truncated)?;
+        let is_settled = bytes.try_get_u8().map_err(truncated)? != 0;
+        let clients = bytes.try_get_u64_le().map_err(truncated)?;
+        let is_serving = bytes.try_get_u8().map_err(truncated)? != 0;
+        let view = ClusterView::decode(&mut bytes)?;
         Ok((
             Self {
                 version,
                 address,
                 incarnation,
-                list_checksum: list,
+                list_checksum,
                 identity,
                 is_settled,
                 clients,
-                is_serving: serves,
+                is_serving,
                 view,
             },
             channel,
@@ -286,7 +288,7 @@ impl ClusterView {
         out.put_u64_le(self.memory_limit);
         out.put_u8(self.function_mode.bits());
         if let Some(report) = &self.report {
-            // Older releases do not read `is_late`, but send no clients to a node in this state.
+            // A late node cannot know that its lists are still complete.
             let is_outdated = self.is_late && report.lists == ListState::Complete;
             out.put_u8(if is_outdated { ListState::Unknown } else { report.lists } as u8);
             out.put_u16_le(report.links);
@@ -328,8 +330,7 @@ impl ClusterView {
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
             awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
             memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
-            // A node that sends no function mode serves both the config and the naming module.
-            function_mode: bytes.try_get_u8().map(FunctionMode::from_bits).unwrap_or_default(),
+            function_mode: FunctionMode::from_bits(bytes.try_get_u8().map_err(truncated)?),
             report: (!bytes.is_empty())
                 .then(|| decode_report(bytes))
                 .transpose()
@@ -418,42 +419,30 @@ pub(super) mod tests {
             function_mode: FunctionMode::Config,
             ..ClusterView::default()
         };
-        let mut encoded_view = Vec::new();
-        view.encode(&mut encoded_view);
         let hello = Hello { view, ..member_hello("10.0.0.1:8848", 1, 2) };
         let bytes = hello.encode(PeerChannel::Bulk);
         assert_eq!(Hello::decode(bytes.clone()), Ok((hello, PeerChannel::Bulk)));
-        let released = bytes.len() - encoded_view.len();
-        let (older, oldest) = (released - 1, released - 10);
-        let complete = [bytes.len() - 1, released, older, oldest];
-        for length in (0..bytes.len()).filter(|length| !complete.contains(length)) {
+        for length in 0..bytes.len() {
             assert!(Hello::decode(bytes.slice(..length)).is_err(), "{length} bytes");
         }
-        let (version_1, _) = Hello::decode(bytes.slice(..released)).expect("version 1");
-        assert!(version_1.is_serving && version_1.view == ClusterView::default());
-        let (older, _) = Hello::decode(bytes.slice(..older)).expect("the version before");
-        assert!(older.is_settled && !older.is_serving);
-        let (older, _) = Hello::decode(bytes.slice(..oldest)).expect("the first version");
-        assert!(!older.is_settled && older.clients == 0);
         let error = Hello::decode(Bytes::from_static(b"GET / HTTP/1.1\r\n\r\n")).unwrap_err();
         assert_eq!(error, HelloError::Magic);
     }
 
     /// Decodes fixed bytes, to detect a change of the wire format; see this directory's README.
     #[test]
-    fn version_1_and_version_2_hellos_are_decoded() {
+    fn hello_of_the_previous_release_is_decoded_and_older_ones_are_refused() {
         let head = |version: u8| {
             let ids = [7, 8, 1, 2, 0].map(u64::to_le_bytes).concat();
             [&b"1rcn"[..], &[version, 0, 0], b"\x03\0a:1", &ids].concat()
         };
         let status = b"\x01\x0a\0\0\0\0\0\0\0\x01";
-        let founders = b"\x01\0\x03\0b:2\x09\0\0\0\0\0\0\0";
-        let (hello, _) = Hello::decode([&head(1)[..], founders, status].concat().into()).unwrap();
-        assert_eq!(hello, Hello { version: 1, ..member_hello("a:1", 1, 2) });
-
         let view = b"\x03\0b:2\0\x01\x0b\0\0\0\0\0\0\0\x03\0\x05\0\0\0\0\0\0\0\0\0\0\0";
-        let version_2 = [&head(2)[..], b"\0\0", status, view, b"\0\0\0\x40\0\0\0\0"].concat();
-        let (hello, _) = Hello::decode(version_2.into()).unwrap();
+        let rest = [&b"\0\0"[..], status, view, b"\0\0\0\x40\0\0\0\0\0"].concat();
+        let decode = |version| Hello::decode([head(version), rest.clone()].concat().into());
+        assert_eq!(decode(10), Err(HelloError::OldRelease(10)));
+
+        let (hello, _) = decode(11).unwrap();
         let (leader, is_ready) = (Some("b:2".to_owned()), true);
         let (applied, voters, membership_index) = (11, 3, 5);
         let expected = ClusterView {
@@ -535,15 +524,8 @@ pub(super) mod tests {
     #[test]
     fn nodes_of_different_clusters_reject_each_other() {
         let node = |cluster: Option<u128>| LocalNode {
-            address: "a:1".to_owned(),
-            incarnation: 1,
-            list_checksum: 0,
             identity: Cell::new(cluster.map(|cluster| Identity { node: 1, cluster })),
-            view: RefCell::default(),
-            inbound: InboundConnections::default(),
-            grace_ends_at: Cell::new(None),
-            clients: Cell::new(0),
-            cluster_version: Cell::new(1),
+            ..LocalNode::new("a:1".to_owned(), 1, 0)
         };
         assert!(
             node(Some(1))

@@ -31,7 +31,7 @@ pub enum Service {
     Call = 3,
     /// Turns the connection into a core link: a direct connection between cores of two nodes.
     Link = 4,
-    /// A request of `nacre scale`. Releases up to 0.4.0 close the connection.
+    /// A request of `nacre scale`.
     Scale = 5,
 }
 
@@ -76,6 +76,14 @@ impl Links {
         hello.or_else(|| link.foreign_hello.take())
     }
 
+    /// Exchanges handshake messages with the node at `address`, on a connection of its own.
+    pub async fn handshake(&self, address: &str) -> io::Result<Hello> {
+        let connected = self.dialer.connect(address, PeerChannel::Control);
+        let (.., hello) =
+            with_timeout(HELLO_TIMEOUT, connected).await.ok_or(io::ErrorKind::TimedOut)??;
+        Ok(hello)
+    }
+
     /// Discards the IP addresses that the node at `address` has reported in its last hello.
     pub(super) fn forget_report(&self, address: &str) {
         self.dialer.set_report(address, None);
@@ -113,11 +121,6 @@ impl Links {
         let links = self.links.borrow();
         let channels = links.iter().filter(|((to, _), _)| to == address);
         channels.filter_map(|(_, link)| link.last_attempt.get()).max_by_key(|(at, _)| *at)?.1
-    }
-
-    /// The cluster version according to the log entries that this node has applied.
-    pub fn cluster_version(&self) -> u16 {
-        self.local.cluster_version.get()
     }
 
     pub(super) async fn open_dedicated_stream(

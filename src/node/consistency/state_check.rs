@@ -34,7 +34,6 @@ pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, i
     loop {
         sleep(interval).await;
         if group.status().role == RaftRole::Leader
-            && replica.cluster_version() >= command.required_version()
             && let Err(error) = replica.execute(command.encode()).await
         {
             tracing::debug!(target: "nacre::consistency::state_check", %error, "failed to propose a state check");

@@ -5,10 +5,9 @@ use crate::telemetry::counter::Counter;
 use crate::telemetry::metrics;
 use bytes::Bytes;
 use nacre_proto::code::Code;
-use nacre_shards::durable::answer::{CommandReply, CommitError};
-use nacre_shards::durable::changes::request::ChangeRequest;
+use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::result::{CallError, CallResult, ErrorKind, UnavailableCause};
+use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 
 /// This cluster's ID in change commands. Never 0, which marks a command of cluster version 5.
 pub fn cluster_number(id: Option<u128>) -> u64 {
@@ -26,26 +25,6 @@ pub async fn propose(
         CallResult::Proposed(Err(error)) => Err(error.into()),
         CallResult::Rejected(error) => Err(error),
         _ => Err(unexpected_proposal_reply()),
-    }
-}
-
-/// Whether a command was not proposed, because the cluster is not fully upgraded.
-pub fn needs_upgrade(error: &CallError) -> bool {
-    matches!(error.cause, Some(UnavailableCause::Write(CommitError::ClusterVersion { .. })))
-}
-
-/// Proposes a request. During an upgrade, it uses the previous format if that can express it.
-pub async fn propose_request(
-    shard_client: &ShardClient,
-    metrics: &metrics::CoreMetricsHandle,
-    mut request: ChangeRequest,
-    batch: &[u8],
-) -> Result<u64, CallError> {
-    loop {
-        match propose(shard_client, metrics, request.encode(batch)).await {
-            Err(error) if needs_upgrade(&error) => request = request.downgrade().ok_or(error)?,
-            result => return result,
-        }
     }
 }
 

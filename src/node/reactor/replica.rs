@@ -22,9 +22,7 @@ use nacre_shards::durable::Record;
 use nacre_shards::durable::admission::AdmissionControl;
 use nacre_shards::durable::answer::CommandReply as Decision;
 use nacre_shards::durable::answer::{self, CommitError};
-use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::command::Command;
-use nacre_shards::durable::identity::adapt_to_version;
 use nacre_shards::durable::locks::{self, Locks};
 use nacre_shards::durable::query::{Lookup, StateQuery, StateReply};
 use nacre_shards::durable::state::{ConfigChange, Removal, ReplicatedState, StateScope};
@@ -130,11 +128,11 @@ impl Machine for Replica {
     }
 
     fn frees_space(command: &[u8]) -> bool {
-        // A standalone node raises its version before its first trim.
+        // No trim is accepted before the version of old data has been raised.
         Command::is_raise_version(command)
             || matches!(
                 Command::decode(command),
-                Ok(Command::SweepHistory { .. } | Command::TrimHistory(_) | Command::LegacyTrim(_))
+                Ok(Command::SweepHistory { .. } | Command::TrimHistory(_))
             )
     }
 
@@ -223,7 +221,7 @@ impl ReplicaHandle {
         let (proposals, state_reads) = (Rc::default(), Rc::default());
         let (group, database) = (RefCell::default(), RefCell::default());
         let webhook = OnceCell::new();
-        let current = Cell::new(version::INITIAL);
+        let current = Cell::new(version::UNSET);
         let version = Rc::new(ClusterVersion { current, listener: OnceCell::new() });
         let admission = Rc::default();
         Rc::new(Self {
@@ -408,26 +406,6 @@ impl ReplicaHandle {
         });
     }
 
-    /// Like [`Command::preferred_version`], and includes the order in which the history is evicted,
-    /// as soon as that is half full.
-    fn preferred_version(&self, group: &Group<Replica>, command: &Command<'_>) -> u16 {
-        let is_half_full = |bytes_max: u64| {
-            group.try_with_machine(|it| it.state.history().bytes()) > Some(bytes_max / 2)
-        };
-        let needs_order = self.cluster_version() < version::LAST_CONTENTS
-            && command.history_bytes_max().is_some_and(is_half_full)
-            && can_raise_version_alone(group, version::LAST_CONTENTS);
-
-        let preferred = command.preferred_version();
-        if needs_order { preferred.max(version::LAST_CONTENTS) } else { preferred }
-    }
-
-    /// Whether commands that need `version` are accepted, if necessary by raising it.
-    pub fn accepts_version(&self, version: u16) -> bool {
-        version <= self.cluster_version()
-            || self.raft_group().is_some_and(|group| can_raise_version_alone(&group, version))
-    }
-
     /// Proposes a command only if all members can apply it.
     fn propose_to_group(
         &self,
@@ -437,13 +415,8 @@ impl ReplicaHandle {
         let Some(group) = self.raft_group() else {
             return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
-        let command = adapt_to_version(command, self.cluster_version());
-        let version = match Command::decode(&command) {
-            Ok(command) => {
-                // A sole member raises the version now, so that the command has its full effect.
-                let preferred = self.preferred_version(&group, &command);
-                if self.accepts_version(preferred) { preferred } else { command.required_version() }
-            }
+        let required = match Command::decode(&command) {
+            Ok(command) => command.required_version(),
             // Reject an undecodable command now: once in the Raft log, it could halt every member.
             Err(reason) => {
                 let rejection =
@@ -451,23 +424,16 @@ impl ReplicaHandle {
                 return respond(Ok(Decision::Rejected(rejection)));
             }
         };
-        if version <= self.cluster_version() {
+        if required <= self.cluster_version() {
             return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
-        if !can_raise_version_alone(&group, version) {
-            let error = CommitError::ClusterVersion { required: version };
-            return respond(Err(SubmitError::Uncommitted(error)));
-        }
-        // In a single-node cluster, raise the cluster version when a command first needs it.
-        group.clone().propose(
-            Command::RaiseVersion { version }.encode(),
-            move |raised| match raised {
-                Ok(_) => {
-                    group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)))
-                }
-                Err(error) => respond(Err(SubmitError::Group(error))),
-            },
-        );
+
+        // Without a leader, no upgrade would help.
+        let error = match group.status().leader {
+            Some(_) => CommitError::ClusterVersion { required },
+            None => CommitError::NoLeader,
+        };
+        respond(Err(SubmitError::Uncommitted(error)));
     }
 
     /// Queries the replicated state. The reply arrives through [`ReplicaHandle::pop_message`].
@@ -493,10 +459,8 @@ impl ReplicaHandle {
             })
             .detach();
         }
-        if let (StateQuery::Baselines { .. }, Some(reason)) =
-            (&query, self.why_baselines_unsupported())
-        {
-            return respond(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
+        if matches!(query, StateQuery::Baselines { .. }) && self.database().is_some() {
+            return respond(CallResult::StateReply(Box::new(StateReply::Baselines(None))));
         }
         if let Some(database) = self.database() {
             return database
@@ -526,17 +490,6 @@ impl ReplicaHandle {
         .detach();
     }
 
-    fn why_baselines_unsupported(&self) -> Option<BaselinesUnsupported> {
-        if self.database().is_some() {
-            return Some(BaselinesUnsupported::Database);
-        }
-        // Without a group, the log has not been replayed, so the cluster version may be outdated.
-        let group = self.raft_group()?;
-        (self.cluster_version() < version::BATCHES
-            && !can_raise_version_alone(&group, version::BATCHES))
-        .then_some(BaselinesUnsupported::ClusterVersion)
-    }
-
     pub(super) fn send_to_shard(&self, message: Message<'static>) {
         self.outbox.push(message);
     }
@@ -552,12 +505,6 @@ impl ReplicaHandle {
     pub fn outbox_len(&self) -> usize {
         self.outbox.messages.borrow().len()
     }
-}
-
-/// Whether this node is the only member, and may raise the cluster version to `version`.
-fn can_raise_version_alone(group: &Group<Replica>, version: u16) -> bool {
-    let roster = group.member_list();
-    version <= group.max_supported_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 
 /// Notifies the webhook of a write, unless the write definitely was not committed.

@@ -11,6 +11,7 @@ use super::store::redb_file::{EMPTY_FILE_ERROR, FileError, Identity, META, read_
 use super::store::state_file::{self, RECORDS, check_totals, verify_record};
 use super::types::{LogId, Membership, Payload, Vote, term_of};
 use crate::at_rest;
+use nacre_shards::durable::{Table, version};
 use openraft::LogIdOptionExt;
 use redb::{Builder, Database, DatabaseError, ReadableDatabase, ReadableTable, StorageBackend};
 use std::cell::Cell;
@@ -68,6 +69,8 @@ pub struct StateReport {
     pub head: state_file::CheckpointMeta,
     /// Totals of the records actually read, to compare with those in the checkpoint's metadata.
     pub found: Totals,
+    /// A raised version is checkpointed immediately, so the log rarely has a higher one.
+    pub cluster_version: u16,
 }
 
 #[derive(Debug, Default)]
@@ -131,7 +134,7 @@ pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result
     Ok(report)
 }
 
-/// Returns the reasons why a node must not start on these files, the most likely cause first.
+/// The findings are the reasons why a node must not start on these files, the likeliest first.
 /// Nothing is written. Unlike [`check_files`], it also reads a log in the legacy format.
 ///
 /// # Errors
@@ -139,14 +142,14 @@ pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result
 pub fn check_before_start(
     files: &Arc<dyn StoreFiles>,
     has_key: bool,
-) -> std::io::Result<Vec<CheckFinding>> {
+) -> std::io::Result<CheckReport> {
     let mut report = match has_only_legacy_log(&**files)? {
         true => check_legacy_files(files)?,
         false => check_files(&**files, CheckDepth::Pages)?,
     };
 
     report.add_start_findings(&**files, has_key);
-    Ok(report.findings)
+    Ok(report)
 }
 
 impl CheckReport {
@@ -364,6 +367,13 @@ fn scan_state(
     digest.add_bytes(&encode_stored_membership(&state.head.membership));
     digest.add_bytes(&state.head.totals.encode());
     let records = txn.open_table(RECORDS)?;
+    // The full scan and the start report an invalid record.
+    let key = [&[Table::Cluster as u8], version::KEY].concat();
+    let stored_version = records.get(&*key)?.and_then(|stored| {
+        let record = verify_record(&key, stored.value()).ok()?;
+        version::decode_version_record(version::KEY, record.value).ok()
+    });
+    state.cluster_version = stored_version.unwrap_or(version::UNSET);
     if depth != CheckDepth::Thorough {
         state.found = state.head.totals.clone();
         return Ok(());

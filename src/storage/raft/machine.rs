@@ -134,7 +134,7 @@ impl<M: Machine> AppliedState<M> {
             pending_bytes_max: Cell::new(CHECKPOINT_WAITING_BYTES_MAX),
             current_records: RefCell::default(),
             digests: StateDigests::default(),
-            max_version: Cell::new(version::INITIAL),
+            max_version: Cell::new(version::OLDEST),
             outputs: awaited,
             checkpointed: Cell::new(checkpointed),
             is_checkpointing: Cell::new(false),

@@ -105,12 +105,6 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
 }
 
 #[test]
-fn locks_are_rejected_below_their_cluster_version() {
-    let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
-    super::assert_rejected_by_cluster_version(&typed_client(&server));
-}
-
-#[test]
 fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     let server = Server::start();
     let node = typed_client(&server);

@@ -34,12 +34,16 @@ fn create_dir(path: &Path) -> Arc<Directory> {
 
 impl SingleNodeGroup {
     async fn open(path: &Path) -> Self {
+        Self::open_at(path, version::SUPPORTED).await
+    }
+
+    async fn open_at(path: &Path, version: u16) -> Self {
         let replica =
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
         let disk = StorageThreads::start(create_dir(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
         let group = Group::open(disk, settings, replica.new_state_machine()).await.unwrap();
-        group.set_max_supported_version(version::SUPPORTED);
+        group.propose_and_wait(Command::RaiseVersion { version }.encode()).await.unwrap();
         replica.set_group(group.clone());
         Self { replica, group }
     }
@@ -121,12 +125,11 @@ async fn check_kind_survives_recovery(kind: &KindDescriptor, root: &Path) {
     node.group.stop().await;
 }
 
-/// Checks that nothing unsupported by cluster version `oldest` is committed or stored, and that the
+/// Checks that nothing unsupported by cluster version `oldest` is committed, and that the
 /// rejected commands are accepted once the cluster version can be raised.
 async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let name = kind.name;
-    let node = SingleNodeGroup::open(&root.join(format!("version-{oldest}"))).await;
-    node.group.set_max_supported_version(oldest);
+    let node = SingleNodeGroup::open_at(&root.join(format!("version-{oldest}")), oldest).await;
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
         let required = Command::decode(&command).unwrap().required_version();
@@ -137,12 +140,10 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
         assert_eq!(error.as_deref(), expected, "{name} at version {oldest}");
         rejected.extend(is_newer.then_some(command));
     }
-    assert!(node.replica.cluster_version() <= oldest, "{name}");
-    let older = ALL.iter().filter(|kind| kind.min_version <= oldest);
-    let tables: Vec<u8> = older.flat_map(|kind| kind.tables).map(|table| *table as u8).collect();
-    let (meta, _) = node.take_backup().await;
-    assert!(meta.totals.0.keys().all(|table| tables.contains(table)), "{name}");
-    node.group.set_max_supported_version(version::SUPPORTED);
+    assert_eq!(node.replica.cluster_version(), oldest, "{name}");
+
+    let raise = Command::RaiseVersion { version: version::SUPPORTED };
+    node.group.propose_and_wait(raise.encode()).await.unwrap();
     for command in rejected {
         node.replica.execute(command).await.unwrap();
     }
@@ -156,7 +157,7 @@ fn every_resource_kind_survives_restart_snapshot_backup_and_mixed_versions() {
         for kind in ALL {
             let root = root.join(kind.name);
             check_kind_survives_recovery(kind, &root).await;
-            for oldest in version::INITIAL..version::SUPPORTED {
+            for oldest in version::OLDEST - 1..version::SUPPORTED {
                 check_mixed_versions(kind, &root, oldest).await;
             }
         }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::rules::{DefaultQuotas, Eviction, Limits};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::admission;
 use crate::durable::query::{Lookup, StateQuery, StateReply};
 use crate::durable::state::ReplicatedState;
@@ -11,7 +11,6 @@ const LIMITS: Limits = Limits {
     grays_max: 1,
     history_entries_max: 9,
     history_bytes_max: 9_999,
-    eviction: Eviction::OldestFirst,
     quotas: Some(DefaultQuotas { cluster: 9, namespace: 3, content_bytes: 4 }),
 };
 
@@ -53,7 +52,9 @@ fn apply(state: &mut ReplicatedState, command: &[u8]) -> Result<Vec<Record>, Cod
 
 fn query_baselines(state: &ReplicatedState) -> Vec<(String, Md5, bool)> {
     let query = StateQuery::Baselines { namespace: "n".into() };
-    let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.lookup(&query) else { panic!() };
+    let Lookup::StateReply(StateReply::Baselines(Some(all))) = state.lookup(&query) else {
+        panic!()
+    };
     let all = all.baselines.values().flat_map(|all| all.iter());
     all.map(|it| (it.source.to_string(), it.md5, it.is_owner)).collect()
 }
@@ -164,7 +165,7 @@ fn apply_log_rejects_stale_applies_and_is_capped_and_persisted() {
     };
     let log = |state: &ReplicatedState| {
         let query = StateQuery::Baselines { namespace: "n".into() };
-        let Lookup::StateReply(StateReply::Baselines(Ok(all))) = state.lookup(&query) else {
+        let Lookup::StateReply(StateReply::Baselines(Some(all))) = state.lookup(&query) else {
             panic!()
         };
         all.applies["s"].to_vec()

@@ -8,9 +8,10 @@ use crate::config::change::table::StoredChange;
 use crate::config::change::{ChangeItem, Digest};
 use crate::config::details::Details;
 use crate::config::entry::Variant;
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::durable::batch::{Batch, BatchBuilder, BatchEntry, ItemOperation};
 use crate::durable::command::{Command, Publish, Remove};
+use crate::durable::history::History;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
@@ -133,15 +134,8 @@ pub fn batch_to_publish(stored: &StoredChange, at_ms: u64) -> Bytes {
 
 /// Like [`batch_to_publish`], but without the history's size limit. That of a draft or a completed
 /// change may be weeks old; the leader trims the history to the current one instead.
-pub(super) fn batch_to_apply(stored: &StoredChange, at_ms: u64, cluster_version: u16) -> Bytes {
-    build_batch(
-        stored,
-        at_ms,
-        &|limits| match limits.in_cluster_version(cluster_version).eviction {
-            Eviction::Fair => Limits { history_bytes_max: u64::MAX, ..limits },
-            Eviction::OldestFirst => limits,
-        },
-    )
+pub(super) fn batch_to_apply(stored: &StoredChange, at_ms: u64, history: &History) -> Bytes {
+    build_batch(stored, at_ms, &|limits| history.without_size_limit(limits))
 }
 
 fn build_batch(stored: &StoredChange, at_ms: u64, adjust: &dyn Fn(Limits) -> Limits) -> Bytes {

@@ -375,7 +375,7 @@ impl<'a> Transaction<'a> {
         let bases: Vec<_> =
             stored.change.configs().map(|name| self.configs.formal_variant(name)).collect();
         contents::merge_attributes(&mut stored, &bases);
-        let batch = contents::batch_to_apply(&stored, *at_ms, self.cx.cluster_version);
+        let batch = contents::batch_to_apply(&stored, *at_ms, &self.configs.history);
         let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
         if matches!(reply, CommandReply::Rejected(_)) {
             return Err(reply);

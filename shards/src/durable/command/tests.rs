@@ -1,7 +1,7 @@
 use super::*;
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::config::gray::RuleKind;
-use crate::config::rules::{DefaultQuotas, Eviction};
+use crate::config::rules::DefaultQuotas;
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, OverrideEdit, ServiceRef,
     ServiceSettingsDraft,
@@ -13,7 +13,6 @@ const LIMITS: Limits = Limits {
     grays_max: 10,
     history_entries_max: 1_000,
     history_bytes_max: 1 << 30,
-    eviction: Eviction::OldestFirst,
     quotas: Some(DefaultQuotas { cluster: 100_000, namespace: 200, content_bytes: 102_400 }),
 };
 
@@ -174,7 +173,6 @@ fn config_encoding_matches_released_format() {
     );
 }
 
-/// A publish without a comment must stay readable for members of cluster version 1.
 #[test]
 fn publish_uses_the_with_comment_opcode_only_if_it_has_a_comment() {
     let Command::Publish(publish) = example_commands()[0] else { panic!("not a publish") };
@@ -185,7 +183,6 @@ fn publish_uses_the_with_comment_opcode_only_if_it_has_a_comment() {
     assert_eq!(bytes, [&b"\x01\x08"[..], &plain_bytes[2..], b"\x03why"].concat());
     assert_eq!(Command::decode(&bytes), Ok(commented));
     assert!(Command::decode(&bytes[..plain_bytes.len()]).is_err());
-    assert_eq!((plain.required_version(), commented.required_version()), (1, 3));
 }
 
 /// The released encodings of services and persistent instances must never change.
@@ -240,31 +237,6 @@ proptest! {
     }
 }
 
-/// Release 0.5.0 reads these as a deletion with a very high size limit, and as one without effect.
-#[test]
-fn fair_eviction_and_trims_keep_their_released_encoding() {
-    let limits = Limits { eviction: Eviction::Fair, quotas: None, grays_max: 1, ..LIMITS };
-    let name = ConfigName { data_id: "a", group: "g", namespace: "n" };
-    let remove = Remove { at_ms: 7, limits, name, gray: "", source_user: "", source_ip: "" };
-    let trim = HistoryTrim { bytes_max: 5, rows_max: 3, truncated_until_ms: 2 << 32 | 9 };
-
-    for (command, bytes) in [
-        (
-            Command::Remove(remove),
-            &b"\x01\x02\x07\x01\xe8\x07\x80\x80\x80\x80\x84\x80\x80\x80\x40\0\x01a\x01g\x01n\0\0\0"
-                [..],
-        ),
-        (
-            Command::LegacyTrim(trim),
-            b"\x01\x02\x03\x09\x02\x85\x80\x80\x80\x80\x80\x80\x80\x40\0\0\0\0\0\0\0",
-        ),
-    ] {
-        assert_eq!(command.encode(), bytes);
-        assert_eq!(Command::decode(bytes), Ok(command));
-        assert_eq!(command.required_version(), 1);
-    }
-}
-
 #[test]
 fn trim_has_its_own_encoding_from_version_11() {
     let trim = HistoryTrim { bytes_max: 5, rows_max: 3, truncated_until_ms: 300 };
@@ -273,5 +245,4 @@ fn trim_has_its_own_encoding_from_version_11() {
 
     assert_eq!(command.encode(), &bytes[..]);
     assert_eq!(Command::decode(bytes), Ok(command));
-    assert_eq!(command.required_version(), 11);
 }

@@ -5,7 +5,7 @@ use crate::config::details::Details;
 use crate::config::entry;
 use crate::config::entry::{Entry, Gray, Variant, VariantParams};
 use crate::config::gray::{Rule, TAG_PREFIX};
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::config::sharing::sites::MIRROR_SOURCE;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::{self, Batch};
@@ -13,8 +13,8 @@ use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::command::{GrayDraft, Publish, Remove};
 use crate::durable::configs::{Author, Configs, DirtyConfig, Removal};
 use crate::durable::history::{NewRow, Operation, Row, RowKind};
-use crate::durable::kind::ApplyContext;
-use crate::durable::{Table, record, version};
+use crate::durable::kind::{ApplyContext, StateScope};
+use crate::durable::{Table, record};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
@@ -41,8 +41,9 @@ impl<'a> HistoryWriteInfo<'a> {
     }
 }
 
+/// An external database gets a row for every write, because other servers detect changes by them.
 fn omits_history(limits: &Limits, cx: &ApplyContext) -> bool {
-    limits.history_entries_max == Limits::NO_HISTORY && cx.cluster_version >= version::NO_HISTORY
+    limits.history_entries_max == Limits::NO_HISTORY && cx.scope != StateScope::Database
 }
 
 impl Configs {
@@ -318,10 +319,8 @@ impl Configs {
         cx.records.extend(content_record);
 
         let row = NewRow { key, number, at_ms: row.at_ms, size, kind: info.kind };
-        let limits = info.limits.in_cluster_version(cx.cluster_version);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        self.history.protect_last_contents(cx.cluster_version >= version::LAST_CONTENTS);
-        self.history.append(row, &limits, &mut cx.records);
+        self.history.append(row, info.limits, &mut cx.records);
     }
 
     /// Stores a config entry. `existed` is whether its formal (non-gray) config existed before.
@@ -349,15 +348,4 @@ fn new_variant_params<'a>(
 
 fn reuse_or_create_key(current: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
     current.map_or_else(|| ConfigKey::from_valid(name), |current| current.key.clone())
-}
-
-impl Limits {
-    /// Returns the limits with the eviction that applies in a cluster of this version.
-    #[must_use]
-    pub fn in_cluster_version(self, cluster_version: u16) -> Self {
-        match cluster_version {
-            version::FAIR_HISTORY.. => Self { eviction: Eviction::Fair, ..self },
-            _ => self,
-        }
-    }
 }

@@ -2,7 +2,7 @@
 
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::durable::batch::BatchBuilder;
 use crate::durable::changes;
 use crate::durable::command::{
@@ -15,13 +15,8 @@ use bytes::Bytes;
 pub const NAME: ConfigName<'static> = ConfigName { data_id: "a", group: "g", namespace: "public" };
 
 pub fn commands() -> Vec<Bytes> {
-    let limits = Limits {
-        grays_max: 2,
-        history_entries_max: 10,
-        history_bytes_max: 1 << 20,
-        eviction: Eviction::OldestFirst,
-        quotas: None,
-    };
+    let limits =
+        Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
     let draft =
         |at_ms, name, gray, content| Publish { gray, ..Publish::new(at_ms, limits, name, content) };
     let publish = |at_ms, name, gray, content| Command::Publish(draft(at_ms, name, gray, content));

@@ -94,7 +94,7 @@ impl RowChain {
         find(RowKind::Repeat, self.repeats)
             .or_else(|| find(RowKind::AttributeEdit, self.attribute_edits))
             .or_else(|| match order {
-                Order::Largest => None,
+                Order::OldestFirst | Order::Largest => None,
                 Order::LastContents => self.gray_row_after_last_content(end),
             })
             .unwrap_or(0)

@@ -4,15 +4,15 @@
 //! content since its oldest row stays in the history. That row is deleted only as the oldest,
 //! because it shows how far back the history reaches.
 //!
-//! From cluster version 11 on, the row with a config's last different content outlasts all other
+//! The row with a config's last different content outlasts all other
 //! rows of its namespace, including those of its own gray releases.
 
 use super::horizon::{ALL_NAMESPACES, Marker};
 use super::losses::HistoryLimit;
 use super::shares::{Holding, Order};
 use super::{History, RowKind, RowSize, SWEEP_ROWS_MAX};
-use crate::config::rules::{Eviction, Limits};
-use crate::durable::Record;
+use crate::config::rules::Limits;
+use crate::durable::{Record, replay};
 use crate::key::ConfigKey;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -40,20 +40,30 @@ impl History {
     /// the history can exceed its size limit by one row.
     pub fn append(&mut self, row: NewRow<'_>, limits: &Limits, records: &mut Vec<Record>) {
         let entries_max = limits.history_entries_max.max(1) as usize;
-        let bytes_max = limits.history_bytes_max;
-        match limits.eviction {
-            Eviction::Fair => self.append_fairly(row, entries_max, bytes_max, records),
-            Eviction::OldestFirst => {
-                let config = self.add_row(row);
-                while self.chains[config].rows.len() > entries_max {
-                    self.evict_oldest(config, HistoryLimit::Entries, records);
-                }
-                while self.bytes > bytes_max && self.len() > 1 {
-                    self.horizon.truncated_ms = Some(self.items[0].at_ms);
-                    self.evict_oldest(self.items[0].config, HistoryLimit::Bytes, records);
-                }
-            }
+        let (bytes_max, is_fair) = replay::decode_size_limit(limits);
+        if is_fair || self.order != Order::OldestFirst {
+            return self.append_fairly(row, entries_max, bytes_max, records);
         }
+
+        let config = self.add_row(row);
+        while self.chains[config].rows.len() > entries_max {
+            self.evict_oldest(config, HistoryLimit::Entries, records);
+        }
+        while self.bytes > bytes_max && self.len() > 1 {
+            self.horizon.truncated_ms = Some(self.items[0].at_ms);
+            self.evict_oldest(self.items[0].config, HistoryLimit::Bytes, records);
+        }
+    }
+
+    /// Returns limits under which a write leaves the size of the history to the next trim.
+    pub(in crate::durable) fn without_size_limit(&self, limits: Limits) -> Limits {
+        let history_bytes_max = match replay::decode_size_limit(&limits) {
+            (_, true) => replay::FAIR_SIZE_LIMIT_MAX,
+            // No trim follows this order.
+            (bytes_max, false) if self.order == Order::OldestFirst => bytes_max,
+            (_, false) => u64::MAX,
+        };
+        Limits { history_bytes_max, ..limits }
     }
 
     fn append_fairly(

@@ -8,12 +8,15 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// Which config of a namespace loses a row, once none has repeats. It follows the cluster version.
+/// Which config of a namespace loses a row, once none has repeats. Only the replay of an old log
+/// selects another order than the default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Order {
-    #[default]
+pub(in crate::durable) enum Order {
+    /// The oldest row of all namespaces, unless the command asks for [`Self::Largest`].
+    OldestFirst,
     Largest,
     /// The largest of those with more than their last different content; then the oldest.
+    #[default]
     LastContents,
 }
 

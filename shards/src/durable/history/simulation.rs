@@ -50,7 +50,7 @@ struct Simulation {
     random: Random,
     members: [ReplicatedState; 3],
     disk: Disk,
-    /// The rules of the releases before [`version::FAIR_HISTORY`], until the upgrade.
+    /// The rules of the releases before cluster version 10, until the upgrade.
     earlier_release: Option<OldestFirstModel<ConfigKey>>,
     /// Each content that a formal config has had since the upgrade, without repeats.
     contents: BTreeMap<ConfigKey, Vec<Md5>>,
@@ -72,7 +72,7 @@ impl Simulation {
             upgraded_ms: 0,
             now_ms: 0,
         };
-        simulation.apply(Command::RaiseVersion { version: version::FAIR_HISTORY - 1 });
+        simulation.apply(Command::RaiseVersion { version: 9 });
         simulation
     }
 
@@ -167,10 +167,7 @@ impl Simulation {
     }
 
     fn trim(&mut self, trim: HistoryTrim) {
-        self.apply(match self.members[0].cluster_version() {
-            version::LAST_CONTENTS.. => Command::TrimHistory(trim),
-            _ => Command::LegacyTrim(trim),
-        });
+        self.apply(Command::TrimHistory(trim));
     }
 
     /// Publishes and deletes a config with a new name.
@@ -210,7 +207,7 @@ impl Simulation {
 
     fn upgrade(&mut self) {
         self.earlier_release = None;
-        self.apply(Command::RaiseVersion { version: version::FAIR_HISTORY });
+        self.apply(Command::RaiseVersion { version: 10 });
         if let Some(trim) = self.members[0].history().needed_marker(0) {
             self.trim(trim);
         }
@@ -300,7 +297,7 @@ fn run_seed(seed: u64) -> Simulation {
     }
 
     (0..40).for_each(|_| simulation.run_job());
-    simulation.apply(Command::RaiseVersion { version: version::LAST_CONTENTS });
+    simulation.apply(Command::RaiseVersion { version: version::OLDEST });
     (0..3).for_each(|_| simulation.check_edit_beside_job());
 
     let [alone, beside_busy] = QUIET.map(ConfigKey::from_valid);

@@ -1,6 +1,6 @@
 use super::losses::{HistoryLimit, LossCounts};
 use super::*;
-use crate::config::rules::{ConfigSettings, Eviction, Limits};
+use crate::config::rules::{ConfigSettings, Limits};
 use RowKind::{AttributeEdit, Creation, Deletion, Gray, Repeat, Version};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -10,13 +10,8 @@ fn key(number: u8) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
 }
 
-fn limits(eviction: Eviction, history_entries_max: u32, history_bytes_max: u64) -> Limits {
-    Limits {
-        eviction,
-        history_entries_max,
-        history_bytes_max,
-        ..ConfigSettings::default().limits()
-    }
+fn limits(history_entries_max: u32, history_bytes_max: u64) -> Limits {
+    Limits { history_entries_max, history_bytes_max, ..ConfigSettings::default().limits() }
 }
 
 /// The history of releases up to 0.5.0, as a list of (number, time, size, config).
@@ -108,6 +103,7 @@ proptest! {
     #[test]
     fn history_matches_list_model(actions in vec(arb_action(), 0..200)) {
         let (mut history, mut model) = (History::default(), OldestFirstModel::default());
+        history.set_order(Order::OldestFirst);
         for (now, act) in actions.into_iter().enumerate() {
             let now = now as u64;
             let mut records = Vec::new();
@@ -116,7 +112,7 @@ proptest! {
                     let size = RowSize::new(bytes as usize, has_separate_content_record(now));
                     let key = &key(config);
                     let row = NewRow { key, number: now, at_ms: now, size, kind: Repeat };
-                    let limits = limits(Eviction::OldestFirst, entries_max, bytes_max);
+                    let limits = limits(entries_max, bytes_max);
                     history.append(row, &limits, &mut records);
                     let expected = model.append((now, now, bytes, config), entries_max, bytes_max);
                     prop_assert_eq!(deleted_row_numbers(&records), expected);
@@ -140,7 +136,7 @@ proptest! {
     }
 }
 
-/// Appends rows with [`Eviction::Fair`]. A config is named `NAMESPACE/DATA_ID`.
+/// Appends rows in the order of the largest. A config is named `NAMESPACE/DATA_ID`.
 struct Writer {
     history: History,
     limits: Limits,
@@ -154,12 +150,13 @@ fn named(config: &str) -> ConfigKey {
 
 impl Writer {
     fn new(entries_max: u32, bytes_max: u64) -> Self {
-        let limits = limits(Eviction::Fair, entries_max, bytes_max);
-        Self { history: History::default(), limits, number: 0 }
+        let limits = limits(entries_max, bytes_max);
+        let history = History { order: Order::Largest, ..History::default() };
+        Self { history, limits, number: 0 }
     }
 
     fn with_last_contents(mut self) -> Self {
-        self.history.protect_last_contents(true);
+        self.history.set_order(Order::LastContents);
         self
     }
 

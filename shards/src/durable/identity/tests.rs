@@ -255,7 +255,6 @@ fn administrator_commands_keep_their_encoding() {
             Command::Identity(IdentityChange::SetAdministrator { name: "u", is_administrator });
 
         assert_eq!(command.encode(), &bytes[..]);
-        assert_eq!(command.required_version(), version::ADMINISTRATORS);
         assert_eq!(Command::decode(&bytes), Ok(command));
     }
 }
@@ -274,13 +273,4 @@ fn change_of_a_removed_administrator_is_rejected() {
     assert_eq!(fixture.apply_err(promoted_by("bob")).0, Code::AccessDenied.number());
     fixture.apply_ok(promoted_by("nacos"));
     assert_eq!(fixture.roles("bob"), [ROLE_ADMIN]);
-}
-
-#[test]
-fn earlier_cluster_version_gets_a_change_without_its_condition() {
-    let plain = Command::Identity(CREATE_BOB).encode();
-    let conditional = require_administrator(plain.clone(), "nacos");
-
-    assert_eq!(adapt_to_version(conditional.clone(), version::ADMINISTRATORS - 1), plain);
-    assert_eq!(adapt_to_version(conditional.clone(), version::ADMINISTRATORS), conditional);
 }

@@ -46,7 +46,7 @@ fn examples_cover_every_declared_opcode_and_table() {
         let commands: Vec<_> = examples.iter().map(|it| Command::decode(it).unwrap()).collect();
         let opcodes: BTreeSet<_> = commands.iter().map(Command::opcode).collect();
         assert_eq!(opcodes, kind.opcodes.iter().copied().collect(), "{name}");
-        let versions = kind.min_version..=version::SUPPORTED;
+        let versions = version::OLDEST..=version::SUPPORTED;
         assert!(commands.iter().all(|it| versions.contains(&it.required_version())), "{name}");
         assert_eq!(commands.iter().any(Command::is_in_database), kind.in_database, "{name}");
         let records = apply_examples(&mut ReplicatedState::new(Arc::default()), kind);
@@ -56,13 +56,13 @@ fn examples_cover_every_declared_opcode_and_table() {
     }
 }
 
-/// A node that supports only cluster version 1 would halt on any opcode not listed here.
+/// A node of the previous release would halt on any opcode not listed here.
 #[test]
-fn only_released_opcodes_are_allowed_at_the_initial_cluster_version() {
+fn only_released_opcodes_are_allowed_at_the_oldest_cluster_version() {
     let examples = ALL.iter().flat_map(|kind| (kind.examples)());
     let initial = examples.filter_map(|bytes| {
         let command = Command::decode(&bytes).unwrap();
-        (command.required_version() == version::INITIAL).then(|| command.opcode())
+        (command.required_version() == version::OLDEST).then(|| command.opcode())
     });
     assert_eq!(initial.collect::<BTreeSet<_>>(), [1, 2, 3, 4, 5, 6, 7, 16, 17, 32, 33].into());
 }

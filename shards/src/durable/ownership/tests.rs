@@ -5,10 +5,10 @@ use crate::auth::identities::{PermissionAction, Secret};
 use crate::auth::resource::for_config;
 use crate::auth::{Action, Subject};
 use crate::config::rules::ConfigSettings;
+use crate::durable::Record;
 use crate::durable::answer::CommandReply;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::state::ReplicatedState;
-use crate::durable::{Record, version};
 use crate::key::ConfigName;
 use serde_json::json;
 
@@ -100,8 +100,8 @@ fn history_is_disabled_only_once_the_cluster_version_supports_it() {
     // Commands from older releases carry a history limit, so replaying them still adds rows.
     assert_eq!([rows_after(3, "1", 9), rows_after(3, "2", 9)], [1, 2]);
     assert_eq!(rows_after(3, "3", Limits::NO_HISTORY), 1);
-    assert_eq!(rows_after(version::NO_HISTORY, "4", 9), 2);
-    assert_eq!(rows_after(version::NO_HISTORY, "5", Limits::NO_HISTORY), 0);
+    assert_eq!(rows_after(4, "4", 9), 2);
+    assert_eq!(rows_after(4, "5", Limits::NO_HISTORY), 0);
     assert_eq!(store.state.history().bytes(), 0);
 }
 

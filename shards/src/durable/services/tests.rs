@@ -424,7 +424,7 @@ fn drain_command(ip: &str, remaining: &str) -> bytes::Bytes {
 impl Fixture {
     fn with_drain() -> Self {
         let mut fixture = Self::new();
-        fixture.apply(&Command::RaiseVersion { version: version::DRAINS }.encode());
+        fixture.apply(&Command::RaiseVersion { version: crate::durable::version::OLDEST }.encode());
         fixture.apply(&drain_command("a", "b"));
         fixture
     }
@@ -464,24 +464,22 @@ fn drains_keep_their_encoding() {
     assert_eq!(released, Override { enabled: Some(true), drain: None, ..(*stored).clone() });
 }
 
-/// Applies a command to an empty state. Returns the version that it needs, and its first record.
-fn first_record(command: &[u8]) -> (u16, Record) {
+/// Applies a command to an empty state. Returns its first record.
+fn first_record(command: &[u8]) -> Record {
     let mut records = Vec::new();
     Fixture::new().state.apply(1, command, &mut records);
-    (Command::decode(command).unwrap().required_version(), records.remove(0))
+    records.remove(0)
 }
 
 #[test]
 fn only_a_chosen_deadline_extends_the_encoding_of_a_drain() {
     let released = b"\x01\x01\x08\x02{}\x00\x01\x01\x00\x00\x00\x01";
-    for (deadline_seconds, extension, version, deadline_ms) in
-        [(0, &b""[..], 8, 90_000), (5, b"\x05", 9, 5_000)]
-    {
+    for (deadline_seconds, extension, deadline_ms) in [(0, &b""[..], 90_000), (5, b"\x05", 5_000)] {
         let drain = replicated::Drain { is_stopping: true, deadline_seconds, ..Default::default() };
         let end = DrainCommand::to_end(&SERVICE.key(), target("a", 0));
-        let (required, stored) = first_record(&DrainCommand { start: Some(drain), ..end }.encode());
+        let stored = first_record(&DrainCommand { start: Some(drain), ..end }.encode());
         let value = stored.value.unwrap();
-        assert_eq!((required, value.to_vec()), (version, [&released[..], extension].concat()));
+        assert_eq!(value, [&released[..], extension].concat());
 
         let read = record::read_metadata(&stored.key, &value);
         let Ok(record::MetadataRecord::Instance(_, read)) = read else { panic!("{read:?}") };
@@ -507,8 +505,8 @@ fn maintenance_keeps_its_encoding() {
     let command = MaintenanceCommand { ip: "a".into(), rules }.encode();
     assert_eq!(command[2..], [b"\x0b\x1f\x01a", encoded].concat());
 
-    let (required, stored) = first_record(&command);
-    assert_eq!((required, &stored.key[..]), (9, &b"\x03\x01a"[..]));
+    let stored = first_record(&command);
+    assert_eq!(stored.key, &b"\x03\x01a"[..]);
     assert_eq!(stored.value.unwrap(), [b"\x01", encoded].concat());
 }
 

@@ -14,8 +14,8 @@ use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
 use crate::durable::command::Command;
 use crate::durable::configs::ConfigsPerNamespace;
+use crate::durable::kind;
 use crate::durable::namespace::Namespaces;
-use crate::durable::{kind, version};
 use crate::key::PUBLIC;
 use nacre_proto::code::Code;
 
@@ -57,7 +57,6 @@ pub struct SharingValidator<'a> {
     pub rules: &'a RuleSet,
     pub namespaces: &'a Namespaces,
     pub changes: &'a ChangeTable,
-    pub cluster_version: u16,
     pub(in crate::durable) config_counts: &'a ConfigsPerNamespace,
 }
 
@@ -154,13 +153,11 @@ impl SharingValidator<'_> {
     }
 
     fn check_consumer(&self, consumer: &str) -> CheckResult {
-        let role = consumer.strip_prefix(ROLE_PREFIX);
-        if let Some(role) = role.filter(|_| self.cluster_version >= version::SITES) {
+        if let Some(role) = consumer.strip_prefix(ROLE_PREFIX) {
             return check_role(role);
         }
 
-        // Older nodes take a pattern for an unknown ID, and all nodes must decide alike.
-        if !consumer.contains('*') || self.cluster_version < version::CONSUMER_PATTERNS {
+        if !consumer.contains('*') {
             return self.check_namespace_exists(consumer);
         }
 

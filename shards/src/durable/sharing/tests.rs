@@ -198,18 +198,15 @@ fn consumer_change(added: &[&str], removed: &[&str]) -> Edit {
 
 fn store_with_consumer_patterns() -> SharingStore {
     let mut store = SharingStore::new();
-    store.apply(&Command::RaiseVersion { version: version::CONSUMER_PATTERNS }.encode()).unwrap();
+    store
+        .apply(&Command::RaiseVersion { version: crate::durable::version::OLDEST }.encode())
+        .unwrap();
     store
 }
 
 #[test]
-fn consumer_patterns_and_changes_need_cluster_version_7() {
+fn consumer_pattern_in_an_old_log_is_rejected() {
     let pattern = put_export_edit(header(Kind::Config, ["base", "e", "*", "*"]), &["dev-*"]);
-    for edit in [pattern.clone(), consumer_change(&["other"], &[])] {
-        assert_eq!(Command::decode(&edit_command(None, edit)).unwrap().required_version(), 7);
-    }
-
-    // An older node may have proposed it, and rejects it.
     assert_eq!(SharingStore::new().apply_edit(pattern), Err(Code::NamespaceNotExist));
 }
 

@@ -7,7 +7,7 @@ use crate::durable::command::Publish;
 use crate::durable::naming::{NamingChange, ServiceRef};
 use crate::durable::sharing::examples::{header, link, put_export_edit};
 use crate::durable::state::ReplicatedState;
-use crate::durable::{Record, services, sharing, version};
+use crate::durable::{Record, services, sharing};
 use crate::key::{ConfigName, PUBLIC};
 use nacre_proto::code::Code;
 use std::collections::BTreeMap;
@@ -24,7 +24,9 @@ impl Store {
     fn new() -> Self {
         let mut store =
             Self { state: ReplicatedState::new(Arc::default()), records: BTreeMap::new() };
-        store.apply(&Command::RaiseVersion { version: version::SITES }.encode()).unwrap();
+        store
+            .apply(&Command::RaiseVersion { version: crate::durable::version::OLDEST }.encode())
+            .unwrap();
         store.edit(put_site("s")).unwrap();
         store.put_mirror(mirror("m", "s", &[PUBLIC])).unwrap();
         store.apply(&batch(MIRROR_SOURCE)).unwrap();
@@ -167,21 +169,16 @@ fn commands_and_records_keep_their_encoding_and_need_version_7() {
     ] {
         let command = edit_command(&edit);
         assert_eq!(command, [&[1, 81, encoded.len() as u8], &encoded[..]].concat());
-        assert_eq!(Command::decode(&command).unwrap().required_version(), 7);
     }
 
     let records = Store::new().records;
     let value = |key| records[&(Table::Site, Bytes::from_static(key))].value.clone().unwrap();
     assert_eq!(value(b"\x01s"), [b"\x01", &site[..], b"\x01"].concat());
     assert_eq!(value(b"\x02m"), [b"\x01", &stored[..], b"\x03"].concat());
-
-    let export = put_export_edit(header(Kind::Service, [PUBLIC, "e", "*", "*"]), &["role:r"]);
-    let command = sharing::edit_command(None, export);
-    assert_eq!(Command::decode(&command).unwrap().required_version(), 7);
 }
 
 #[test]
-fn failover_options_extend_the_released_encoding_and_need_version_8() {
+fn failover_options_extend_the_released_encoding() {
     use crate::config::sharing::record::{Edit, TrailingFlag};
     use crate::config::sharing::sites::{ConfigRelease, DisabledInstance};
 
@@ -212,6 +209,5 @@ fn failover_options_extend_the_released_encoding_and_need_version_8() {
         [b"\x00\x01\x03p.*", b"\x01", b"\x01\x01g\x01s\x01i\x02\x01\x01g\x01d\x03"];
     for ((old, new), extension) in commands(false).iter().zip(commands(true)).zip(extensions) {
         assert_eq!(new[3..], [&old[3..], extension].concat());
-        assert_eq!(Command::decode(&new).unwrap().required_version(), 8);
     }
 }

@@ -3,7 +3,7 @@ use crate::budget::Budget;
 use crate::config::details::Details;
 use crate::config::gray::{Labels, Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::config::rules::{DefaultQuotas, Eviction, Limits};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::answer::CommandRejection;
 use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
@@ -15,13 +15,8 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-const LIMITS: Limits = Limits {
-    grays_max: 2,
-    history_entries_max: 1_000,
-    history_bytes_max: 1 << 30,
-    eviction: Eviction::OldestFirst,
-    quotas: None,
-};
+const LIMITS: Limits =
+    Limits { grays_max: 2, history_entries_max: 1_000, history_bytes_max: 1 << 30, quotas: None };
 
 struct Fixture {
     state: ReplicatedState,

@@ -3,7 +3,7 @@ use crate::config::details::Details;
 use crate::config::entry::VariantParams;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
-use crate::config::rules::{DefaultQuotas, Eviction, Limits};
+use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::command::{GrayDraft, NamespaceDraft, Publish, Remove};
 use crate::durable::history::Operation;
 use crate::durable::identity::change::IdentityChange;
@@ -14,13 +14,7 @@ use nacre_proto::code::Code;
 const NAME: ConfigName<'_> = ConfigName { data_id: "a", group: "g", namespace: "public" };
 
 fn limits() -> Limits {
-    Limits {
-        grays_max: 10,
-        history_entries_max: 10,
-        history_bytes_max: 1 << 20,
-        eviction: Eviction::OldestFirst,
-        quotas: None,
-    }
+    Limits { grays_max: 10, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None }
 }
 
 fn build_publish(content: &str) -> Publish<'_> {

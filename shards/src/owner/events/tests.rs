@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::details::Details;
 use crate::config::md5::Md5;
-use crate::config::rules::{Eviction, Limits};
+use crate::config::rules::Limits;
 use crate::config::table::Tables;
 use crate::durable::command::{Command, Publish, Remove};
 use crate::durable::naming::{HealthChange, HealthChanges, ServiceRef};
@@ -21,13 +21,8 @@ use std::sync::Arc;
 
 const LOCAL_CORE: Core = Core(0);
 const READER: Waiter = Waiter::for_ticket(Home(LOCAL_CORE), 9);
-const LIMITS: Limits = Limits {
-    grays_max: 2,
-    history_entries_max: 9,
-    history_bytes_max: 1 << 20,
-    eviction: Eviction::OldestFirst,
-    quotas: None,
-};
+const LIMITS: Limits =
+    Limits { grays_max: 2, history_entries_max: 9, history_bytes_max: 1 << 20, quotas: None };
 
 /// An owner core that is the Raft core too, and a reader of its journal.
 struct Fixture {

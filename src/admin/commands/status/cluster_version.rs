@@ -9,44 +9,25 @@ enum Reason {
     /// This node's setting allows no higher version.
     Setting,
     Members,
-    /// A sole member raises the version on demand, and no feature has needed it.
-    Unneeded,
-    /// The same, but this node's setting will stop the rise at this version.
-    UnneededUpTo(u16),
 }
 
 impl Reason {
     fn find(status: &NodeStatus) -> Option<Self> {
         let current = status.cluster_version?;
         let supported = status.cluster_version_supported?;
-        // An earlier release does not report its limit.
         let allowed = status.cluster_version_allowed?;
 
-        if current >= supported {
-            None
-        } else if current >= allowed {
-            Some(Self::Setting)
-        } else if status.store.as_ref().is_some_and(|store| store.members.len() > 1) {
-            Some(Self::Members)
-        } else if allowed < supported {
-            Some(Self::UnneededUpTo(allowed))
-        } else {
-            Some(Self::Unneeded)
-        }
+        let reason = if current >= allowed { Self::Setting } else { Self::Members };
+        (current < supported).then_some(reason)
     }
 
     fn text(self) -> String {
         const SETTING: &str = "nacre.cluster.max-version";
-        const ON_DEMAND: &str = "rises when a feature needs it";
 
         match self {
             Self::Setting => format!("held by {SETTING} on this node"),
             Self::Members => {
                 format!("held while a member is down, runs an older release or sets {SETTING}")
-            }
-            Self::Unneeded => ON_DEMAND.to_owned(),
-            Self::UnneededUpTo(limit) => {
-                format!("{ON_DEMAND}, but is held at {limit} by {SETTING}")
             }
         }
     }
@@ -62,8 +43,7 @@ pub(super) fn describe(status: &NodeStatus) -> String {
 
 /// A line about the cluster version, if something holds it.
 pub(super) fn hold_line(status: &NodeStatus) -> Option<String> {
-    let is_held = Reason::find(status)? != Reason::Unneeded;
-    is_held.then(|| format!("cluster version {}\n", describe(status)))
+    Reason::find(status).map(|_| format!("cluster version {}\n", describe(status)))
 }
 
 /// The lines of the nodes whose setting holds the version. Without such a node, one line suffices.

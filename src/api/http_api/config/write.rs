@@ -5,13 +5,10 @@ use super::{
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, REPLAY_ADDRESS_PREFIX, response};
-use nacre_node::reactor::proposal::needs_upgrade;
 use nacre_proto::charset;
 use nacre_proto::config::ConfigPublishRequest;
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::config::attributes::{ConfigAttributes, KEYS, PARAMETERS};
-use nacre_shards::durable::answer::UPGRADE_REMEDY;
-use nacre_shards::durable::version::COMMENTS;
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::ErrorKind;
@@ -43,19 +40,8 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
         {
             Ok(reply::json(response::status_for_error(rejection.reason), "false"))
         }
-        Err(rejection) => Err(map_comment_error(input, rejection).into()),
+        Err(rejection) => Err(rejection.into()),
     }
-}
-
-/// Replaces the 503 with a 400 if the cluster version is too old for publish comments, because a
-/// retry cannot succeed.
-pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
-    if input.get("comment").is_none() || !needs_upgrade(&rejection) {
-        return rejection;
-    }
-    CallError::invalid(format!(
-        "A comment needs cluster version {COMMENTS}: publish without one, or {UPGRADE_REMEDY}."
-    ))
 }
 
 /// Reads a publish from the parameters and headers of any API version.

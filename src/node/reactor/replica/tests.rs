@@ -1,4 +1,5 @@
 use super::*;
+use crate::consistency::upgrade::try_raise_version;
 use nacre_runtime::engine::event_fd;
 use nacre_storage::raft::{Directory, Settings, StorageThreads};
 use std::path::Path;
@@ -13,20 +14,18 @@ async fn open_replica(dir: &Path) -> (Rc<ReplicaHandle>, Group<Replica>) {
 }
 
 #[test]
-fn single_member_raises_the_cluster_version_on_demand() {
+fn no_write_is_accepted_before_the_cluster_version_is_raised() {
     let dir = std::env::temp_dir().join(format!("nacre-replica-{}", std::process::id()));
     let result = executor::run(async {
         let (replica, group) = open_replica(&dir).await;
-        let gated = Command::CheckState.encode();
-        group.set_max_supported_version(1);
-        let rejected = replica.execute(gated.clone()).await;
-        let expected = CommitError::ClusterVersion { required: 2 };
+        let write = Command::SweepHistory { before_ms: 0 }.encode();
+        assert!(group.wait_for_read_index().await);
+        let rejected = replica.execute(write.clone()).await;
+        let expected = CommitError::ClusterVersion { required: version::OLDEST };
         assert!(matches!(rejected, Err(SubmitError::Uncommitted(error)) if error == expected));
-        group.set_max_supported_version(2);
-        replica.execute(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
-        assert_eq!(replica.cluster_version(), 1);
-        assert!(matches!(replica.execute(gated).await, Ok(Decision::Done { .. })));
-        assert_eq!(replica.cluster_version(), 2);
+
+        try_raise_version(&group, replica.cluster_version()).await;
+        assert!(matches!(replica.execute(write).await, Ok(Decision::Done { .. })));
         let unknown = replica.execute(Bytes::from_static(b"\x01\x7f")).await;
         assert!(
             matches!(unknown, Ok(Decision::Rejected(_)))
@@ -34,7 +33,7 @@ fn single_member_raises_the_cluster_version_on_demand() {
         );
         group.stop().await;
         let (replica, group) = open_replica(&dir).await;
-        assert_eq!(replica.cluster_version(), 2);
+        assert_eq!(replica.cluster_version(), version::OLDEST);
         group.stop().await;
     });
     std::fs::remove_dir_all(&dir).unwrap();

@@ -8,7 +8,6 @@ use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
 use crate::raft::network::PeerChannel;
 use crate::raft::runtime::spawn;
-use nacre_shards::durable::version;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,8 +64,6 @@ impl<M: Machine> Group<M> {
         let responses = self.query_peers(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {
             Response::MaxVersion(version) => Some((node, version)),
-            // Releases that only support the initial cluster version do not know this request.
-            Response::Failed(_) => Some((node, version::INITIAL)),
             _ => None,
         };
         responses.filter_map(version).collect()

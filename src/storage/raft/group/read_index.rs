@@ -2,7 +2,6 @@
 //! this member waits until it has applied that index.
 
 use super::{Group, Inner, OpenRaft};
-use crate::raft::encoding::pack_batch;
 use crate::raft::limits::{LEADER_RETRY, READ_INDEX_TIMEOUT};
 use crate::raft::machine::Machine;
 use crate::raft::messages::{Request, Response};
@@ -35,17 +34,9 @@ impl<M: Machine> Inner<M> {
         if leader == self.identity.node {
             return confirm_read_index(&raft).await;
         }
-        let call = async |request| {
-            peer.call(PeerChannel::Control, &request, READ_INDEX_TIMEOUT).await.ok()
-        };
         let requested = async {
-            match call(Request::ReadIndex).await? {
-                Response::ReadIndex(index) => Some(index),
-                // An older leader lacks the read-index request; commit an empty entry instead.
-                Response::Failed(_) => match call(Request::Propose(pack_batch(&[]))).await? {
-                    Response::Written(id) => Some(id.index()),
-                    _ => None,
-                },
+            match peer.call(PeerChannel::Control, &Request::ReadIndex, READ_INDEX_TIMEOUT).await {
+                Ok(Response::ReadIndex(index)) => Some(index),
                 _ => None,
             }
         };

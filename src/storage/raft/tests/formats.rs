@@ -138,7 +138,7 @@ fn legacy_log_conversion_survives_power_loss() {
 
     let findings = |files: &SimFiles| {
         let files: Arc<dyn StoreFiles> = Arc::new(files.clone());
-        check_before_start(&files, false).unwrap()
+        check_before_start(&files, false).unwrap().findings
     };
     assert_eq!(findings(&files), []);
     let mixed = files.deep_clone();

@@ -38,7 +38,7 @@ fn record_counts(replicas: &Replicas) -> [usize; 3] {
 
 #[test]
 fn empty_namespace_leaves_only_its_history() {
-    let mut replicas = used_namespace(version::NAMESPACE_CLEANUP);
+    let mut replicas = used_namespace(version::OLDEST);
     replicas.write_config("", "a", "", &[]).unwrap();
     replicas.apply(&Command::DeleteNamespace { id: "other" }.encode()).unwrap();
     assert_eq!(record_counts(&replicas), [8, 2, 1]);
@@ -53,7 +53,7 @@ fn empty_namespace_leaves_only_its_history() {
 
 #[test]
 fn remaining_configs_keep_their_policy_quota_and_rollout() {
-    let mut replicas = used_namespace(version::NAMESPACE_CLEANUP);
+    let mut replicas = used_namespace(version::OLDEST);
     let rollout = start_rollout(&mut replicas, "a").unwrap();
 
     replicas.apply(DELETE_N).unwrap();
@@ -66,7 +66,7 @@ fn remaining_configs_keep_their_policy_quota_and_rollout() {
 
 #[test]
 fn earlier_cluster_versions_keep_every_record() {
-    let mut replicas = used_namespace(version::NAMESPACE_CLEANUP - 1);
+    let mut replicas = used_namespace(7);
     let before = replicas.records.clone();
 
     replicas.apply(DELETE_N).unwrap();

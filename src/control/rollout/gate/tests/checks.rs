@@ -11,7 +11,6 @@ use nacre_shards::config::change::plan::Plan;
 use nacre_shards::config::change::step::Step;
 use nacre_shards::config::change::{ChangeAction, ChangeState, Reason};
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRef};
-use nacre_shards::durable::command::Command;
 use nacre_shards::sim::changes::Outcome;
 use nacre_shards::sim::changes::assert_matches_fixture;
 use nacre_shards::sim::changes::plan;
@@ -260,24 +259,15 @@ fn facts_name_what_was_watched() {
 }
 
 #[test]
-fn version_10_encodings_match_the_fixture_and_only_evidence_is_optional() {
-    let downgraded_version = |fleet: &Fleet| {
-        let last = Command::decode(fleet.replicas.commands.last().unwrap());
-        let Ok(Command::Change(command)) = last else { panic!("not a change command") };
-        assert_eq!(command.decode_request().required_version(), 10);
-        command.decode_request().downgrade().map(|it| it.required_version())
-    };
-
+fn version_10_encodings_match_the_fixture() {
     let mut fleet = checked();
     fleet.replicas.commands.clear();
     fleet.report(1, Start, 1).unwrap();
-    assert_eq!(downgraded_version(&fleet), None);
 
     let facts = fleet.gate.status().facts.clone();
     fleet.replicas.extras.evidence.push(Evidence { at_ms: 0, stage: 1, facts });
     fleet.replicas.extras.known_problems = Some(vec![7]);
     fleet.replicas.apply_step(&fleet.change(), Step::Resume).unwrap();
-    assert_eq!(downgraded_version(&fleet), Some(6));
 
     fleet.replicas.restart();
     assert_matches_fixture(&fleet.replicas, include_str!("version-10.txt"));
