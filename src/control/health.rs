@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct NodeHealth {
     pub findings: Vec<HealthFinding>,
     pub settings: BTreeMap<String, SettingFingerprint>,
-    /// Separate from `settings`, in which 0.4.0 would take a difference for a fault.
+    /// Separate from `settings`, because a difference is only a warning.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub webhooks: BTreeMap<String, SettingFingerprint>,
     /// `None` if the node has not responded.

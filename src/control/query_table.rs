@@ -16,7 +16,6 @@ use crate::problems::{AddressesQuery, ProblemsQuery};
 use crate::processes::survey::ProcessesQuery;
 use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
-use crate::timeline::outages::legacy::OutageQuery;
 use crate::timeline::queries::TimelineQuery;
 use crate::timeline::sync::SyncQuery;
 
@@ -32,7 +31,6 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<LoginsQuery>(),
     QueryHandler::new::<MirrorPageQuery>(),
     QueryHandler::new::<NodeHealthQuery>(),
-    QueryHandler::new::<OutageQuery>(),
     QueryHandler::new::<PresenceQuery>(),
     QueryHandler::new::<ProblemsQuery>(),
     QueryHandler::new::<ProcessesQuery>(),

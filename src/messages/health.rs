@@ -4,7 +4,6 @@ use crate::expiry::Expiry;
 use crate::reasons::Reason;
 use crate::verdict::Verdict;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// The check that fails while a node stays late.
@@ -139,31 +138,5 @@ impl fmt::Display for HealthFinding {
         };
         let parts = [&*self.node, &check, message].into_iter().filter(|it| !it.is_empty());
         f.write_str(&parts.collect::<Vec<_>>().join(": "))
-    }
-}
-
-/// The fields about health in the status of a node of any release.
-#[derive(Debug, Deserialize)]
-pub struct StatusHealth {
-    fine: bool,
-    #[serde(default)]
-    alerts: BTreeMap<String, String>,
-    findings: Option<Vec<HealthFinding>>,
-}
-
-impl StatusHealth {
-    pub fn is_from_earlier_release(&self) -> bool {
-        self.findings.is_none()
-    }
-
-    pub fn into_findings(self) -> Vec<HealthFinding> {
-        let fault = |check: &str, message: &str| HealthFinding::new(Verdict::No, check, message);
-        match self.findings {
-            Some(findings) => findings,
-            None if self.alerts.is_empty() && !self.fine => {
-                vec![fault("node", "the node is not ready, or its store or database has a problem")]
-            }
-            None => self.alerts.iter().map(|(check, message)| fault(check, message)).collect(),
-        }
     }
 }

@@ -19,7 +19,6 @@ pub enum ResourceStatus {
     Degraded,
     /// Some instances are disabled, drained, or have a weight of 0.
     PartlyDisabled,
-    /// Also stands for the status of a server of release 0.6.0, which reports none.
     #[default]
     Unknown,
     NoInstances,

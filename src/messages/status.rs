@@ -22,7 +22,6 @@ pub const UNREACHABLE: &str = "DOES NOT ANSWER";
 pub struct NodeStatus {
     /// False if something needs attention.
     pub fine: bool,
-    /// Releases before 0.4.0 have neither a verdict nor findings.
     pub verdict: Option<Verdict>,
     pub findings: Option<Vec<HealthFinding>>,
     pub alerts: BTreeMap<String, String>,

@@ -31,7 +31,7 @@ impl MemberTimelines {
     }
 
     /// On the leader: compares the members, and the timelines that they report, with the known
-    /// ones. A node of release 0.5.0 reports none.
+    /// ones.
     pub fn update(
         &mut self,
         members: &[String],

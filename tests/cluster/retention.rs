@@ -6,7 +6,6 @@ use nacre_testkit::http::{Address, get_json, request, send_ok};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, binary, free_port};
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_until};
-use nacre_testkit::values::wall_ms;
 use nacre_testkit::wait::until;
 use std::time::Duration;
 
@@ -132,7 +131,7 @@ fn held_standalone_node_returns_to_the_earlier_release_after_fair_eviction() {
     let quiet = history(&node, "quiet");
     write_busy_configs(&node);
 
-    node.add_arguments(&["-D", ONE_MIB, "-D", "nacre.cluster.max-version=10"]);
+    node.add_arguments(&["-D", ONE_MIB, "-D", "nacre.cluster.max-version=11"]);
     for is_killed in [true, false] {
         node.kill();
         node.set_binary(binary());
@@ -185,32 +184,4 @@ fn members_of_an_earlier_release_keep_the_same_history_through_an_upgrade() {
     nodes.nodes.iter().for_each(write_busy_configs);
     until_equal(&nodes);
     assert_eq!(history(&nodes.nodes[0], "quiet").len(), 3);
-}
-
-#[test]
-#[ignore = "needs a release up to 0.5.0: tests/run --part upgrade"]
-fn rollback_knows_that_an_earlier_release_has_evicted_history() {
-    let Some(old) = old_binary() else { return };
-    let mut node = Server::spawn_with_binary(old, free_port(), &["-D", ONE_MIB]);
-    node.wait_ready();
-    let since_ms = wall_ms();
-    publish(&node, "deleted", "precious");
-    send_ok(&node, "DELETE", "/nacos/v1/cs/configs?group=g&dataId=deleted");
-    write_busy_configs(&node);
-
-    node.kill();
-    node.set_binary(binary());
-    node.start_again();
-
-    let assert_unknown = |node: &Server| {
-        let target = format!("/nacos/v3/admin/cs/change/rollback?since={since_ms}");
-        let plan = send_ok(node, "GET", &target).data();
-        assert!(plan["deletionsUnknownBefore"].is_u64(), "{plan}");
-    };
-    assert_unknown(&node);
-
-    // Later evictions erase the gaps that showed the loss.
-    write_busy_configs(&node);
-    node.kill_and_restart();
-    assert_unknown(&node);
 }

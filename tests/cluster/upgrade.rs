@@ -2,7 +2,6 @@
 //! `tests/cluster/build_release` builds the older binary.
 
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
-use crate::cluster::locks::assert_rejected_by_cluster_version;
 use crate::cluster::locks::client::TypedClient;
 use nacre_testkit::catalog;
 use nacre_testkit::http::{get_json, metric, send};
@@ -15,15 +14,15 @@ use std::time::{Duration, Instant};
 
 const OLD_BIN_VARIABLE: &str = "NACRE_OLD_BIN";
 
-/// The cluster version in force on a node. Binaries without the metric have version 1.
+/// The cluster version in force on a node.
 pub fn cluster_version(node: &Server) -> u16 {
-    metric(node, "nacre_cluster_version").unwrap_or(1.0) as u16
+    metric(node, "nacre_cluster_version").expect("the metric") as u16
 }
 
 /// Waits until the cluster version is the highest that the binary supports, and returns it.
 pub fn wait_for_highest_cluster_version(nodes: &Nodes) -> u16 {
     let supported =
-        metric(&nodes.nodes[0], "nacre_cluster_version_supported").unwrap_or(1.0) as u16;
+        metric(&nodes.nodes[0], "nacre_cluster_version_supported").expect("the metric") as u16;
     until("the old cluster has its highest version", || {
         nodes.nodes.iter().all(|node| cluster_version(node) == supported)
     });
@@ -66,9 +65,6 @@ fn rolling_upgrade_loses_no_write_and_pushes_no_empty_list() {
         }
         for upgraded in &nodes.nodes[..index] {
             assert_eq!(cluster_version(upgraded), initial, "an old member remains");
-            if initial < 3 {
-                assert_rejected_by_cluster_version(&TypedClient::new(upgraded.grpc_address(), ""));
-            }
         }
         let node = &mut nodes.nodes[index];
         let started_at = Instant::now();
@@ -101,7 +97,6 @@ fn rolling_upgrade_loses_no_write_and_pushes_no_empty_list() {
 #[ignore = "slow: tests/run --all"]
 fn running_rollout_keeps_its_clients_through_an_upgrade() {
     let Some(mut nodes) = start_old_cluster() else { return };
-    assert!(wait_for_highest_cluster_version(&nodes) >= 5, "this release has no rollouts");
     publish_old_content(&nodes.nodes[0]);
     let connect = |node: &Server| -> Vec<_> {
         (1..=8).map(|number| Application::start(node, number, "orders")).collect()
@@ -138,7 +133,6 @@ fn running_rollout_keeps_its_clients_through_an_upgrade() {
 #[ignore = "slow: tests/run --all"]
 fn drains_of_an_earlier_release_keep_working() {
     let Some(mut nodes) = start_old_cluster() else { return };
-    assert!(wait_for_highest_cluster_version(&nodes) >= 8, "this release has no drains");
     let drain = "/nacos/v3/console/ns/drain?ip=127.0.0.1";
     let listed = |node: &Server| {
         let list = get_json(node, "/nacos/v1/ns/instance/list?serviceName=s");

@@ -40,7 +40,6 @@ pub struct ExplorerRun {
     earlier_cluster_ids: Vec<String>,
     /// The cluster's members when it last converged.
     members: Vec<usize>,
-    old_nodes: BTreeSet<usize>,
     /// The highest cluster version that the old binary supports.
     old_version: f64,
     may_exit: BTreeSet<usize>,
@@ -76,7 +75,6 @@ impl ExplorerRun {
             cluster_id: None,
             earlier_cluster_ids: Vec::new(),
             members: Vec::new(),
-            old_nodes: (0..plan.size).filter(|_| old_binary.is_some()).collect(),
             old_version: 1.0,
             may_exit: BTreeSet::new(),
             faults: Vec::new(),
@@ -146,7 +144,6 @@ impl ExplorerRun {
             }
             Action::Upgrade(node) => {
                 self.bed[node].binary = binary();
-                self.old_nodes.remove(&node);
             }
             Action::SetShards(node, shards) => self.set_shards(node, shards),
             Action::Request(via, change) => self.start_membership_change(via, change),

@@ -64,7 +64,7 @@ pub struct AssessmentReport {
 pub struct ProbeResponse<'a> {
     /// The voter has finished starting, so it may have clients.
     pub is_serving: bool,
-    /// The voter's own connectivity report; `None` if it runs a release before 0.2.0.
+    /// The voter's own connectivity report; `None` until it has joined.
     pub report: Option<&'a AssessmentReport>,
 }
 
@@ -263,15 +263,6 @@ impl AssessmentInputs<'_> {
         self.voters.iter().any(|voter| voter.reports(lists))
     }
 
-    /// Whether a serving voter runs an old release that sends no connectivity reports. Such a voter
-    /// must be assumed to reach any member.
-    fn has_voter_without_reports(&self) -> bool {
-        self.voters
-            .iter()
-            .filter_map(|voter| voter.response)
-            .any(|response| response.is_serving && response.report.is_none())
-    }
-
     fn has_quorum(&self) -> bool {
         let responds =
             |node| self.voters.iter().any(|voter| voter.node == node && voter.response.is_some());
@@ -385,7 +376,6 @@ impl AssessmentInputs<'_> {
             {
                 Reach::Incomplete
             }
-            true if self.has_voter_without_reports() => Reach::Incomplete,
             true => Reach::MemberUnreachable,
             false => Reach::Complete,
         }

@@ -4,7 +4,6 @@
 use super::SlotItem;
 use super::item::RunId;
 use bytes::{Buf, BufMut, Bytes};
-use nacre_types::absence::SLOW_REDO_MS;
 
 // Item type tags. They must not collide with the tags in `item.rs`.
 const RETAINED: u8 = 5;
@@ -51,8 +50,8 @@ pub enum Control {
     RetainedExpiry { run: RunId, expiry: ExpirySchedule },
     /// Sends a starting node one item of a departed node. The item stays listed for `left_ms`.
     Retained { run: RunId, left_ms: u32, item: Bytes },
-    /// Ends the transfer of a departed node's items. `None` from older nodes, which cannot relay.
-    RetainedEnd(Option<RetainedEnd>),
+    /// Ends the transfer of a departed node's items.
+    RetainedEnd(RetainedEnd),
     /// A starting node requests the publications of all nodes except the `synced` ones.
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
@@ -80,8 +79,7 @@ impl Control {
             }
             Self::RetainedEnd(end) => {
                 bytes.put_u8(RETAINED_END);
-                bytes
-                    .extend(end.map(|end| u8::from(end.is_complete) | u8::from(end.is_relay) << 1));
+                bytes.put_u8(u8::from(end.is_complete) | u8::from(end.is_relay) << 1);
             }
             Self::RelayRequest { synced } => {
                 bytes.put_u8(RELAY_REQUEST);
@@ -106,9 +104,7 @@ impl Control {
                 let stages =
                     [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
                 let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
-                // Releases before 0.2.0 do not send `elapsed_ms`.
-                let implied_ms = (SLOW_REDO_MS as u32).saturating_sub(slow_left_ms);
-                let elapsed_ms = item.try_get_u32_le().unwrap_or(implied_ms);
+                let elapsed_ms = item.try_get_u32_le().ok()?;
                 let expiry = ExpirySchedule { stage, left_ms, slow_left_ms, elapsed_ms };
                 Some(Self::RetainedExpiry { run, expiry })
             }
@@ -119,7 +115,7 @@ impl Control {
             RETAINED_END => {
                 let end =
                     |bits: u8| RetainedEnd { is_complete: bits & 1 != 0, is_relay: bits & 2 != 0 };
-                Some(Self::RetainedEnd(item.try_get_u8().ok().map(end)))
+                Some(Self::RetainedEnd(end(item.try_get_u8().ok()?)))
             }
             RELAY_REQUEST => {
                 let synced = std::iter::from_fn(|| item.try_get_u64_le().ok()).collect();
@@ -169,11 +165,7 @@ mod tests {
         for (control, bytes) in [
             (Control::Retained { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
             (Control::RetainedExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0])),
-            (Control::RetainedEnd(None), vec![6]),
-            (
-                Control::RetainedEnd(Some(RetainedEnd { is_complete: false, is_relay: true })),
-                vec![6, 2],
-            ),
+            (Control::RetainedEnd(RetainedEnd { is_complete: false, is_relay: true }), vec![6, 2]),
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
             (Control::Shutdown, vec![12]),
             (Control::CoreLinks, vec![14]),
@@ -183,9 +175,7 @@ mod tests {
             assert!(item::decode(&bytes).is_err(), "{control:?}");
             assert_eq!(Control::decode(&bytes.into()), Some(control));
         }
-        let complete = Bytes::from(head(10, &[2, 1, 0, 0, 1]));
-        let expiry = ExpirySchedule { elapsed_ms: 120_000 - 258, ..expiry };
-        assert_eq!(Control::decode(&complete), Some(Control::RetainedExpiry { run, expiry }));
+        let complete = Bytes::from(head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0]));
         assert!(
             (0..complete.len()).all(|length| Control::decode(&complete.slice(..length)).is_none())
         );

@@ -32,7 +32,7 @@ impl Registration {
         Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 
-    /// Extracts an HTTP client's registration id; `None` for gRPC clients and older releases' keys.
+    /// Extracts an HTTP client's registration id; `None` for gRPC clients and old saved keys.
     pub fn from_client(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),

@@ -178,8 +178,8 @@ impl PurgeTimer {
         }
     }
 
-    /// Exports the expiry schedule for a starting peer. Older releases read only the remaining
-    /// times, so a time above `DISTRO_EXPIRY_MS` tells them that clients are still reconnecting.
+    /// Exports the expiry schedule for a starting peer. A time above `DISTRO_EXPIRY_MS` says that
+    /// clients are still reconnecting.
     pub fn export_schedule(&self, elapsed_ms: u64) -> ExpirySchedule {
         let elapsed_ms = self.clock.time_ms(elapsed_ms);
         let is_returning = self.reconnects.is_some_and(ReconnectProgress::may_extend_retention);

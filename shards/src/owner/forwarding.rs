@@ -24,7 +24,6 @@ pub fn client_address(call: &CheckedCall) -> Option<(&str, i32)> {
 const REGISTER: u8 = 1;
 const DEREGISTER: u8 = 2;
 const HEARTBEAT: u8 = 3;
-/// Older nodes reject this opcode; the instance mirrored from another server then expires.
 const DEREGISTER_MIRROR: u8 = 4;
 
 /// Encodes a call for forwarding. [`client_address`] must return `Some` for the call.

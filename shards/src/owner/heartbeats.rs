@@ -224,9 +224,6 @@ impl Heartbeats {
         mirror: &Host,
         via: Route,
     ) -> CallOutcome {
-        if mirror.is_legacy_mirror() {
-            return Ok(CallResult::UnknownInstance);
-        }
         let mut host = mirror.to_unmirrored();
         host.set_healthy(true);
         let timeouts = host.heartbeat_times();

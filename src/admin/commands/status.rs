@@ -7,7 +7,7 @@ use super::handler::{AdminContext, AdminHandler};
 use nacre_control::enforcement::unenforced_namespaces;
 use nacre_control::node_checks::credentials::{list_certificates, with_api_tokens};
 use nacre_control::timeline::outages::state::prepare_list;
-use nacre_messages::health::{ClusterHealth, HealthFinding, StatusHealth, WEBHOOK_DELIVERY_CHECK};
+use nacre_messages::health::{ClusterHealth, HealthFinding, WEBHOOK_DELIVERY_CHECK};
 use nacre_messages::status::{
     CoreCounts, CoreStatus, Invitation, LimitUsage, MemberState, NodeStatus, STATE_UP, StoreMember,
     StoreStatus, THIS_NODE, UNREACHABLE,
@@ -68,10 +68,10 @@ async fn check_node(context: &AdminContext) -> ClusterHealth {
     ClusterHealth::new([context.checks.run().await, differences].concat())
 }
 
-/// Reads the health from the status of a node of any release.
+/// Reads the health from the status of a node.
 pub fn read_health(status: &Value) -> ClusterHealth {
-    ClusterHealth::new(match StatusHealth::deserialize(status) {
-        Ok(health) => health.into_findings(),
+    ClusterHealth::new(match Vec::deserialize(&status["findings"]) {
+        Ok(findings) => findings,
         Err(error) => vec![HealthFinding::unreadable(format!("invalid status: {error}"))],
     })
 }

@@ -63,8 +63,7 @@ pub async fn counts_for_filter(api: &Api, namespace: &str) -> HandlerResult<Clus
     }
 
     let node = counts.silent.join(", ");
-    let reason =
-        reason!(NodeUnreadable, "node {node} is unreachable, or runs an earlier release", node);
+    let reason = reason!(NodeUnreadable, "node {node} is unreachable", node);
     let text = format!("it is unknown which configs have no listeners: {reason}");
     let error = CallError::new(ErrorKind::Busy, Code::ResultServerError, text);
     Err(HandlerError::Response(Box::new(coded_error_reply(&error, &reason))))

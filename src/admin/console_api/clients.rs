@@ -184,7 +184,7 @@ async fn run_on<Q: NodeQuery<State = Api>>(
 #[derive(Default, Serialize, Deserialize)]
 pub struct ClientPageQuery {
     text: String,
-    /// These clients match regardless of `text`. A node of release 0.6.0 ignores them.
+    /// These clients match regardless of `text`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     ids: BTreeSet<String>,
     #[serde(default)]
@@ -203,8 +203,7 @@ impl NodeQuery for ClientPageQuery {
     }
 }
 
-/// Lists the clients that use a name which the user may read. This is a query of its own, because
-/// an earlier release would ignore an added field, and reply with all clients.
+/// Lists the clients that use a name which the user may read.
 #[derive(Serialize, Deserialize)]
 pub struct VisibleClientsQuery {
     page: ClientPageQuery,

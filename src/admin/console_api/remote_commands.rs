@@ -116,5 +116,5 @@ async fn forward(
     audit::describe_change(Action::Server(ServerAction::Read), Object::Member(node.to_owned()));
     audit::record_before_execution();
     let response = query_node(control(api), member, &AdminQuery(request.clone())).await;
-    Ok(response.or_else(|| Some(refusal("it does not respond, or runs an earlier release"))))
+    Ok(response.or_else(|| Some(refusal("it does not respond"))))
 }

@@ -29,7 +29,7 @@ pub fn list(client: &Client, listing: &ListRequest) -> Result<Listing<ListedClie
         let page = client.send(&request).map_err(command_error)?;
 
         for node in page.silent {
-            missing.nodes.insert(node, "it does not respond, or runs an earlier release".into());
+            missing.nodes.insert(node, "it does not respond".into());
         }
         rows.extend(page.rows.into_iter().filter(is_wanted).map(to_listed));
         next = page.next;

@@ -142,9 +142,8 @@ impl ClusterEvidence {
 
     /// Describes the evidence that is missing about a namespace.
     fn gaps(&self, id: &str) -> Vec<Reason> {
-        let unreadable = |node: &String| {
-            reason!(NodeUnreadable, "node {node} is unreachable, or runs an earlier release", node)
-        };
+        let unreadable =
+            |node: &String| reason!(NodeUnreadable, "node {node} is unreachable", node);
         let mut gaps: Vec<_> = self.missing.iter().map(unreadable).collect();
 
         let window = self.query.window_s;

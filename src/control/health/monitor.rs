@@ -1,18 +1,14 @@
 //! Collects the health of all members.
 
-use super::retention::{PeerRetention, assumed_values};
+use super::retention::PeerRetention;
 use super::{HealthState, NodeHealth};
-use crate::admin_channel::AdminQuery;
 use crate::context::Context;
 use crate::node_checks::{NodeChecks, credentials};
 use crate::query::{NodeQuery, local_address, query_node};
 use futures_lite::future;
 use futures_util::future::join_all;
-use nacre_messages::admin::Request;
 use nacre_messages::expiry::{self, Expiry};
-use nacre_messages::health::{
-    ClusterHealth, HealthFinding, OVERLOADED_CHECK, SETTINGS_CHECK, StatusHealth,
-};
+use nacre_messages::health::{ClusterHealth, HealthFinding, OVERLOADED_CHECK};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::FingerprintKey;
 use nacre_node::telemetry::members::{Member, MemberStatus};
@@ -30,7 +26,7 @@ const INTERVAL_MIN: Duration = Duration::from_millis(50);
 const LEARNING_INTERVAL: Duration = Duration::from_millis(200);
 const LEARNING_PERIOD: Duration = Duration::from_secs(10);
 
-/// Allows for the running assessment and the next, each with two queries to a frozen member.
+/// Allows for the running assessment and the next, each with a query to a frozen member.
 const TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Starts to assess the cluster's health. Call it once, on the Raft core, and let the returned
@@ -114,36 +110,19 @@ async fn local_health(cx: &Context, key: Option<&FingerprintKey>) -> NodeHealth 
 }
 
 async fn peer_health(cx: &Context, member: &Member, key: FingerprintKey) -> NodeHealth {
-    #[derive(Deserialize)]
-    struct StatusResponse {
-        done: StatusHealth,
-    }
-
-    let query = NodeHealthQuery { key };
-    if let Some(mut health) = query_node(cx, member, &query).await {
-        health.retention.get_or_insert_with(assumed_values);
+    if let Some(health) = query_node(cx, member, &NodeHealthQuery { key }).await {
         return health;
     }
 
-    if member.is_late {
-        let message = "the node responds too late to report its health; check its CPU";
-        let findings = vec![HealthFinding::new(Verdict::No, OVERLOADED_CHECK, message)];
-        return NodeHealth { findings, ..NodeHealth::default() };
-    }
-
-    // Earlier releases lack that query, but report their status.
-    let line = query_node(cx, member, &AdminQuery(Request::Status)).await;
-    let status = line.and_then(|line| serde_json::from_str::<StatusResponse>(&line).ok());
-    let Some(status) = status.map(|it| it.done).filter(StatusHealth::is_from_earlier_release)
-    else {
-        let findings = vec![HealthFinding::unreadable("the node does not report its health")];
-        return NodeHealth { findings, ..NodeHealth::default() };
+    let finding = match member.is_late {
+        true => HealthFinding::new(
+            Verdict::No,
+            OVERLOADED_CHECK,
+            "the node responds too late to report its health; check its CPU",
+        ),
+        false => HealthFinding::unreadable("the node does not report its health"),
     };
-
-    let remark = "not compared, because the node runs an earlier release";
-    let mut findings = status.into_findings();
-    findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, remark));
-    NodeHealth { findings, retention: Some(assumed_values()), ..NodeHealth::default() }
+    NodeHealth { findings: vec![finding], ..NodeHealth::default() }
 }
 
 /// Waits for a new assessment. If none arrives in time, the verdict is unknown.

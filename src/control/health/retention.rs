@@ -4,7 +4,6 @@ use super::NodeHealth;
 use nacre_messages::health::{HealthFinding, SETTINGS_CHECK};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::members::{Member, MemberStatus};
-use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::retention::{Retention, RetentionSetting, RetentionValues};
 use std::collections::BTreeMap;
 
@@ -69,17 +68,6 @@ impl PeerRetention {
         }
         findings
     }
-}
-
-/// The values that stand in for those of a member whose release reports none.
-pub(super) fn assumed_values() -> RetentionValues {
-    let defaults = ConfigSettings::default();
-    let values = [
-        (RetentionSetting::HistoryDays, defaults.retention_days.into()),
-        (RetentionSetting::HistoryEntries, defaults.history_entries_max.into()),
-        (RetentionSetting::HistoryBytes, defaults.history_bytes_max),
-    ];
-    values.map(|(setting, value)| (setting.name().to_owned(), value)).into()
 }
 
 /// Names the members with less than half of the highest memory limit. This is only a note, because

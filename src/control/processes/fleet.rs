@@ -62,15 +62,15 @@ pub struct Client {
     pub has_started: bool,
     /// For each `host:port`, its services and whether it is available in them.
     pub instances: BTreeMap<String, Vec<(ServiceId, bool)>>,
-    /// Why an address of `instances` is not available. A node of release 0.6.0 reports none.
+    /// Why an address of `instances` is not available.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub exclusions: BTreeMap<String, InstanceState>,
-    /// The service that it has deregistered. A node of release 0.6.0 reports none.
+    /// The service that it has deregistered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_service: Option<ServiceId>,
     pub subscribes: Vec<ServiceId>,
     pub listens: Vec<ConfigId>,
-    /// Only for the configs that the query names. A node of release 0.6.0 reports none.
+    /// Only for the configs that the query names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copies: Vec<HeldCopy>,
 }
@@ -252,7 +252,6 @@ impl FleetBuilder {
     pub fn finish(self) -> Fleet {
         let (retained, mut clients): (Vec<_>, Vec<_>) =
             self.clients.into_iter().partition(|it| it.kind == ClientKind::Retained);
-        complete_exclusions(&mut clients, &retained);
 
         let claimed = AHashSet::from_iter(clients.iter().flat_map(|it| it.instances.keys()));
         let retained = Vec::from_iter(retained.into_iter().filter(|it| !claimed.contains(&it.id)));
@@ -269,21 +268,6 @@ fn to_state(exclusion: Exclusion) -> InstanceState {
         Exclusion::Disabled => InstanceState::Disabled,
         Exclusion::Unhealthy => InstanceState::Unhealthy,
         Exclusion::ZeroWeight => InstanceState::ZeroWeight,
-    }
-}
-
-/// A node of release 0.6.0 does not say why an instance is excluded. This node's copy does.
-fn complete_exclusions(clients: &mut [Client], copies: &[Client]) {
-    let known = AHashMap::from_iter(copies.iter().flat_map(|it| &it.exclusions));
-
-    for client in clients.iter_mut().filter(|it| it.exclusions.is_empty()) {
-        for (address, services) in &client.instances {
-            if services.iter().any(|(_, is_available)| !is_available)
-                && let Some(state) = known.get(address)
-            {
-                client.exclusions.insert(address.clone(), **state);
-            }
-        }
     }
 }
 

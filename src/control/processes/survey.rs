@@ -39,8 +39,7 @@ pub struct ProcessesQuery {
     pub namespaces: BTreeSet<String>,
     /// Adds the clients at these addresses that need a name, in any namespace.
     pub hosts: BTreeSet<IpAddr>,
-    /// Adds the clients that may give an application a name with this text. A node of release 0.6.0
-    /// ignores it.
+    /// Adds the clients that may give an application a name with this text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name_part: String,
     /// Adds what the listeners of these configs have read.

@@ -132,11 +132,4 @@ fn narrow_retained(survey: &mut Survey) {
     let reported: HashSet<_> =
         survey.instances.iter().map(|it| (&it.service, &it.ip, it.port)).collect();
     survey.retained.retain(|it| !reported.contains(&(&it.service, &it.ip, it.port)));
-
-    // Release 0.4.0 reports no drained instance, so its address must identify the client.
-    let is_drained = |it: &mut Instance| {
-        let drains = survey.drains.get(&it.service);
-        drains.is_some_and(|drains| drains.contains_key(&(it.ip.clone(), it.port)))
-    };
-    survey.instances.extend(survey.retained.extract_if(.., is_drained));
 }

@@ -40,10 +40,8 @@ impl NodeWatcher {
         if let Some(start) = self.start.take() {
             timeline.publish(Record { address: address.clone(), ..start });
         }
-        if let Some(mut record) = self.overload_change(cx, &address) {
-            // Not shared, because a member of release 0.6.0 would reject these kinds.
-            timeline.assign_id(&mut record);
-            timeline.enqueue(record);
+        if let Some(record) = self.overload_change(cx, &address) {
+            timeline.publish(record);
         }
 
         // After `node-stopped`, an election or a lost quorum would only confuse.

@@ -1,7 +1,6 @@
 //! Connects the logic of [`nacre_timeline::outages`] to the cores, the nodes and the webhooks.
 
 pub(super) mod leader;
-pub mod legacy;
 pub(super) mod observe;
 pub mod state;
 mod subscribers;

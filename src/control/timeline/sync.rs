@@ -1,6 +1,5 @@
 //! The message with which nodes copy records and outages to each other, and report their clients.
 
-use super::outages::legacy::LegacyAlerts;
 use super::outages::observe::{Subject, observe_services};
 use super::outages::state::OutageState;
 use super::state::Timeline;
@@ -86,9 +85,6 @@ impl NodeQuery for SyncQuery {
             // This drops the previous table, which may be large.
             let state = state.clone();
             run_blocking(move || state.keep_newer(table)).await;
-        }
-        if self.is_review {
-            cx.state::<LegacyAlerts>().store(None);
         }
         state.clone().confirm(self.receipts.clone()).await;
 

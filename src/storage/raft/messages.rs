@@ -109,7 +109,7 @@ pub enum Response {
     /// The proposal failed. With [`ProposeError::Interrupted`], it may still have been written.
     Rejected(ProposeError),
     Failed(String),
-    /// The membership committed at this log id excludes the sender. Older leaders send no id.
+    /// The membership committed at this log id excludes the sender.
     Removed(Option<LogId>),
     /// The sender's id belongs to a member that is running at this address.
     Duplicate(String),
@@ -321,7 +321,6 @@ impl Response {
             }
             7 => Self::Rejected(decode_propose_error(&mut bytes)?),
             8 => Self::Failed(decode_text(&bytes)?),
-            9 if bytes.is_empty() => Self::Removed(None),
             9 => Self::Removed(decode_log_id(&mut bytes)?),
             10 => Self::Duplicate(decode_text(&bytes)?),
             kind => return Err(DecodeError::UnknownKind { what: "response", kind }),

@@ -246,21 +246,3 @@ impl Outage {
         })
     }
 }
-
-impl Outages {
-    /// Notes what a leader of release 0.5.0 has sent: each service's normal size and its status.
-    pub fn import_notifications(
-        &mut self,
-        sent: impl Iterator<Item = (ResourceName, u32, Status)>,
-        now: Now,
-    ) {
-        let mut records = self.take_records();
-        for (service, expected, status) in sent {
-            let record = Outage::available(&service, expected, now);
-            let record = records.entry(service).or_insert(record);
-            record.expected = expected;
-            record.notified = status;
-        }
-        self.set_records(records);
-    }
-}

@@ -205,8 +205,7 @@ impl ExplorerRun {
                 self.check_revision_is_monotonic(node)?;
             }
         }
-        // Do not check instance lists with releases at cluster version 1, which send empty ones.
-        self.clients.registry().is_checked = self.old_nodes.is_empty() || self.old_version > 1.0;
+        self.clients.registry().is_checked = true;
         Ok(())
     }
 

@@ -284,27 +284,6 @@ fn nodes_with_incomplete_lists_stay_ready_briefly_after_a_peer_recovers() {
 }
 
 #[test]
-fn losing_a_member_degrades_visibility_when_a_voter_runs_an_old_release() {
-    let response = Some(ProbeResponse { is_serving: true, report: None });
-    let voters = [
-        Voter { node: 1, inbound: Inbound::Synced, response, pace: Pace::NotLate },
-        Voter { node: 2, inbound: Inbound::Disconnected, response: None, pace: Pace::NotLate },
-    ];
-    let (serves, is_running, leader) = (true, true, Some(0));
-    let inputs = AssessmentInputs {
-        node: 0,
-        is_serving: serves,
-        is_running,
-        has_stale_store: false,
-        is_late: false,
-        leader,
-        voters: &voters,
-        retention_ms: 1,
-    };
-    assert_eq!(Assessment::default().reassess(0, &inputs).visibility, Reach::Incomplete);
-}
-
-#[test]
 fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
     let mut cluster = Cluster::new(3);
     cluster.blocked = vec![(2, 1)];

@@ -220,15 +220,11 @@ fn startup_waits_for_a_slow_quorum_until_the_retention_time() {
 }
 
 #[test]
-fn startup_waits_for_relayed_instances_unless_peer_is_an_old_release() {
-    let end = |is_relay| Some(RetainedEnd { is_complete: true, is_relay });
+fn startup_waits_for_relayed_instances() {
+    let end = |is_relay| RetainedEnd { is_complete: true, is_relay };
     let mut node = Node::starting(&[2]);
     node.run_for(2 * RELAY_REQUEST_DELAY_MS);
-    for (end, expected) in [
-        (None, Some(SyncStatus::Partial)),
-        (end(false), None),
-        (end(true), Some(SyncStatus::Complete)),
-    ] {
+    for (end, expected) in [(end(false), None), (end(true), Some(SyncStatus::Complete))] {
         node.deliver_message(first_run_id(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
         assert_eq!(node.peers.initial_sync_status(60_000), expected, "{end:?}");
     }

@@ -29,9 +29,7 @@ pub struct Sender {
     compared_ms: Vec<Option<u64>>,
     /// Whether all slots' digests have matched at least once since `contact_since_ms`.
     was_synced: bool,
-    /// The peer has sent the instances that it retains on behalf of departed nodes.
-    pub has_sent_retained: bool,
-    /// The marker that ended the peer's retained instances; `None` if it runs an older release.
+    /// Set once the peer has sent the instances that it retains on behalf of departed nodes.
     pub retained_end: Option<RetainedEnd>,
     /// The node has disconnected, timed out, or is shutting down.
     pub is_departed: bool,
@@ -60,7 +58,6 @@ impl Sender {
             is_slot_synced: vec![false; SLOTS as usize],
             compared_ms: vec![Some(now_ms); SLOTS as usize],
             was_synced: false,
-            has_sent_retained: false,
             retained_end: None,
             is_departed: false,
             is_stopping: false,

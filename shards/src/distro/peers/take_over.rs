@@ -7,7 +7,7 @@ use super::job::JobKind;
 use super::sender::Sender;
 use super::{Peers, SyncStatus};
 use crate::distro::Request;
-use crate::distro::control::{Control, ExpirySchedule, RetainedEnd, RetentionStage};
+use crate::distro::control::{Control, ExpirySchedule, RetainedEnd};
 use crate::distro::item::{Items, RunId};
 use crate::distro::queue::QueueEntry;
 use crate::key::{Core, PeerId};
@@ -47,7 +47,7 @@ impl Peers {
             }
             let is_complete = sender.retained_end.is_some_and(|end| end.is_complete)
                 || feed.identity.is_some_and(|peer| peer.is_settled);
-            has_all &= is_complete && sender.has_sent_retained && sender.is_synced();
+            has_all &= is_complete && sender.retained_end.is_some() && sender.is_synced();
             synced.push((sender, feed));
         }
         let has_quorum = (synced.len() + 1) * 2 > self.feeds.len() + 1;
@@ -164,7 +164,7 @@ impl Peers {
             return;
         }
         let end = RetainedEnd { is_complete: self.is_complete, is_relay };
-        self.send_control(number, &Control::RetainedEnd(Some(end)));
+        self.send_control(number, &Control::RetainedEnd(end));
         if let Some(feed) = self.feed_mut(number).filter(|_| !is_relay) {
             (feed.retained_sent_to, feed.was_synced) = (Some(to), false);
             self.request_digests();
@@ -202,7 +202,7 @@ impl Peers {
                 Some(Control::RelayRequest { synced }) => self.relay_publications(from, &synced),
                 Some(Control::RetainedEnd(end)) => {
                     if let Some(sender) = self.senders.get_mut(&from) {
-                        (sender.has_sent_retained, sender.retained_end) = (true, end);
+                        sender.retained_end = Some(end);
                     }
                 }
                 // After startup, ignore retained publications: they are already known and may be
@@ -211,17 +211,14 @@ impl Peers {
                 Some(Control::RetainedExpiry { run, expiry }) => {
                     self.record_departed(now_ms, run, expiry);
                 }
-                Some(Control::Retained { run, left_ms, item }) => {
-                    // Derive the expiry here, since earlier releases do not send `RetainedExpiry`
-                    // first.
-                    let elapsed_ms = (DISTRO_EXPIRY_MS as u32).saturating_sub(left_ms);
-                    let expiry = ExpirySchedule {
-                        stage: RetentionStage::All,
-                        left_ms,
-                        slow_left_ms: left_ms,
-                        elapsed_ms,
+                Some(Control::Retained { run, item, .. }) => {
+                    // The node's `RetainedExpiry` has come first.
+                    let is_retained =
+                        |it: &Sender| it.run == run && it.is_departed && !it.is_dropped;
+                    let Some((&peer, _)) = self.senders.iter().find(|(_, it)| is_retained(it))
+                    else {
+                        continue;
                     };
-                    let Some(peer) = self.record_departed(now_ms, run, expiry) else { continue };
                     let core = self.map.core_of_slot(u32::from(slot));
                     retained.entry((peer, core)).or_default().push((slot, item));
                 }
@@ -234,19 +231,12 @@ impl Peers {
     }
 
     /// Records a node that a peer reports as departed. Returns `None` if it is connected here.
-    fn record_departed(
-        &mut self,
-        now_ms: u64,
-        run: RunId,
-        expiry: ExpirySchedule,
-    ) -> Option<PeerId> {
-        let same = self.senders.iter().find(|(_, sender)| sender.run == run);
-        if let Some((peer, sender)) = same {
-            return (sender.is_departed && !sender.is_dropped).then_some(*peer);
+    fn record_departed(&mut self, now_ms: u64, run: RunId, expiry: ExpirySchedule) {
+        if self.senders.values().any(|sender| sender.run == run) {
+            return;
         }
-        let peer = self.unused_peer_id()?;
+        let Some(peer) = self.unused_peer_id() else { return };
         self.senders.insert(peer, Sender::new_departed(run, now_ms, expiry));
         self.notify_cores(|| Request::Departed { peer, is_departed: true });
-        Some(peer)
     }
 }

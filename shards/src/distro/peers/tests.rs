@@ -90,10 +90,10 @@ fn links_open_only_after_control_connection_is_drained() {
     peers.on_changes(0, Core(0), change(8));
     peers.tick(0);
     let opens = |request: &&Request| matches!(request, Request::Link(LinkRequest::Open { .. }));
-    let retained_end = Control::RetainedEnd(Some(crate::distro::control::RetainedEnd {
+    let retained_end = Control::RetainedEnd(crate::distro::control::RetainedEnd {
         is_complete: false,
         is_relay: false,
-    }));
+    });
     for (item, response) in [
         (retained_end.to_item(0), SyncResponse::default().encode()),
         ((7, Bytes::from_static(b"\x01")), SyncResponse::default().encode()),
@@ -207,7 +207,7 @@ fn starting_node_waits_a_limited_time_for_a_serving_peer_to_connect() {
 #[test]
 fn starting_node_keeps_waiting_for_a_relay_after_a_stall() {
     let end = crate::distro::control::RetainedEnd { is_complete: true, is_relay: false };
-    let (mut peers, now_ms) = node_in_initial_transfer(&Control::RetainedEnd(Some(end)));
+    let (mut peers, now_ms) = node_in_initial_transfer(&Control::RetainedEnd(end));
     peers.set_addresses(now_ms, &["other".to_owned(), "stopped".to_owned()]);
     for sender in peers.senders.values_mut() {
         sender.on_link_compared(2, &[]);

@@ -12,7 +12,6 @@ use nacre_proto::text::Pairs;
 const HAS_IP: u8 = 1;
 const HEALTHY: u8 = 2;
 const ENABLED: u8 = 4;
-/// Release 0.5.0 ignores these two flags, and lists both kinds of instances as unhealthy.
 const FAILS_CHECK: u8 = 8;
 const HIDDEN_BY_CHECK: u8 = 16;
 

@@ -39,11 +39,6 @@ impl Host {
         self.metadata().contains(MIRROR_KEY) && self.has_metadata_key(MIRROR_KEY)
     }
 
-    /// Whether this mirror is from the bridge of release 0.1, which renews it with heartbeats.
-    pub fn is_legacy_mirror(&self) -> bool {
-        self.has_metadata_key(TIMEOUT_KEY) && !self.has_metadata_key(INTERVAL_KEY)
-    }
-
     /// Reconstructs the original instance from this copy made by the migration bridge.
     pub fn to_unmirrored(&self) -> Self {
         let pairs = self.metadata_pairs();

@@ -176,18 +176,8 @@ impl Heartbeats {
         };
         let Some([host]) = service.publishers.get(client).map(Publication::hosts) else { return };
         let (ip, port) = (host.ip().to_owned(), host.port());
-        match Registration::from_client(client) {
-            Some(registration) => {
-                self.remove_registrations_before(cx, id, (&ip, port), registration)
-            }
-            // Older nodes send no registration time, so the address's owner node wins.
-            None if client.uses_heartbeats() => {
-                let members = cx.env.members.as_ref();
-                if members.is_some_and(|members| members.remote_owner(&ip, port).is_some()) {
-                    self.remove_local(cx, id, &ip, port);
-                }
-            }
-            None => {}
+        if let Some(registration) = Registration::from_client(client) {
+            self.remove_registrations_before(cx, id, (&ip, port), registration);
         }
     }
 

@@ -10,8 +10,7 @@ use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::message::result::CallError;
 use serde_json::{Value, json};
 
-/// Edits the lines of a response. That happens on the node that was reached, because the one that
-/// has responded may run an earlier release.
+/// Edits the lines of a response. That happens on the node that was reached.
 pub type Redaction = fn(&mut [Value]);
 
 /// Checks that the caller may send a request; `None` stands for an invalid one.

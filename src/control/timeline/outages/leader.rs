@@ -3,7 +3,6 @@
 //! A round covers what this node has just seen. Every few seconds, a round is a *review*, which
 //! also covers the other nodes' evidence and all records. A round writes the table at most once.
 
-use super::legacy::{Alerts, LegacyAlerts};
 use super::observe::{Subject, observe_services};
 use super::state::OutageState;
 use super::subscribers::replace_addresses;
@@ -56,7 +55,6 @@ struct Review {
     shortfalls: Arc<Shortfalls>,
     members: Vec<String>,
     timelines: Vec<(String, Option<TimelineId>)>,
-    legacy_alerts: Option<Arc<Alerts>>,
 }
 
 /// The input of one round.
@@ -152,7 +150,6 @@ impl Leader {
             shortfalls: cx.state::<OutageState>().shortfalls.load_full(),
             members: cx.members.snapshot().iter().map(|it| it.address.clone()).collect(),
             timelines: vec![(local_address(cx), cx.state::<Timeline>().id())],
-            legacy_alerts: cx.state::<LegacyAlerts>().swap(None),
         };
         for (node, reply) in peers.replies {
             review.evidence.extend(reply.evidence);
@@ -174,9 +171,6 @@ impl Leader {
         let mut notifications = Vec::new();
         if let Some(review) = &agenda.review {
             table.timelines.update(&review.members, &review.timelines, now.unix_ms);
-            if let Some(alerts) = &review.legacy_alerts {
-                alerts.copy_to(&mut table, now);
-            }
             if let Some(notifier) = &mut self.notifier {
                 notifications =
                     notifier.evaluate(&mut table, &review.shortfalls, observations, now);

@@ -205,15 +205,11 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Whether this node was removed, given the log ID of a committed membership that lacks it.
-    /// Older leaders send no ID, in which case only this node's applied membership is checked.
     fn is_node_removed(&self, log_id: Option<LogId>) -> bool {
         let Some(raft) = self.raft.borrow().clone() else { return false };
         let effective = Self::effective_membership(&raft);
         let is_absent = effective.membership().get_node(&self.identity.node).is_none();
-        match log_id {
-            Some(_) => log_id > *effective.log_id() || (is_absent && log_id == *effective.log_id()),
-            None => is_absent && effective.log_id() == self.applied.membership().log_id(),
-        }
+        log_id > *effective.log_id() || (is_absent && log_id == *effective.log_id())
     }
 
     /// Sends a request to a member, or handles it locally if that member is this node.

@@ -196,7 +196,6 @@ impl<M: Machine> Inner<M> {
                 _ => {}
             }
         }
-        // An older node ignores the transfer, but the heartbeats stop, which forces an election.
         match older {
             Some(node) if to.is_none() => Ok(node),
             Some(_) => Err(TransferError::Unsupported),

@@ -1,5 +1,5 @@
 use super::*;
-use crate::distro::item::{self, Items, Origin};
+use crate::distro::item::{self, Items};
 use crate::distro::limits::HANDOVER_MS;
 use crate::distro::{LiveNodes, Reply, Request};
 use crate::key::{Core, CoreMap, Home};
@@ -283,23 +283,4 @@ fn expired_instance_is_removed_on_all_nodes() {
     nodes[0].handle_timers(now(60_000));
     exchange_changes(&mut nodes, 60_001, [0, 1, 2]);
     assert!(nodes.iter().all(|node| instance_labels(node).is_empty()));
-}
-
-/// Older versions do not key clients by their registration time.
-#[test]
-fn older_release_registration_wins_only_if_its_node_is_responsible() {
-    let client = Origin { core: ClientKey::HEARTBEAT_FLAG, slot: 7, generation: 9 };
-    let item = item::encode_put(&service(), client, 3, &Publication::One(host("older")));
-    let items = vec![(service().slot() as u16, item.into())];
-    for is_remote in [false, true] {
-        let members = |other| LiveNodes { local: 1, nodes: vec![1, other] };
-        let mut all = (2..).map(members);
-        let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_remote);
-        let mut local = new_node(1);
-        send_distro_request(&mut local, 0, Request::Members(members.expect("one of many")));
-        register(&mut local, 0, "here");
-        apply_peer_changes(&mut local, 1, 1, &items);
-        let expected = if is_remote { vec!["older"] } else { vec!["here", "older"] };
-        assert_eq!(instance_labels(&local), expected);
-    }
 }

@@ -16,7 +16,7 @@ const ENGLISH: Partial<Record<ReasonCode, string>> = {
 
 const CHINESE: Record<ReasonCode, string> = {
   "namespace-unused": "命名空间 {namespace} 不存在，也没有客户端使用过",
-  "node-unreadable": "{node}无法访问，或运行的是较早的版本",
+  "node-unreadable": "{node}无法访问",
   "clients-unchecked": "{node}未检查客户端，请设置 nacre.auth.observe=true",
   "observation-short": "{node}只观察了 {seconds} 秒，需要 {window} 秒",
   "observation-lost":
