@@ -27,7 +27,7 @@ use nacre_admin::commands::{
     verify,
 };
 use nacre_messages::admin::Confirmation;
-use nacre_messages::health::ROLLING_CHANGE_CHECK;
+use nacre_messages::health::Check;
 use nacre_messages::lists::{ListedConfig, ListedService};
 use nacre_messages::timeline::{TimelinePage, TimelineRequest};
 use nacre_messages::to_json;
@@ -331,7 +331,7 @@ fn show_local_status(
     };
 
     if on_risk != OnRisk::Refuse && !ignore_settings {
-        for finding in health.findings.extract_if(.., |it| it.check == ROLLING_CHANGE_CHECK) {
+        for finding in health.findings.extract_if(.., |it| it.is(Check::RollingChange)) {
             note(&format!("warning: {}; complete the change on all nodes", finding.message));
         }
     }

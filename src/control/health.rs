@@ -9,9 +9,7 @@ use arc_swap::ArcSwapOption;
 use futures_lite::future;
 use futures_util::task::AtomicWaker;
 use nacre_messages::expiry::Expiry;
-use nacre_messages::health::{
-    ClusterHealth, HISTORY_CHECK, HealthFinding, WEBHOOK_CHECKS, WEBHOOK_FILTER_CHECK,
-};
+use nacre_messages::health::{Check, ClusterHealth, HealthFinding};
 use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
@@ -31,7 +29,10 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const AGE_MAX: Duration = Duration::from_secs(20);
 
 /// Each of these checks has an alert rule, whose series exists also while it passes.
-const ALERTED_CHECKS: [&str; 3] = ["database", "key-service", "ldap"];
+const ALERTED_CHECKS: [Check; 3] = [Check::Database, Check::KeyService, Check::Ldap];
+
+const WEBHOOK_CHECKS: [Check; 3] =
+    [Check::WebhookDelivery, Check::WebhookFilter, Check::WebhookSettings];
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -114,15 +115,15 @@ impl HealthState {
         let mut findings: Vec<HealthFinding> = Vec::new();
         for (node, report) in reports {
             for finding in &report.findings {
-                let is_new = match &*finding.check {
+                let is_new = if finding.is(Check::WebhookFilter) {
                     // Nodes with the same filter report the same problem.
-                    WEBHOOK_FILTER_CHECK => !findings.contains(finding),
+                    !findings.contains(finding)
+                } else if finding.is(Check::History) {
                     // All nodes have the same history.
-                    HISTORY_CHECK => findings.iter().all(|it| it.check != HISTORY_CHECK),
-                    _ => {
-                        findings.push(finding.clone().on_node(node));
-                        continue;
-                    }
+                    !findings.iter().any(|it| it.is(Check::History))
+                } else {
+                    findings.push(finding.clone().on_node(node));
+                    continue;
                 };
                 if is_new {
                     findings.push(finding.clone());
@@ -138,7 +139,7 @@ impl HealthState {
 
         let local = reports.iter().take(1).flat_map(|(_, report)| &report.findings);
         let failing = local.filter(|it| it.verdict == Verdict::No || it.is_warning());
-        let failing_checks = failing.map(|it| it.check.clone()).collect();
+        let failing_checks = failing.map(|it| it.name().to_owned()).collect();
 
         let cluster = ClusterHealth { expiry, ..ClusterHealth::new(findings) };
         self.latest.store(Some(Arc::new(Assessment { started_at, cluster, failing_checks })));
@@ -168,7 +169,8 @@ impl MetricSource for HealthState {
 }
 
 fn check_gauges(failing: &BTreeSet<String>) -> GaugeFamily {
-    let checks: BTreeSet<_> = failing.iter().map(String::as_str).chain(ALERTED_CHECKS).collect();
+    let checks: BTreeSet<_> =
+        failing.iter().map(String::as_str).chain(ALERTED_CHECKS.map(Check::name)).collect();
     let series =
         |check: &str| (vec![("check", check.to_owned())], u64::from(failing.contains(check)));
     GaugeFamily {
@@ -179,8 +181,9 @@ fn check_gauges(failing: &BTreeSet<String>) -> GaugeFamily {
 }
 
 fn webhook_warnings(health: &ClusterHealth) -> GaugeFamily {
-    let count = |check| health.findings.iter().filter(|it| it.check == check).count() as u64;
-    let series = WEBHOOK_CHECKS.map(|check| (vec![("check", check.to_owned())], count(check)));
+    let count = |check| health.findings.iter().filter(|it| it.is(check)).count() as u64;
+    let series =
+        WEBHOOK_CHECKS.map(|check| (vec![("check", check.name().to_owned())], count(check)));
     GaugeFamily {
         name: "nacre_webhook_warnings",
         help: "Problems of the webhooks of all nodes; they do not affect the verdict",

@@ -1,8 +1,7 @@
 //! Counts, logs and warns about config history that is deleted before its age limit.
 
 use crossbeam::atomic::AtomicCell;
-use nacre_messages::health::{HISTORY_CHECK, HealthFinding};
-use nacre_messages::verdict::Verdict;
+use nacre_messages::health::{Check, HealthFinding};
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::telemetry::shared_counter::{
     GaugeFamily, MetricSource, SharedCounter, SharedGauge,
@@ -96,7 +95,7 @@ impl HistoryMonitor {
             self.update(history);
             self.warning(history)
         });
-        Some(HealthFinding::new(Verdict::Yes, HISTORY_CHECK, message.flatten()?))
+        Some(HealthFinding::new(Check::History, message.flatten()?))
     }
 
     fn update(&self, history: &History) {

@@ -4,6 +4,7 @@ use super::leader_term::LeaderTerm;
 use super::limits::{ALERT_OBJECTS_MAX, PROBLEM_SERIES_MAX};
 use super::objects::Kind;
 use arc_swap::ArcSwap;
+use nacre_node::telemetry::members::Check;
 use nacre_node::telemetry::shared_counter::GaugeFamily;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -90,19 +91,19 @@ impl ProblemTracker {
         self.confirmations[job as usize].swap(false, Relaxed)
     }
 
-    /// Returns each alert's name and message; `None` means that the alert is cleared.
-    pub fn alerts(&self) -> [(&'static str, Option<String>); 5] {
+    /// Returns each alert's check and message; `None` means that the alert is cleared.
+    pub fn alerts(&self) -> [(Check, Option<String>); 5] {
         let errors = self.watch_errors.load();
         let watches = errors
             .values()
             .next()
             .map(|first| format!("{} Kubernetes watches are failing; {first}", errors.len()));
         [
-            ("kubernetes-api", watches),
-            ("kubernetes-import", self.alert(SyncJob::Import)),
-            ("kubernetes-discovery", self.alert(SyncJob::Discovery)),
-            ("kubernetes-publish", self.alert(SyncJob::Publish)),
-            ("kubernetes-config", self.alert(SyncJob::Config)),
+            (Check::KubernetesApi, watches),
+            (Check::KubernetesImport, self.alert(SyncJob::Import)),
+            (Check::KubernetesDiscovery, self.alert(SyncJob::Discovery)),
+            (Check::KubernetesPublish, self.alert(SyncJob::Publish)),
+            (Check::KubernetesConfig, self.alert(SyncJob::Config)),
         ]
     }
 

@@ -190,7 +190,6 @@ pub enum InstanceState {
     Disabled,
     Unhealthy,
     ZeroWeight,
-    /// A node of release 0.6.0 does not say why.
     Unavailable,
     Available,
 }

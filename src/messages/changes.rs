@@ -300,7 +300,6 @@ pub struct ChangeClients {
     pub updated: usize,
     pub rows: Vec<ChangeClient>,
     pub unreachable: Vec<String>,
-    /// Earlier releases omit the configs and the services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub configs: Option<Vec<RolloutSubject>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -107,7 +107,6 @@ pub struct ConfigUsage {
     pub group_name: String,
     pub data_id: String,
     pub has_newest: bool,
-    /// Absent if the client's node runs an earlier release.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub exists: Option<bool>,

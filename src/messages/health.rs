@@ -1,39 +1,14 @@
 //! Whether the cluster is healthy: `/v3/console/nacre/verdict`.
 
+#[cfg(test)]
+mod generated;
+
 use crate::expiry::Expiry;
 use crate::reasons::Reason;
 use crate::verdict::Verdict;
+pub use nacre_types::check::{Check, Severity};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-
-/// The check that fails while a node stays late.
-pub const OVERLOADED_CHECK: &str = "overloaded";
-
-/// The checks that fail if members differ in a setting: for long, or since a recent change.
-pub const SETTINGS_CHECK: &str = "settings";
-pub const ROLLING_CHANGE_CHECK: &str = "rolling-change";
-
-/// The warning that config history was deleted before its age limit. Its verdict is `yes`.
-pub const HISTORY_CHECK: &str = "history";
-
-/// The warnings that a login service is unavailable. Their verdict is `yes`: a restart is safe.
-pub const LDAP_CHECK: &str = "ldap";
-pub const PROVIDER_CHECK: &str = "identity-provider";
-
-/// The checks that fail if a login service rejects the node's own credentials.
-pub const LDAP_PASSWORD_CHECK: &str = "ldap-password";
-pub const PROVIDER_SECRET_CHECK: &str = "identity-provider-secret";
-
-/// The remark on the last use of the accepted token key.
-pub const ACCEPTED_KEY_CHECK: &str = "accepted-token-key";
-
-/// The checks of the webhooks. Their findings have the verdict `yes`, because a receiver's fault
-/// must not stop a rolling restart.
-pub const WEBHOOK_CHECKS: [&str; 3] =
-    [WEBHOOK_DELIVERY_CHECK, WEBHOOK_FILTER_CHECK, WEBHOOK_SETTINGS_CHECK];
-pub const WEBHOOK_DELIVERY_CHECK: &str = "webhook-delivery";
-pub const WEBHOOK_FILTER_CHECK: &str = "webhook-filter";
-pub const WEBHOOK_SETTINGS_CHECK: &str = "webhook-settings";
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -49,8 +24,9 @@ pub struct ClusterHealth {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HealthFinding {
-    /// What was checked, such as `quorum`.
-    pub check: String,
+    /// What was checked. A later release may add checks.
+    #[cfg_attr(test, schemars(with = "generated::CheckName"))]
+    check: String,
     /// `yes` for a remark that does not affect the health.
     pub verdict: Verdict,
     /// The member that reports it. Empty for a standalone node, or if it concerns several members.
@@ -79,8 +55,7 @@ impl ClusterHealth {
     pub fn without_details(&self) -> Self {
         let failed =
             self.findings.iter().filter(|it| it.verdict != Verdict::Yes || it.is_warning());
-        let mut findings: Vec<_> =
-            failed.map(|it| HealthFinding::new(it.verdict, &it.check, "")).collect();
+        let mut findings: Vec<_> = failed.map(HealthFinding::without_details).collect();
         findings.sort();
         findings.dedup();
         Self::new(findings)
@@ -88,9 +63,14 @@ impl ClusterHealth {
 }
 
 impl HealthFinding {
-    pub fn new(verdict: Verdict, check: &str, message: impl Into<String>) -> Self {
+    pub fn new(check: Check, message: impl Into<String>) -> Self {
+        let verdict = match check.severity() {
+            Severity::Fault => Verdict::No,
+            Severity::Unknown => Verdict::Unknown,
+            Severity::Warning | Severity::Note => Verdict::Yes,
+        };
         Self {
-            check: check.to_owned(),
+            check: check.name().to_owned(),
             verdict,
             node: String::new(),
             message: message.into(),
@@ -98,24 +78,36 @@ impl HealthFinding {
         }
     }
 
-    pub fn from_reason(verdict: Verdict, check: &str, reason: Reason) -> Self {
-        let finding = Self::new(verdict, check, &reason.text);
+    pub fn from_reason(check: Check, reason: Reason) -> Self {
+        let finding = Self::new(check, &reason.text);
         Self { coded_message: Some(reason), ..finding }
     }
 
     /// Evidence that could not be read.
     pub fn unreadable(message: impl Into<String>) -> Self {
-        Self::new(Verdict::Unknown, "unreadable", message)
+        Self::new(Check::Unreadable, message)
+    }
+
+    /// The name of the check. A member of a later release may report one that is no [`Check`].
+    pub fn name(&self) -> &str {
+        &self.check
+    }
+
+    pub fn is(&self, check: Check) -> bool {
+        self.check == check.name()
     }
 
     pub fn is_about_settings(&self) -> bool {
-        [SETTINGS_CHECK, ROLLING_CHANGE_CHECK, WEBHOOK_SETTINGS_CHECK].contains(&&*self.check)
+        self.is(Check::Settings) || self.is(Check::RollingChange) || self.is(Check::WebhookSettings)
     }
 
     /// Whether it needs attention, although it does not affect the verdict.
     pub fn is_warning(&self) -> bool {
-        WEBHOOK_CHECKS.contains(&&*self.check)
-            || [HISTORY_CHECK, LDAP_CHECK, PROVIDER_CHECK].contains(&&*self.check)
+        Check::ALL.iter().any(|check| check.severity() == Severity::Warning && self.is(*check))
+    }
+
+    fn without_details(&self) -> Self {
+        Self { node: String::new(), message: String::new(), coded_message: None, ..self.clone() }
     }
 
     pub fn on_node(self, node: &str) -> Self {

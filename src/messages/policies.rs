@@ -38,7 +38,7 @@ pub struct Policy {
     pub minimum_stages: Vec<RolloutStage>,
 }
 
-/// A policy that was just saved, with its effect. Earlier releases do not report the effect.
+/// A policy that was just saved, with its effect.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]

@@ -75,7 +75,6 @@ pub enum CauseKind {
     DependencyMissing,
     ClientProblems,
     Unhealthy,
-    /// A node of release 0.6.0 does not say why.
     Unavailable,
     Disabled,
     Drained,

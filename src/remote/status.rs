@@ -4,10 +4,9 @@ use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::Error;
 use crate::http::{HttpClient, Method};
 use crate::output::{Output, note, pluralize, table, to_cell};
-use crate::request::Encoded;
 use crate::{diagnosis, outage, parallel};
 use nacre_messages::expiry::{self, Expiry};
-use nacre_messages::health::{ClusterHealth, HealthFinding};
+use nacre_messages::health::{Check, ClusterHealth, HealthFinding};
 use nacre_messages::requests::{GetVerdict, GetVerdictDetails, ListClientProblems};
 use nacre_messages::verdict::Verdict;
 use nacre_runtime::escape;
@@ -38,21 +37,23 @@ pub fn fetch_health(client: &Client, with_details: bool) -> Result<ClusterHealth
 
 /// Adds to the server's verdict what only the caller can see: whether it reaches each address.
 fn assess(reported: ClusterHealth, servers: &[Value], members: Option<&[Value]>) -> ClusterHealth {
-    let fault = |check, message: &str| HealthFinding::new(Verdict::No, check, message);
     let mut findings = reported.findings;
 
     if let Some(members) = members
         && findings.iter().all(|it| it.verdict != Verdict::No)
     {
         if members.iter().any(|member| member["state"] != "UP") {
-            findings.push(fault("members", "a member is down"));
+            findings.push(HealthFinding::new(Check::Members, "a member is down"));
         }
         if members.iter().all(|member| member["leader"] != true) {
-            findings.push(fault("quorum", "no member is the leader"));
+            findings.push(HealthFinding::new(Check::Quorum, "no member is the leader"));
         }
     }
     for server in servers.iter().filter(|server| server["ready"] != true) {
-        findings.push(fault("server", &format!("{} is not ready", to_cell(&server["url"]))));
+        findings.push(HealthFinding::new(
+            Check::Server,
+            format!("{} is not ready", to_cell(&server["url"])),
+        ));
     }
     ClusterHealth::new(findings)
 }

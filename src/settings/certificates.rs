@@ -2,6 +2,7 @@
 
 use crate::settings::text;
 use crate::settings::text::read_bounded;
+use nacre_messages::health::Check;
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::clock::wall_ms;
 use nacre_runtime::executor::{run_blocking, tick};
@@ -156,7 +157,7 @@ impl CertificateSettings {
     /// Files that were not taken are tried again each time, so they apply once they are valid.
     pub async fn reload_on_change(self, port: Arc<TlsPort>, members: Members) {
         let name = port.handshakes.port;
-        let alert = if name == "grpc" { "reload-grpc-tls" } else { "reload-http-tls" };
+        let alert = if name == "grpc" { Check::ReloadGrpcTls } else { Check::ReloadHttpTls };
 
         // The files may have been renewed while the node was waiting for its peers.
         let is_loaded = |files: &CertificateFiles| {

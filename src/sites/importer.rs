@@ -17,6 +17,7 @@ use nacre_control::mirrors::fetch_mirror_page;
 use nacre_messages::reason;
 use nacre_messages::reasons::Reason;
 use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::members::Check;
 use nacre_node::telemetry::members::{Member, MemberStatus, Members};
 use nacre_proto::code::Code;
 use nacre_proto::standard::Message;
@@ -43,8 +44,6 @@ use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
-
-const ALERT: &str = "mirrors";
 
 /// The first pause between two connections. It doubles after each round over all servers.
 const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(100);
@@ -179,7 +178,7 @@ impl Importer {
         let problems =
             problems.map(|it| format!("{} is {}: {}", it.namespace_id, it.state, it.reason));
         let alert = Vec::from_iter(problems).join(". ");
-        self.members.set_alert(ALERT, (!alert.is_empty()).then_some(alert));
+        self.members.set_alert(Check::Mirrors, (!alert.is_empty()).then_some(alert));
 
         self.state.set_statuses(statuses);
     }

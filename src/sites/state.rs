@@ -10,6 +10,7 @@ use event_listener::{Event, EventListener};
 use futures_lite::future::BoxedLocal;
 use nacre_control::site_replication::{Origin, SiteReplication};
 use nacre_messages::sites::{ExportReader, MirrorStatus};
+use nacre_node::telemetry::members::Check;
 use nacre_node::telemetry::members::{MemberStatus, Members};
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_proto::standard::Message;
@@ -96,10 +97,10 @@ impl SiteState {
             }
 
             let reason = format!("waiting for the instances of the mirror {mirror}");
-            members.set_alert("startup", Some(reason));
+            members.set_alert(Check::Startup, Some(reason));
             sleep(POLL_INTERVAL).await;
         }
-        members.set_alert("startup", None);
+        members.set_alert(Check::Startup, None);
     }
 
     fn first_incomplete_mirror(&self, tables: &Tables, members: &Members) -> Option<String> {

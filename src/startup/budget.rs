@@ -1,6 +1,7 @@
 //! Sets up the memory budget of a node, keeps it up to date, and reports on it.
 
 use crate::settings::Settings;
+use nacre_messages::health::Check;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
@@ -64,7 +65,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
             exhausted_at = Some(now());
         }
         let is_raised = exhausted_at.is_some_and(|at| now() - at < ALERT_HOLD);
-        match (members.set_alert("memory", is_raised.then(|| ALERT.to_owned())), is_raised) {
+        match (members.set_alert(Check::Memory, is_raised.then(|| ALERT.to_owned())), is_raised) {
             (true, true) => {
                 tracing::warn!(target: "nacre::boot::budget", alert = "memory", used, state_limit, "{ALERT}")
             }

@@ -4,6 +4,7 @@ use crate::settings::Settings;
 use crate::startup::store_check::CheckedStore;
 use crate::startup::{roster, saved_instances};
 use nacre_admin::commands::reset;
+use nacre_messages::health::Check;
 use nacre_node::consistency::state_check;
 use nacre_node::kms::Kms;
 use nacre_node::telemetry::members::Members;
@@ -33,8 +34,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often to check that the key file is still in place.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-const ALERT: &str = "key-service";
 
 #[derive(Debug)]
 pub struct KeyCheckMetrics {
@@ -261,7 +260,7 @@ impl KeyWatcher {
     fn check_rotation(&mut self) {
         match self.rewrap_if_rotated() {
             Ok(is_new) => {
-                if self.members.set_alert(ALERT, None) {
+                if self.members.set_alert(Check::KeyService, None) {
                     tracing::warn!(target: "nacre::start", "the key service is available again");
                 }
                 if is_new { self.checks.renewed.inc() } else { self.checks.unchanged.inc() }
@@ -269,7 +268,7 @@ impl KeyWatcher {
             Err(error) => {
                 self.checks.failed.inc();
                 let message = format!("{error}; the node keeps running, but cannot restart");
-                if self.members.set_alert(ALERT, Some(message)) {
+                if self.members.set_alert(Check::KeyService, Some(message)) {
                     tracing::warn!(
                         target: "nacre::start",
                         %error,

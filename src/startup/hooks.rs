@@ -1,6 +1,7 @@
 //! Starts the background work of plugins: the webhook threads and the reloading of rules.
 
 use crate::settings::Settings;
+use nacre_messages::health::Check;
 use nacre_node::audit;
 use nacre_node::hooks::webhook::{self, Webhooks};
 use nacre_node::jobs;
@@ -69,7 +70,7 @@ pub fn watch_rate_limit_rules(settings: &Settings, limits: &Arc<RateLimits>, mem
                 files
             })
             .await;
-            members.set_alert("reload-rules", files.load_error());
+            members.set_alert(Check::ReloadRules, files.load_error());
         }
     };
     spawn(reload_loop).detach();

@@ -2,6 +2,7 @@
 
 use crate::startup::cluster::Node;
 use crate::startup::redirect;
+use nacre_messages::health::Check;
 use nacre_node::cluster::duplicates::Duplicates;
 use nacre_node::cluster::hello::{ClusterView, Hello};
 use nacre_node::cluster::lag::LagDetector;
@@ -56,7 +57,7 @@ pub struct ClusterMonitor {
     /// Members that were up earlier and are now down.
     lost: BTreeSet<u64>,
     /// The alerts whose end must be logged too.
-    logged_alerts: RefCell<BTreeSet<&'static str>>,
+    logged_alerts: RefCell<BTreeSet<Check>>,
     /// The memory limit that each member last reported. A member that is down keeps its entry,
     /// because the state must fit when it returns.
     memory_limits: BTreeMap<u64, u64>,
@@ -135,7 +136,7 @@ impl ClusterMonitor {
 
         let alert = self.duplicates.alert();
         self.group.set_has_duplicate(alert.is_some());
-        self.set_alert("duplicate-node", alert);
+        self.set_alert(Check::DuplicateNode, alert);
 
         let may_differ = self.duplicates.has_any_served() && cluster.status.voter_count() == 1;
         self.node.shared.readiness.set_impairment(Impairment::Duplicate, may_differ);
@@ -146,7 +147,7 @@ impl ClusterMonitor {
         roster.update(cluster, self.node.local_node.incarnation);
 
         let alert = roster.alert(cluster.listed).filter(|_| self.node.is_member.get());
-        self.set_alert("members-not-joined", alert);
+        self.set_alert(Check::MembersNotJoined, alert);
     }
 
     fn assess(&self, cluster: &ClusterSurvey<'_>) -> Rc<Assessment> {
@@ -266,13 +267,13 @@ impl ClusterMonitor {
             !foreign.is_empty() || shared.readiness.has_impairment(Impairment::Foreign);
         let is_late = assessment.late.contains(cluster.status.node);
         let behind_alert = if is_late { LATE_BEHIND_ALERT } else { BEHIND_ALERT };
-        for (name, is_raised, message) in [
-            ("quorum", !has_quorum && !is_forked, "no quorum; writes are rejected"),
-            ("behind", is_behind && !is_forked && self.node.is_member.get(), behind_alert),
-            ("forked", is_forked, FORKED_ALERT),
-            ("foreign-cluster", is_foreign, &foreign_alert),
+        for (check, is_raised, message) in [
+            (Check::Quorum, !has_quorum && !is_forked, "no quorum; writes are rejected"),
+            (Check::Behind, is_behind && !is_forked && self.node.is_member.get(), behind_alert),
+            (Check::Forked, is_forked, FORKED_ALERT),
+            (Check::ForeignCluster, is_foreign, &foreign_alert),
         ] {
-            self.set_alert(name, is_raised.then(|| message.to_owned()));
+            self.set_alert(check, is_raised.then(|| message.to_owned()));
         }
 
         // A late member's report may still name a member that has died.
@@ -280,15 +281,15 @@ impl ClusterMonitor {
         let missing = Vec::from_iter(assessment.missing.iter().copied().filter(is_running));
         let missing = format_member_addresses(cluster, &missing);
         let message = || format!("{INCOMPLETE_ALERT}: {missing}");
-        self.set_alert("incomplete-view", (!missing.is_empty()).then(message));
+        self.set_alert(Check::IncompleteView, (!missing.is_empty()).then(message));
         let failing = self.failing_links(cluster, assessment);
         let message = || format!("{LINKS_DOWN_ALERT}: {}", failing.join(", "));
-        self.set_alert("links-down", (!failing.is_empty()).then(message));
+        self.set_alert(Check::LinksDown, (!failing.is_empty()).then(message));
         let message = || format!("unreachable members: {}", unreachable.join(", "));
-        shared.members.set_alert("members", (!unreachable.is_empty()).then(message));
+        shared.members.set_alert(Check::Members, (!unreachable.is_empty()).then(message));
         let unready = cluster.unready_members(now());
         let message = || format!("members are not ready: {}", unready.join(", "));
-        shared.members.set_alert("members-not-ready", (!unready.is_empty()).then(message));
+        shared.members.set_alert(Check::MembersNotReady, (!unready.is_empty()).then(message));
         shared.members.set_health(ClusterHealth {
             has_quorum,
             has_complete_lists: assessment.has_complete_lists(),
@@ -313,18 +314,18 @@ impl ClusterMonitor {
         peers
     }
 
-    fn set_alert(&self, name: &'static str, alert: Option<String>) {
-        let has_changed = self.node.shared.members.set_alert(name, alert.clone());
+    fn set_alert(&self, check: Check, alert: Option<String>) {
+        let has_changed = self.node.shared.members.set_alert(check, alert.clone());
         // Do not log the quorum alert during startup, which logs its own progress.
-        let is_logged = self.node.local_node.is_serving() || name != "quorum";
+        let is_logged = self.node.local_node.is_serving() || check != Check::Quorum;
         let mut logged = self.logged_alerts.borrow_mut();
         match alert {
             Some(message) if has_changed && is_logged => {
-                logged.insert(name);
-                tracing::warn!(target: "nacre::boot::keeper", alert = name, "{message}")
+                logged.insert(check);
+                tracing::warn!(target: "nacre::boot::keeper", alert = check.name(), "{message}")
             }
-            None if logged.remove(name) => {
-                tracing::warn!(target: "nacre::boot::keeper", alert = name, "alert resolved")
+            None if logged.remove(&check) => {
+                tracing::warn!(target: "nacre::boot::keeper", alert = check.name(), "alert resolved")
             }
             _ => {}
         }

@@ -1,6 +1,6 @@
 //! Raises the alert `overloaded` while the node stays late, and names the probable cause.
 
-use nacre_messages::health::OVERLOADED_CHECK as ALERT;
+use nacre_messages::health::Check;
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::executor::{lateness, now, tick};
 use nacre_runtime::process::scheduling::SchedulerTotals;
@@ -71,8 +71,8 @@ pub async fn monitor_overload(members: Members) {
 
         if excess.is_zero() {
             if episode.take().is_some_and(|episode| episode.is_reported) {
-                members.set_alert(ALERT, None);
-                tracing::warn!(target: "nacre::boot::budget", alert = ALERT, "alert resolved");
+                members.set_alert(Check::Overloaded, None);
+                tracing::warn!(target: "nacre::boot::budget", alert = Check::Overloaded.name(), "alert resolved");
             }
             continue;
         }
@@ -85,8 +85,8 @@ pub async fn monitor_overload(members: Members) {
         if excess == ALERT_AFTER && !std::mem::replace(&mut episode.is_reported, true) {
             let used = SchedulerTotals::read().since(episode.totals_at_start);
             let message = Cause::derive(used, now() - episode.started_at).message();
-            tracing::warn!(target: "nacre::boot::budget", alert = ALERT, "{message}");
-            members.set_alert(ALERT, Some(message));
+            tracing::warn!(target: "nacre::boot::budget", alert = Check::Overloaded.name(), "{message}");
+            members.set_alert(Check::Overloaded, Some(message));
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Reports what a starting member is waiting for, in `nacre status` and periodically in the log.
 
 use crate::startup::cluster::Node;
+use nacre_messages::health::Check;
 use nacre_node::cluster::limits::WARN_INTERVAL;
 use nacre_runtime::executor::{now, sleep};
 use std::fmt::Display;
@@ -44,7 +45,7 @@ impl<'a> StartupProgress<'a> {
             tracing::warn!(target: "nacre::cluster::founding", %reason, "not ready yet");
         }
 
-        self.node.shared.members.set_alert("startup", Some(reason));
+        self.node.shared.members.set_alert(Check::Startup, Some(reason));
         sleep(POLL_INTERVAL).await;
     }
 
@@ -83,6 +84,6 @@ impl<'a> StartupProgress<'a> {
 
 impl Drop for StartupProgress<'_> {
     fn drop(&mut self) {
-        self.node.shared.members.set_alert("startup", None);
+        self.node.shared.members.set_alert(Check::Startup, None);
     }
 }

@@ -34,6 +34,7 @@ use nacre_control::health::HealthState;
 use nacre_control::history_report::HistoryMonitor;
 use nacre_control::timeline::state::Timeline;
 use nacre_control::timeline::writer::WriterThread;
+use nacre_messages::health::Check;
 use nacre_node::cluster::CoreLinks;
 use nacre_node::cluster::transfer::LeaderTransferSlot;
 use nacre_node::problems::ProblemMetrics;
@@ -221,7 +222,7 @@ fn start_metrics(
     config: metrics::MetricsConfig,
 ) -> Result<(Arc<Metrics>, CoreLinks, Arc<SharedStates>), FatalError> {
     common_settings::record(settings, &config.members);
-    config.members.set_alert("nacos-conflicts", settings.conflict_alert.clone());
+    config.members.set_alert(Check::NacosConflicts, settings.conflict_alert.clone());
     let states = Arc::<SharedStates>::default();
     let config = config
         .with_source(states.get::<HealthState>())

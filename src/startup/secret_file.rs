@@ -1,6 +1,7 @@
 //! Reloads the cluster secret file at runtime, so that the secret can be rotated without a restart.
 
 use crate::settings::{keys, read_secret_file};
+use nacre_messages::health::Check;
 use nacre_node::cluster::{CurrentSecret, Secret};
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::executor::run_blocking;
@@ -51,6 +52,6 @@ impl SecretFile {
 
         let describe =
             |reason| format!("failed to reload {file}, so the next start will fail: {reason}");
-        self.members.set_alert("reload-cluster-secret", self.last_error.as_ref().map(describe));
+        self.members.set_alert(Check::ReloadClusterSecret, self.last_error.as_ref().map(describe));
     }
 }

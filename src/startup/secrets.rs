@@ -10,6 +10,7 @@ use crate::startup::shared::NodeContext;
 use crate::startup::token_key::TokenKeyCopy;
 use crate::startup::{common_settings, trusted_cas};
 use nacre_auth::AuthPolicy;
+use nacre_messages::health::Check;
 use nacre_node::telemetry::members::Members;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::process::signals;
@@ -32,10 +33,6 @@ const SETTLE_TIME: Duration = Duration::from_millis(100);
 /// At every such check, the dates of the trusted CAs are read, and an invalid file is validated
 /// again, because its error may be in another file.
 const SLOW_CHECK_PERIOD: u64 = 5;
-
-const KEY_ALERT: &str = "reload-signing-key";
-const OVERRIDDEN_ALERT: &str = "secret-overridden";
-const SETTINGS_ALERT: &str = "reload-settings";
 
 /// A start fails without the file of `--config`, and takes the defaults without the default file.
 const MISSING_FILE: &str = "the file is missing, so the next start will fail or lack its settings";
@@ -90,7 +87,7 @@ pub(super) fn start(shared: &NodeContext, cipher: SmallFileCipher) -> io::Result
             if check.is_multiple_of(SLOW_CHECK_PERIOD) {
                 let deadlines = trusted_cas::read_deadlines(&reloader.settings, &reloader.tables);
                 expiries.trusted_cas.store(Arc::new(deadlines));
-                let is_invalid = reloader.members.alerts().contains_key(SETTINGS_ALERT);
+                let is_invalid = reloader.members.alerts().contains_key(&Check::ReloadSettings);
                 if is_invalid && reloader.stamp.is_some() {
                     reloader.validate_settings();
                 }
@@ -137,7 +134,7 @@ impl SecretReloader {
         let Some(path) = &self.settings.file else { return };
         if is_missing(path) {
             self.stamp = None;
-            return self.set_alert(SETTINGS_ALERT, Some(MISSING_FILE.to_owned()));
+            return self.set_alert(Check::ReloadSettings, Some(MISSING_FILE.to_owned()));
         }
 
         let stamp = read_file_stamp(path);
@@ -159,7 +156,7 @@ impl SecretReloader {
             if error.is_some() {
                 self.policy.keys.count_rejected_key();
             }
-            self.set_alert(KEY_ALERT, error);
+            self.set_alert(Check::ReloadSigningKey, error);
 
             self.reload_database(&file);
             self.reload_ldap(&file);
@@ -172,7 +169,7 @@ impl SecretReloader {
     fn validate_settings(&self) {
         let errors = self.settings.sources.validate_file().err();
         let message = errors.map(|it| format!("the next start will fail: {}", join(&it)));
-        self.set_alert(SETTINGS_ALERT, message);
+        self.set_alert(Check::ReloadSettings, message);
     }
 
     /// An operator who has replaced a leaked secret must not believe that it is revoked.
@@ -189,13 +186,16 @@ impl SecretReloader {
         }
 
         self.settled_secrets = settled;
-        self.set_alert(OVERRIDDEN_ALERT, (!messages.is_empty()).then(|| messages.join("; ")));
+        self.set_alert(
+            Check::SecretOverridden,
+            (!messages.is_empty()).then(|| messages.join("; ")),
+        );
     }
 
-    fn set_alert(&self, name: &'static str, message: Option<String>) {
+    fn set_alert(&self, check: Check, message: Option<String>) {
         let message = self.settings.file.as_ref().zip(message);
         let message = message.map(|(path, text)| format!("{}: {text}", path.display()));
-        if self.members.set_alert(name, message.clone())
+        if self.members.set_alert(check, message.clone())
             && let Some(message) = message
         {
             tracing::warn!(target: "nacre::auth", "{message}");

@@ -1,5 +1,6 @@
 //! Updates the metrics and alerts for the node's limits on open files and unfinished uploads.
 
+use nacre_messages::health::Check;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::CoreMetricsHandle;
@@ -13,7 +14,6 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 /// The alert stays raised for this long after a rejection.
 const ALERT_HOLD: Duration = Duration::from_secs(30);
 
-const ALERT: &str = "open-files";
 const MESSAGE: &str = "the limit of open files is reached and new client connections are closed; \
                        raise it (ulimit -n, or LimitNOFILE in systemd)";
 
@@ -27,16 +27,19 @@ pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
             reached_at = Some(now());
         }
         let is_raised = reached_at.is_some_and(|at| now() - at < ALERT_HOLD);
-        match (members.set_alert(ALERT, is_raised.then(|| MESSAGE.to_owned())), is_raised) {
+        match (
+            members.set_alert(Check::OpenFiles, is_raised.then(|| MESSAGE.to_owned())),
+            is_raised,
+        ) {
             (true, true) => {
                 let limit = open_files::soft_limit();
                 let reserved = open_files::reserved_count(limit);
                 tracing::warn!(
-                    target: "nacre::boot::budget", alert = ALERT, limit, reserved, "{MESSAGE}"
+                    target: "nacre::boot::budget", alert = Check::OpenFiles.name(), limit, reserved, "{MESSAGE}"
                 );
             }
             (true, false) => {
-                tracing::warn!(target: "nacre::boot::budget", alert = ALERT, "alert resolved");
+                tracing::warn!(target: "nacre::boot::budget", alert = Check::OpenFiles.name(), "alert resolved");
             }
             (false, _) => {}
         }

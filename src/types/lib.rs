@@ -6,6 +6,7 @@
 //! late, and [`absence`] how long its clients may be away.
 
 pub mod absence;
+pub mod check;
 pub mod lag;
 mod name;
 pub mod permissions;

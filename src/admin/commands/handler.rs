@@ -14,6 +14,7 @@ use nacre_control::site_replication::SiteReplication;
 use nacre_control::timeline::queries::fetch_page;
 use nacre_control::timeline::reader::Reader;
 use nacre_messages::admin::Confirmation;
+use nacre_messages::health::Check;
 use nacre_messages::timeline::TimelineRequest;
 use nacre_messages::to_json;
 use nacre_node::audit::action::{Action, Object, ServerAction};
@@ -152,7 +153,7 @@ impl AdminHandler {
 
     /// Returns the Raft group. Fails until the store is open.
     pub fn raft_group(&self) -> Result<Group<Replica>, CommandError> {
-        let starting = || match self.context.members.alerts().get("startup") {
+        let starting = || match self.context.members.alerts().get(&Check::Startup) {
             Some(reason) => CommandError::cannot_run(format!("the node is not ready: {reason}")),
             None => CommandError::cannot_run("the node is still replaying its log; retry shortly"),
         };

@@ -10,6 +10,7 @@ pub use metrics::BackupMetrics;
 
 use error::BackupError;
 use job::BackupJob;
+use nacre_messages::health::Check;
 use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::members::Members;
 use std::io;
@@ -18,9 +19,6 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread::{self, Builder};
 use std::time::Duration;
-
-/// The name of the alert that `nacre status` shows while backups fail.
-const ALERT: &str = "backup";
 
 /// Delay before a failed or stale backup is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -105,7 +103,8 @@ impl BackupSchedule {
             let directory = self.settings.directory.display();
             tracing::warn!(target: "nacre::local_admin::schedule", %directory, %error, "scheduled backup failed");
         }
-        self.members.set_alert(ALERT, error.map(|error| format!("scheduled backup: {error}")));
+        self.members
+            .set_alert(Check::Backup, error.map(|error| format!("scheduled backup: {error}")));
         self.metrics.failing.set(u64::from(error.is_some()));
     }
 }

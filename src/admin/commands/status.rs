@@ -7,7 +7,7 @@ use super::handler::{AdminContext, AdminHandler};
 use nacre_control::enforcement::unenforced_namespaces;
 use nacre_control::node_checks::credentials::{list_certificates, with_api_tokens};
 use nacre_control::timeline::outages::state::prepare_list;
-use nacre_messages::health::{ClusterHealth, HealthFinding, WEBHOOK_DELIVERY_CHECK};
+use nacre_messages::health::{Check, ClusterHealth, HealthFinding};
 use nacre_messages::status::{
     CoreCounts, CoreStatus, Invitation, LimitUsage, MemberState, NodeStatus, STATE_UP, StoreMember,
     StoreStatus, THIS_NODE, UNREACHABLE,
@@ -46,7 +46,7 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 /// The leader sends the alerts of the whole cluster, so its failures concern every node.
 fn is_webhook_failure_of_peer(context: &AdminContext, finding: &HealthFinding) -> bool {
     let is_peer = |it: &Member| it.address == finding.node && it.status != MemberStatus::Local;
-    finding.check == WEBHOOK_DELIVERY_CHECK && context.members.snapshot().iter().any(is_peer)
+    finding.is(Check::WebhookDelivery) && context.members.snapshot().iter().any(is_peer)
 }
 
 async fn check_node(context: &AdminContext) -> ClusterHealth {
@@ -108,7 +108,7 @@ pub async fn collect_status(handler: &AdminHandler) -> NodeStatus {
         fine: health.verdict == Verdict::Yes,
         verdict: Some(health.verdict),
         findings: Some(health.findings),
-        alerts: alerts.iter().map(|(name, text)| (name.to_string(), text.clone())).collect(),
+        alerts: alerts.iter().map(|(name, text)| (name.name().to_owned(), text.clone())).collect(),
         version: env!("CARGO_PKG_VERSION").to_string(),
         cluster_version: Some(context.replica.cluster_version()),
         cluster_version_supported: Some(version::SUPPORTED),

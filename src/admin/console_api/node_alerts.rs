@@ -7,7 +7,7 @@ use nacre_api::http_api::config::reader::ReadAccess;
 use nacre_api::http_api::input::Input;
 use nacre_api::http_api::typed_reply::Json;
 use nacre_control::health::HealthState;
-use nacre_control::node_checks::DISK_FULL_CHECK;
+use nacre_messages::health::Check;
 use nacre_messages::overview::NodeAlerts;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::ReadinessState;
@@ -20,18 +20,18 @@ pub fn local_alerts(api: &Api, input: &Input<'_>) -> Json<NodeAlerts> {
     let (alerts, health) = (info.members.alerts(), info.members.health());
     let is_set = |gauge| info.metrics.gauge(gauge) > 0;
     let causes = [
-        ("quorum", health.is_some_and(|health| !health.has_quorum || health.is_forked)),
-        ("disk-full", is_set(Gauge::StoreReadOnly) && !forwards_writes(api)),
-        ("disk-failed", is_set(Gauge::StoreLatched)),
-        ("database", info.database.is_some() && !is_set(Gauge::DatabaseUp)),
-        ("memory", alerts.contains_key("memory")),
+        (Check::Quorum, health.is_some_and(|health| !health.has_quorum || health.is_forked)),
+        (Check::DiskFull, is_set(Gauge::StoreReadOnly) && !forwards_writes(api)),
+        (Check::DiskFailed, is_set(Gauge::StoreLatched)),
+        (Check::Database, info.database.is_some() && !is_set(Gauge::DatabaseUp)),
+        (Check::Memory, alerts.contains_key(&Check::Memory)),
     ];
     let causes = causes.into_iter().filter(|(_, applies)| *applies);
-    let writes_rejected = causes.map(|(cause, _)| cause.to_owned()).collect();
+    let writes_rejected = causes.map(|(cause, _)| cause.name().to_owned()).collect();
 
     let mut visible = BTreeMap::new();
     if ReadAccess::new(api, input).is_on_call() {
-        visible.extend(alerts.iter().map(|(name, text)| (name.to_string(), text.clone())));
+        visible.extend(alerts.iter().map(|(name, text)| (name.name().to_owned(), text.clone())));
     }
     Json::new(&NodeAlerts { writes_rejected, alerts: visible })
 }
@@ -47,5 +47,5 @@ fn forwards_writes(api: &Api) -> bool {
 
     let mut findings = assessment.cluster.findings.iter();
     api.info.readiness.state() == ReadinessState::Up
-        && !findings.any(|it| it.check == DISK_FULL_CHECK && it.node == leader.address)
+        && !findings.any(|it| it.is(Check::DiskFull) && it.node == leader.address)
 }

@@ -8,8 +8,7 @@ use crate::query::{NodeQuery, local_address, query_node};
 use futures_lite::future;
 use futures_util::future::join_all;
 use nacre_messages::expiry::{self, Expiry};
-use nacre_messages::health::{ClusterHealth, HealthFinding, OVERLOADED_CHECK};
-use nacre_messages::verdict::Verdict;
+use nacre_messages::health::{Check, ClusterHealth, HealthFinding};
 use nacre_node::telemetry::common_settings::FingerprintKey;
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_runtime::executor::{now, sleep, spawn};
@@ -116,8 +115,7 @@ async fn peer_health(cx: &Context, member: &Member, key: FingerprintKey) -> Node
 
     let finding = match member.is_late {
         true => HealthFinding::new(
-            Verdict::No,
-            OVERLOADED_CHECK,
+            Check::Overloaded,
             "the node responds too late to report its health; check its CPU",
         ),
         false => HealthFinding::unreadable("the node does not report its health"),

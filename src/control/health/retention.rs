@@ -1,8 +1,7 @@
 //! Remembers the other members' values of the settings that delete replicated data.
 
 use super::NodeHealth;
-use nacre_messages::health::{HealthFinding, SETTINGS_CHECK};
-use nacre_messages::verdict::Verdict;
+use nacre_messages::health::{Check, HealthFinding};
 use nacre_node::telemetry::members::{Member, MemberStatus};
 use nacre_shards::retention::{Retention, RetentionSetting, RetentionValues};
 use std::collections::BTreeMap;
@@ -62,7 +61,7 @@ impl PeerRetention {
                 let own = local.get(setting.name());
                 if own.is_some() && values.get(setting.name()) > own {
                     let message = format!("{key} was higher on {address}, and still applies");
-                    findings.push(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, message));
+                    findings.push(HealthFinding::new(Check::SettingsRemark, message));
                 }
             }
         }
@@ -88,7 +87,7 @@ pub(super) fn compare_memory(reports: &[(String, NodeHealth)]) -> Option<HealthF
          history",
         lower.join(", ")
     );
-    Some(HealthFinding::new(Verdict::Yes, SETTINGS_CHECK, message))
+    Some(HealthFinding::new(Check::SettingsRemark, message))
 }
 
 #[cfg(test)]

@@ -1,11 +1,8 @@
 //! Compares the members' fingerprints of the settings that must be equal.
 
 use super::NodeHealth;
-use nacre_messages::health::{
-    HealthFinding, ROLLING_CHANGE_CHECK, SETTINGS_CHECK, WEBHOOK_SETTINGS_CHECK,
-};
+use nacre_messages::health::{Check, HealthFinding};
 use nacre_messages::reason;
-use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook;
 use nacre_node::telemetry::common_settings::SettingFingerprint;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,10 +26,10 @@ struct Difference {
 
 pub fn compare(reports: &[(String, NodeHealth)]) -> Vec<HealthFinding> {
     let finding = |Difference { key, nodes, others, is_rolling }| {
-        let check = if is_rolling { ROLLING_CHANGE_CHECK } else { SETTINGS_CHECK };
+        let check = if is_rolling { Check::RollingChange } else { Check::Settings };
         let reason =
             reason!(SettingDiffers, "{key} differs on {nodes} from {others}", key, nodes, others);
-        HealthFinding::from_reason(Verdict::No, check, reason)
+        HealthFinding::from_reason(check, reason)
     };
     differences(reports, |it| &it.settings).map(finding).collect()
 }
@@ -47,7 +44,7 @@ pub fn compare_webhooks(reports: &[(String, NodeHealth)]) -> Vec<HealthFinding> 
             nodes,
             others
         );
-        HealthFinding::from_reason(Verdict::Yes, WEBHOOK_SETTINGS_CHECK, reason)
+        HealthFinding::from_reason(Check::WebhookSettings, reason)
     };
     differences(reports, |it| &it.webhooks).map(finding).collect()
 }
@@ -119,7 +116,7 @@ mod tests {
 
             let differences = compare(&reports);
             assert_eq!(
-                differences.first().map(|it| (&*it.message, it.check == ROLLING_CHANGE_CHECK)),
+                differences.first().map(|it| (&*it.message, it.is(Check::RollingChange))),
                 expected
             );
         }

@@ -5,12 +5,8 @@ use nacre_auth::keys::AcceptedKeyUse;
 use nacre_auth::ldap::LdapDirectory;
 use nacre_auth::oidc::OidcProvider;
 use nacre_messages::expiry::{self, Expiry, format_duration};
-use nacre_messages::health::{
-    ACCEPTED_KEY_CHECK, HealthFinding, LDAP_CHECK, LDAP_PASSWORD_CHECK, PROVIDER_CHECK,
-    PROVIDER_SECRET_CHECK,
-};
+use nacre_messages::health::{Check, HealthFinding};
 use nacre_messages::reason;
-use nacre_messages::verdict::Verdict;
 use nacre_node::telemetry::expiry::{Expiries, token_warning_s};
 
 /// The node's own certificates and the CAs that it trusts, in no order.
@@ -65,7 +61,7 @@ pub(super) fn check(policy: &AuthPolicy, expiries: &Expiries) -> Vec<HealthFindi
     for port in &expiries.ports {
         if let Err(error) = port.expiry().check(now_s) {
             let message = format!("the certificate of port {} {error}", port.handshakes.port);
-            findings.push(HealthFinding::new(Verdict::No, "certificate", message));
+            findings.push(HealthFinding::new(Check::Certificate, message));
         }
     }
 
@@ -87,12 +83,12 @@ fn check_directory(directory: &LdapDirectory) -> Vec<HealthFinding> {
         let message = format!(
             "the LDAP directory rejects the search account's nacos.core.auth.ldap.password; {effect}"
         );
-        findings.push(HealthFinding::new(Verdict::No, LDAP_PASSWORD_CHECK, message));
+        findings.push(HealthFinding::new(Check::LdapPassword, message));
     }
 
     for (server, error) in directory.server_failures() {
         let message = format!("{server} is unavailable: {error}");
-        findings.push(HealthFinding::new(Verdict::Yes, LDAP_CHECK, message));
+        findings.push(HealthFinding::new(Check::Ldap, message));
     }
     findings
 }
@@ -102,12 +98,12 @@ fn check_provider(provider: &OidcProvider) -> Vec<HealthFinding> {
     if provider.is_secret_rejected() {
         let message =
             "the identity provider rejects the OIDC client ID or secret, so single sign-on fails";
-        findings.push(HealthFinding::new(Verdict::No, PROVIDER_SECRET_CHECK, message));
+        findings.push(HealthFinding::new(Check::IdentityProviderSecret, message));
     }
 
     if let Some(error) = provider.failure() {
         let message = format!("failed to fetch the keys of the OIDC identity provider: {error}");
-        findings.push(HealthFinding::new(Verdict::Yes, PROVIDER_CHECK, message));
+        findings.push(HealthFinding::new(Check::IdentityProvider, message));
     }
     findings
 }
@@ -118,5 +114,5 @@ fn describe_key_use(key: AcceptedKeyUse, now_s: u64) -> HealthFinding {
         Some(_) => reason!(AcceptedKeyUsed, "last used {age} ago", age),
         None => reason!(AcceptedKeyUnused, "not used since it was loaded {age} ago", age),
     };
-    HealthFinding::from_reason(Verdict::Yes, ACCEPTED_KEY_CHECK, reason)
+    HealthFinding::from_reason(Check::AcceptedTokenKey, reason)
 }

@@ -1,10 +1,9 @@
 //! What keeps a node's webhooks from delivering. No finding affects the verdict.
 
 use futures_lite::future;
-use nacre_messages::health::{HealthFinding, WEBHOOK_DELIVERY_CHECK, WEBHOOK_FILTER_CHECK};
+use nacre_messages::health::{Check, HealthFinding};
 use nacre_messages::reason;
 use nacre_messages::reasons::Reason;
-use nacre_messages::verdict::Verdict;
 use nacre_node::hooks::webhook::{self, Format, Settings, Webhooks};
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_runtime::executor::sleep;
@@ -28,17 +27,17 @@ pub(super) async fn check(
     tables: &Tables,
     shard_client: &ShardClient,
 ) -> Vec<HealthFinding> {
-    let finding = |check, reason| HealthFinding::from_reason(Verdict::Yes, check, reason);
+    let finding = |check, reason| HealthFinding::from_reason(check, reason);
     let mut findings = Vec::new();
     for queue in &webhooks.0 {
         if let Some(error) = queue.delivery_problem() {
             let number = queue.settings.number.unwrap_or_default();
             let receiver = queue.settings.address.authority();
             let reason = reason!(WebhookFailing, "{error}", number, receiver, error);
-            findings.push(finding(WEBHOOK_DELIVERY_CHECK, reason));
+            findings.push(finding(Check::WebhookDelivery, reason));
         }
         if let Some(note) = format_note(&queue.settings) {
-            findings.push(HealthFinding::new(Verdict::Yes, "webhook-format", note));
+            findings.push(HealthFinding::new(Check::WebhookFormat, note));
         }
     }
 
@@ -50,13 +49,13 @@ pub(super) async fn check(
     let Some(created) = list_namespaces(shard_client).await else {
         let reason =
             reason!(FilterUnchecked, "not checked, because the namespaces could not be read");
-        findings.push(finding(WEBHOOK_FILTER_CHECK, reason));
+        findings.push(finding(Check::WebhookFilter, reason));
         return findings;
     };
     for queue in &webhooks.0 {
         for pattern in queue.settings.events.namespaces() {
             let problem = filter_problem(&queue.settings, pattern, &created, tables);
-            findings.extend(problem.map(|it| finding(WEBHOOK_FILTER_CHECK, it)));
+            findings.extend(problem.map(|it| finding(Check::WebhookFilter, it)));
         }
     }
     findings

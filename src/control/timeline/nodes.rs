@@ -3,7 +3,7 @@
 use super::state::Timeline;
 use crate::context::Context;
 use crate::query::local_address;
-use nacre_messages::health::OVERLOADED_CHECK;
+use nacre_messages::health::Check;
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_node::telemetry::members::MemberStatus;
 use nacre_timeline::record::{Kind, Record};
@@ -75,7 +75,7 @@ impl NodeWatcher {
     /// Follows the alert `overloaded`.
     fn overload_change(&mut self, cx: &Context, address: &str) -> Option<Record> {
         let now_ms = cx.epoch.unix_ms();
-        match (cx.members.alerts().get(OVERLOADED_CHECK), self.overloaded_since_ms) {
+        match (cx.members.alerts().get(&Check::Overloaded), self.overloaded_since_ms) {
             (Some(message), None) => {
                 self.overloaded_since_ms = Some(now_ms);
                 let mut record = Record::for_node(now_ms, Kind::NodeOverloaded, address);

@@ -12,6 +12,7 @@ use nacre_storage::raft::encoding::Totals;
 use nacre_storage::raft::group::MemberList;
 use nacre_storage::raft::store::redb_file::Identity;
 use nacre_storage::raft::{Group, RaftRole};
+use nacre_types::check::Check;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -24,8 +25,6 @@ pub const MARKER_FILE: &str = "diverged";
 
 const QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
-const MISMATCH_ALERT: &str = "state-mismatch";
-const DIVERGED_ALERT: &str = "diverged";
 const DIVERGED_MESSAGE: &str = "this node's state differs from that of a quorum, so it is out of service; \
                         back it up, then start it with an empty data directory";
 
@@ -135,13 +134,13 @@ impl StateChecker {
         let addresses: Vec<&str> = mismatched.iter().map(|node| &*roster.peers[node]).collect();
         let alert = (!addresses.is_empty())
             .then(|| format!("the state of {} differs from this node's", addresses.join(", ")));
-        self.members.set_alert(MISMATCH_ALERT, alert);
+        self.members.set_alert(Check::StateMismatch, alert);
     }
 
     fn stop_serving(&self) {
         tracing::error!(target: "nacre::consistency::state_check", "{DIVERGED_MESSAGE}");
         self.metrics.set_gauge(Gauge::StateDiverged, 1);
-        self.members.set_alert(DIVERGED_ALERT, Some(DIVERGED_MESSAGE.to_owned()));
+        self.members.set_alert(Check::Diverged, Some(DIVERGED_MESSAGE.to_owned()));
         self.readiness.set_impairment(Impairment::Diverged, true);
     }
 }

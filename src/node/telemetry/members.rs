@@ -2,6 +2,7 @@
 
 use super::common_settings::CommonSettings;
 use arc_swap::{ArcSwap, ArcSwapOption};
+pub use nacre_types::check::Check;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -56,7 +57,7 @@ pub struct Members(Arc<MembersInner>);
 #[derive(Debug, Default)]
 struct MembersInner {
     members: ArcSwap<Vec<Member>>,
-    alerts: ArcSwap<BTreeMap<&'static str, String>>,
+    alerts: ArcSwap<BTreeMap<Check, String>>,
     /// The cluster's health; `None` on a standalone node.
     health: ArcSwapOption<ClusterHealth>,
     common_settings: CommonSettings,
@@ -92,21 +93,21 @@ impl Members {
         self.0.health.store(Some(Arc::new(health)));
     }
 
-    /// Problems that need an operator's attention, by name. Any of them fails `nacre status`.
-    pub fn alerts(&self) -> Arc<BTreeMap<&'static str, String>> {
+    /// Problems that need an operator's attention, by check.
+    pub fn alerts(&self) -> Arc<BTreeMap<Check, String>> {
         self.0.alerts.load_full()
     }
 
     /// Raises an alert, or clears it with `None`. Returns whether that changed anything.
-    pub fn set_alert(&self, name: &'static str, message: Option<String>) -> bool {
-        if self.0.alerts.load().get(name) == message.as_ref() {
+    pub fn set_alert(&self, check: Check, message: Option<String>) -> bool {
+        if self.0.alerts.load().get(&check) == message.as_ref() {
             return false;
         }
         self.0.alerts.rcu(|alerts| {
             let mut alerts = BTreeMap::clone(alerts);
             match &message {
-                Some(message) => alerts.insert(name, message.clone()),
-                None => alerts.remove(name),
+                Some(message) => alerts.insert(check, message.clone()),
+                None => alerts.remove(&check),
             };
             alerts
         });

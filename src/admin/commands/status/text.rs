@@ -7,7 +7,7 @@ use crate::commands::labels;
 use crate::commands::wire::CommandError;
 use nacre_auth::keys::GENERATED_KEY_WARNING;
 use nacre_messages::expiry;
-use nacre_messages::health::{ClusterHealth, HISTORY_CHECK, HealthFinding};
+use nacre_messages::health::{Check, ClusterHealth, HealthFinding};
 use nacre_messages::status::{
     CoreStatus, LimitUsage, MemberState, NodeStatus, STATE_UP, THIS_NODE, UNREACHABLE,
 };
@@ -50,7 +50,7 @@ pub fn format_node(status: &NodeStatus, health: &ClusterHealth) -> String {
 
     let near_limits = near_limit_lines(status);
     // An alert may be about a limit that `limits` does not list, such as the memory budget.
-    let is_history_full = health.findings.iter().any(|it| it.check == HISTORY_CHECK);
+    let is_history_full = health.findings.iter().any(|it| it.is(Check::History));
     if near_limits.is_empty() && health.verdict == Verdict::Yes && !is_history_full {
         let _ = writeln!(text, "all limits are below {NEAR_PERCENT} % utilization");
     }

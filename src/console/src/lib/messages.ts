@@ -155,6 +155,7 @@ export type TraceTarget =
 export type ResourceStatus =
   | "disabled"
   | "drained"
+  | "unknown"
   | "no-instances"
   | "healthy"
   /**
@@ -172,11 +173,7 @@ export type ResourceStatus =
   /**
    * Some instances are disabled, drained, or have a weight of 0.
    */
-  | "partly-disabled"
-  /**
-   * Also stands for the status of a server of release 0.6.0, which reports none.
-   */
-  | "unknown";
+  | "partly-disabled";
 /**
  * Ordered by urgency.
  */
@@ -185,6 +182,7 @@ export type CauseKind =
   | "dependency-down"
   | "client-problems"
   | "unhealthy"
+  | "unavailable"
   | "disabled"
   | "drained"
   | "zero-weight"
@@ -192,10 +190,6 @@ export type CauseKind =
    * A called service has no available instance, and no outage.
    */
   | "dependency-missing"
-  /**
-   * A node of release 0.6.0 does not say why.
-   */
-  | "unavailable"
   /**
    * It uses a service that the user may not read, or registers only in other namespaces.
    */
@@ -373,20 +367,70 @@ export type NameSource = "reported" | "dubbo" | "service" | "address";
  * Whether callers use an instance, or why they do not. Nodes also send this to each other.
  */
 export type InstanceState =
-  | "drained"
-  | "disabled"
-  | "unhealthy"
-  | "zero-weight"
-  | "available"
-  /**
-   * A node of release 0.6.0 does not say why.
-   */
-  | "unavailable";
+  "drained" | "disabled" | "unhealthy" | "zero-weight" | "unavailable" | "available";
 export type StartStatus = "not-started" | "unknown" | "started";
 /**
  * The response of `/v3/console/nacre/preview/import`.
  */
 export type ArchivePreview = ImportPreview[] | ImportFailure;
+export type CheckName =
+  | WarningName
+  | "accepted-token-key"
+  | "backup"
+  | "behind"
+  | "certificate"
+  | "cluster-version"
+  | "cores"
+  | "database"
+  | "disk-failed"
+  | "disk-full"
+  | "diverged"
+  | "duplicate-node"
+  | "foreign-cluster"
+  | "forked"
+  | "identity-provider-secret"
+  | "incomplete-view"
+  | "key-service"
+  | "kubernetes-api"
+  | "kubernetes-config"
+  | "kubernetes-discovery"
+  | "kubernetes-import"
+  | "kubernetes-publish"
+  | "ldap-password"
+  | "links-down"
+  | "locks-blocked"
+  | "members"
+  | "members-not-joined"
+  | "members-not-ready"
+  | "memory"
+  | "mirrors"
+  | "nacos-conflicts"
+  | "open-files"
+  | "overloaded"
+  | "quorum"
+  | "readiness"
+  | "reload-cluster-secret"
+  | "reload-grpc-tls"
+  | "reload-http-tls"
+  | "reload-rules"
+  | "reload-settings"
+  | "reload-signing-key"
+  | "rolling-change"
+  | "secret-overridden"
+  | "server"
+  | "settings"
+  | "startup"
+  | "state-mismatch"
+  | "store"
+  | "unreadable"
+  | "webhook-format";
+export type WarningName =
+  | "history"
+  | "identity-provider"
+  | "ldap"
+  | "webhook-delivery"
+  | "webhook-filter"
+  | "webhook-settings";
 /**
  * A later release may add codes.
  */
@@ -1328,9 +1372,6 @@ export interface ChangeClients {
    * Only for a draft with metric conditions.
    */
   conditions?: ConditionCoverage[];
-  /**
-   * Earlier releases omit the configs and the services.
-   */
   configs?: RolloutSubject[] | null;
   /**
    * Null unless the leader has reported it.
@@ -1622,9 +1663,9 @@ export interface Expiry {
 }
 export interface HealthFinding {
   /**
-   * What was checked, such as `quorum`.
+   * What was checked. A later release may add checks.
    */
-  check: string;
+  check: CheckName;
   /**
    * Absent if `check` is the only code.
    */
@@ -1987,9 +2028,6 @@ export interface ConfigSources {
 }
 export interface ConfigUsage {
   dataId: string;
-  /**
-   * Absent if the client's node runs an earlier release.
-   */
   exists?: boolean;
   groupName: string;
   hasNewest: boolean;
@@ -3576,9 +3614,6 @@ export interface NodeStatus {
    */
   unenforced_namespaces: string[] | null;
   uptime_s: number;
-  /**
-   * Releases before 0.4.0 have neither a verdict nor findings.
-   */
   verdict: Verdict | null;
   version: string;
 }
@@ -3889,7 +3924,7 @@ export interface RollbackResult {
   skipped: RollbackItem[];
 }
 /**
- * A policy that was just saved, with its effect. Earlier releases do not report the effect.
+ * A policy that was just saved, with its effect.
  */
 export interface SavedPolicy {
   approvals: number;

@@ -10,10 +10,9 @@ use crate::telemetry::members::Members;
 use nacre_runtime::executor::sleep;
 use nacre_shards::durable::locks::change::{Acquire, LockOperation};
 use nacre_shards::message::lock::LockError;
+use nacre_types::check::Check;
 use std::rc::Rc;
 use std::time::Duration;
-
-const ALERT: &str = "locks-blocked";
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -56,17 +55,17 @@ impl LockService {
                  Once all earlier holders have stopped, `nacre cluster unblock-locks` ends the wait"
             )
         });
-        let was_blocked = members.alerts().contains_key(ALERT);
+        let was_blocked = members.alerts().contains_key(&Check::LocksBlocked);
         match &alert {
             Some(message) if !was_blocked => {
-                tracing::warn!(target: "nacre::locks", alert = ALERT, "{message}");
+                tracing::warn!(target: "nacre::locks", alert = Check::LocksBlocked.name(), "{message}");
             }
             None if was_blocked => {
-                tracing::warn!(target: "nacre::locks", alert = ALERT, "alert resolved");
+                tracing::warn!(target: "nacre::locks", alert = Check::LocksBlocked.name(), "alert resolved");
             }
             _ => {}
         }
-        members.set_alert(ALERT, alert);
+        members.set_alert(Check::LocksBlocked, alert);
     }
 
     /// Reports locks blocked by a restore, and commits their unblocking after the wait, so that a

@@ -1,16 +1,9 @@
-import type { HealthFinding } from "@/lib/messages";
+import type { HealthFinding, WarningName } from "@/lib/messages";
 import { Alert } from "@/ui";
 import { FindingText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-const CHECKS = [
-  "webhook-delivery",
-  "webhook-filter",
-  "webhook-settings",
-  "history",
-  "ldap",
-  "identity-provider",
-] as const;
+const CHECKS = Object.keys(t.warnings) as WarningName[];
 
 export const isWarning = ({ check }: HealthFinding) => CHECKS.some((it) => it === check);
 

@@ -1,0 +1,78 @@
+//! Generates the console's keys and the manual's table from the list of checks.
+
+use super::{Check, Severity};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/findings.md");
+
+const PAGE_HEAD: &str = "\
+# Findings of nacre status
+
+<!-- Generated from src/types/check.rs; see CONTRIBUTING.md. Do not edit. -->
+
+`nacre status` prints a line for each finding, with the node, the label, the check and a message:
+
+    10.0.0.1:8848: ALERT members: unreachable members: 10.0.0.3:8848 (id 14573278234ba9cd)
+
+An `ALERT` makes the command exit with 1, and `UNKNOWN` with 2. A `WARNING` needs attention, but does not change the exit code, and neither does a `NOTE`.
+`nacre_check_failing{check}` exports a node's own alerts and warnings.
+
+| Check | Label | Meaning | Remedy |
+|---|---|---|---|
+";
+
+fn names(is_selected: fn(Severity) -> bool) -> Schema {
+    let checks = Check::ALL.iter().filter(|check| is_selected(check.severity()));
+    let names: BTreeSet<_> = checks.map(|check| check.name()).collect();
+    json_schema!({ "type": "string", "enum": names })
+}
+
+/// The schema of the name of any check.
+pub struct CheckName;
+
+impl JsonSchema for CheckName {
+    fn schema_name() -> Cow<'static, str> {
+        "CheckName".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let others = names(|severity| severity != Severity::Warning);
+        json_schema!({ "anyOf": [generator.subschema_for::<WarningName>(), others] })
+    }
+}
+
+/// The console needs a title and a remedy for each of these.
+struct WarningName;
+
+impl JsonSchema for WarningName {
+    fn schema_name() -> Cow<'static, str> {
+        "WarningName".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        names(|severity| severity == Severity::Warning)
+    }
+}
+
+fn table_row(check: &Check) -> String {
+    let label = match check.severity() {
+        Severity::Fault => "ALERT",
+        Severity::Unknown => "UNKNOWN",
+        Severity::Warning => "WARNING",
+        Severity::Note => "NOTE",
+    };
+    format!("| `{}` | {label} | {} | {} |\n", check.name(), check.meaning(), check.remedy())
+}
+
+#[test]
+fn manual_lists_every_check() {
+    let page = PAGE_HEAD.to_owned() + &Check::ALL.iter().map(table_row).collect::<String>();
+    if std::env::var_os("NACRE_BLESS").is_some() {
+        return std::fs::write(PAGE_PATH, page).unwrap();
+    }
+
+    let stored = std::fs::read_to_string(PAGE_PATH).unwrap();
+    assert!(page == stored, "docs/findings.md is stale; see src/messages/README.md");
+}
