@@ -5,7 +5,7 @@
 //! default is `required` if `CI` is `true`, and otherwise `auto`.
 
 mod bundle;
-mod own_routes;
+mod generated;
 
 use bundle::{BuildError, Files};
 use flate2::Compression;
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 
 fn run() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
-    own_routes::check_or_update()?;
+    generated::check_or_update()?;
 
     let default = if env::var("CI").is_ok_and(|ci| ci == "true") { "required" } else { "auto" };
     let files = match env::var("NACRE_CONSOLE").as_deref().unwrap_or(default) {

@@ -1,7 +1,7 @@
 //! Whether the cluster is healthy: `/v3/console/nacre/verdict`.
 
 #[cfg(test)]
-mod generated;
+mod manual;
 
 use crate::expiry::Expiry;
 use crate::reasons::Reason;
@@ -25,7 +25,6 @@ pub struct ClusterHealth {
 #[serde(rename_all = "camelCase")]
 pub struct HealthFinding {
     /// What was checked. A later release may add checks.
-    #[cfg_attr(test, schemars(with = "generated::CheckName"))]
     check: String,
     /// `yes` for a remark that does not affect the health.
     pub verdict: Verdict,

@@ -373,64 +373,6 @@ export type StartStatus = "not-started" | "unknown" | "started";
  * The response of `/v3/console/nacre/preview/import`.
  */
 export type ArchivePreview = ImportPreview[] | ImportFailure;
-export type CheckName =
-  | WarningName
-  | "accepted-token-key"
-  | "backup"
-  | "behind"
-  | "certificate"
-  | "cluster-version"
-  | "cores"
-  | "database"
-  | "disk-failed"
-  | "disk-full"
-  | "diverged"
-  | "duplicate-node"
-  | "foreign-cluster"
-  | "forked"
-  | "identity-provider-secret"
-  | "incomplete-view"
-  | "key-service"
-  | "kubernetes-api"
-  | "kubernetes-config"
-  | "kubernetes-discovery"
-  | "kubernetes-import"
-  | "kubernetes-publish"
-  | "ldap-password"
-  | "links-down"
-  | "locks-blocked"
-  | "members"
-  | "members-not-joined"
-  | "members-not-ready"
-  | "memory"
-  | "mirrors"
-  | "nacos-conflicts"
-  | "open-files"
-  | "overloaded"
-  | "quorum"
-  | "readiness"
-  | "reload-cluster-secret"
-  | "reload-grpc-tls"
-  | "reload-http-tls"
-  | "reload-rules"
-  | "reload-settings"
-  | "reload-signing-key"
-  | "rolling-change"
-  | "secret-overridden"
-  | "server"
-  | "settings"
-  | "startup"
-  | "state-mismatch"
-  | "store"
-  | "unreadable"
-  | "webhook-format";
-export type WarningName =
-  | "history"
-  | "identity-provider"
-  | "ldap"
-  | "webhook-delivery"
-  | "webhook-filter"
-  | "webhook-settings";
 /**
  * A later release may add codes.
  */
@@ -1665,7 +1607,7 @@ export interface HealthFinding {
   /**
    * What was checked. A later release may add checks.
    */
-  check: CheckName;
+  check: string;
   /**
    * Absent if `check` is the only code.
    */

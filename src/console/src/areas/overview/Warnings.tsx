@@ -1,17 +1,16 @@
-import type { HealthFinding, WarningName } from "@/lib/messages";
+import { WARNING_NAMES } from "@/lib/checks";
+import type { HealthFinding } from "@/lib/messages";
 import { Alert } from "@/ui";
 import { FindingText } from "../reasons/onDemand";
 import { t } from "./texts";
 
-const CHECKS = Object.keys(t.warnings) as WarningName[];
-
-export const isWarning = ({ check }: HealthFinding) => CHECKS.some((it) => it === check);
+export const isWarning = ({ check }: HealthFinding) => WARNING_NAMES.some((it) => it === check);
 
 /** Shows one warning for each kind of problem, with a line for each node that reports it. */
 export function Warnings({ findings }: { findings: HealthFinding[] }) {
   return (
     <>
-      {CHECKS.map((check) => {
+      {WARNING_NAMES.map((check) => {
         const found = findings.filter((it) => it.check === check);
         if (found.length === 0) return null;
 

@@ -1,5 +1,4 @@
 import { defineTexts, plural } from "@/lib/i18n";
-import type { WarningName } from "@/lib/messages";
 
 export const t = defineTexts(
   {
@@ -42,7 +41,7 @@ export const t = defineTexts(
       ldap: "An LDAP server is unavailable",
       "identity-provider": "The identity provider is unavailable",
       history: "Config history was deleted before its age limit",
-    } satisfies Record<WarningName, string>,
+    },
     warningRemedies: {
       "webhook-delivery": "Remove the cause, then run “nacre webhook test” on each affected node.",
       "webhook-filter": "The filter takes the IDs of namespaces, not their names.",
@@ -50,7 +49,7 @@ export const t = defineTexts(
       ldap: "LDAP users can log in only while another of the servers is available.",
       "identity-provider": "Single sign-on may fail. Users who are logged in are not affected.",
       history: "Slow down the writer of the largest history, or raise the limit on every node.",
-    } satisfies Record<WarningName, string>,
+    },
     expiry: {
       title: "Expiry dates",
       warning: "A certificate, CA or API token must be renewed",

@@ -1,11 +1,11 @@
+import type { CHECK_NAMES } from "@/lib/checks";
 import { defineTexts } from "@/lib/i18n";
-import type { CheckName } from "@/lib/messages";
 
 const reloadFailed = (what: string) =>
   `无法重新加载${what}。节点仍在使用之前的内容，请在重启前修复该文件。`;
 
 /** What the failure of each health check means. In English, the server's message says it. */
-export const CHECKS = defineTexts<Partial<Record<CheckName, string>>>({}, {
+export const CHECKS = defineTexts<Record<string, string>>({}, {
   "accepted-token-key": "附加的令牌签名密钥仍被接受。",
   backup: "定时备份失败。",
   behind: "节点尚未保存或应用已提交的日志，因此未就绪。请检查其磁盘和网络。",
@@ -62,4 +62,4 @@ export const CHECKS = defineTexts<Partial<Record<CheckName, string>>>({}, {
   "webhook-filter": "Webhook 的过滤条件没有匹配任何内容。",
   "webhook-format": "Webhook 的格式可能不适合其接收方。",
   "webhook-settings": "各节点的 Webhook 设置不一致。",
-} satisfies Record<CheckName, string>);
+} satisfies Record<(typeof CHECK_NAMES)[number], string>);

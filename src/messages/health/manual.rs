@@ -1,9 +1,6 @@
-//! Generates the console's keys and the manual's table from the list of checks.
+//! Generates the manual's table from the list of checks.
 
 use super::{Check, Severity};
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/findings.md");
 
@@ -22,39 +19,6 @@ An `ALERT` makes the command exit with 1, and `UNKNOWN` with 2. A `WARNING` need
 | Check | Label | Meaning | Remedy |
 |---|---|---|---|
 ";
-
-fn names(is_selected: fn(Severity) -> bool) -> Schema {
-    let checks = Check::ALL.iter().filter(|check| is_selected(check.severity()));
-    let names: BTreeSet<_> = checks.map(|check| check.name()).collect();
-    json_schema!({ "type": "string", "enum": names })
-}
-
-/// The schema of the name of any check.
-pub struct CheckName;
-
-impl JsonSchema for CheckName {
-    fn schema_name() -> Cow<'static, str> {
-        "CheckName".into()
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let others = names(|severity| severity != Severity::Warning);
-        json_schema!({ "anyOf": [generator.subschema_for::<WarningName>(), others] })
-    }
-}
-
-/// The console needs a title and a remedy for each of these.
-struct WarningName;
-
-impl JsonSchema for WarningName {
-    fn schema_name() -> Cow<'static, str> {
-        "WarningName".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        names(|severity| severity == Severity::Warning)
-    }
-}
 
 fn table_row(check: &Check) -> String {
     let label = match check.severity() {
