@@ -119,7 +119,10 @@ pub fn format_time(unix_ms: u64) -> String {
 
 pub(crate) fn local_time(unix_ms: u64) -> ZonedDateTime {
     let time = Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default();
-    time.to_zoned_datetime(TimeZone::system())
+    // A host without any zone, such as a container, uses UTC. An invalid `TZ` stays unknown.
+    let zone = TimeZone::system();
+    let is_unset = zone.is_unknown() && std::env::var_os("TZ").is_none();
+    time.to_zoned_datetime(if is_unset { TimeZone::UTC } else { zone })
 }
 
 /// The time for a table, in UTC. It has its zone if `--since` would otherwise take it for another

@@ -35,7 +35,7 @@ impl TimeSpec {
         let to_unix_ms = |date: Date| {
             let at = zone.to_ambiguous_timestamp(date.to_datetime(time));
             let is_skipped = matches!(at.offset(), AmbiguousOffset::Gap { .. });
-            at.earlier().ok().filter(|_| !is_skipped).map(Timestamp::as_millisecond)
+            at.later().ok().filter(|_| !is_skipped).map(Timestamp::as_millisecond)
         };
         dates.into_iter().filter_map(to_unix_ms).collect()
     }
@@ -73,7 +73,7 @@ fn parse_time(text: &str) -> Option<TimeSpec> {
         "Z" | "UTC" => Some(Offset::UTC),
         offset => {
             let parse = |format| BrokenDownTime::parse(format, offset).ok()?.offset();
-            Some(parse("%:z").or_else(|| parse("%z"))?)
+            Some(parse("%:z").or_else(|| parse("%z")).filter(|it| it.seconds().abs() < 86_400)?)
         }
     };
     Some(TimeSpec::At { date, time: time.to_time().ok()?, zone })
@@ -92,6 +92,11 @@ pub fn resolve(
     until: Option<TimeSpec>,
     now: &ZonedDateTime,
 ) -> Result<(u64, Option<u64>), String> {
+    let is_local = |time: &TimeSpec| matches!(time, TimeSpec::At { zone: None, .. });
+    if now.time_zone().is_unknown() && since.iter().chain(&until).any(is_local) {
+        return Err("TZ names no known time zone: correct it, or add a zone to the time".to_owned());
+    }
+
     let start = since.map_or(Some(0), |since| since.most_recent(now));
     let start = start.ok_or("--since: the clocks skipped this time; add a zone")?.max(0);
     let Some(until) = until else { return Ok((start as u64, None)) };
@@ -131,17 +136,26 @@ mod tests {
         }
 
         assert!(period("1h", "2h").is_err());
-        for invalid in ["", "2", "25:00", "03:00 soon", "2026-13-01", "2026-02-30"] {
+        for invalid in ["", "2", "25:00", "03:00 soon", "2026-13-01", "2026-02-30", "03:00+25:00"] {
             assert!(TimeSpec::parse(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn a_repeated_time_is_the_earlier_one_and_a_skipped_time_is_an_error() {
+    fn a_repeated_time_is_the_later_one_and_a_skipped_time_is_an_error() {
         let now: ZonedDateTime = "2026-12-01T00:00[Europe/Berlin]".parse().unwrap();
         let start = |since| resolve(TimeSpec::parse(since).ok(), None, &now);
 
-        assert_eq!(start("2026-10-25 02:30"), start("2026-10-25 00:30Z"));
+        assert_eq!(start("2026-10-25 02:30"), start("2026-10-25 01:30Z"));
         assert!(start("2026-03-29 02:30").unwrap_err().contains("skipped"));
+    }
+
+    #[test]
+    fn a_local_time_needs_a_known_zone() {
+        let now = Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::unknown());
+        let start = |since| resolve(TimeSpec::parse(since).ok(), None, &now);
+
+        assert!(start("03:00").unwrap_err().contains("TZ"));
+        assert!(start("03:00Z").is_ok() && start("2h").is_ok());
     }
 }
