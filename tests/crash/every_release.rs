@@ -138,6 +138,23 @@ fn killed_store_of_every_release_opens_whole() {
 }
 
 #[test]
+fn only_an_accepted_change_of_users_raises_the_version_of_a_stopped_node() {
+    if !has_programs(&["tar"]) {
+        return;
+    }
+    let mut releases = Release::all_with("data.tar.gz");
+    let release = releases.find(|it| it.expected["data"]["networks"].is_string()).unwrap();
+    let data = release.path("data");
+    let before = read_tables(&data)["cluster"].clone();
+
+    run_tool_with(&data, &["user", "admin"], "Other-pass-1\n").assert_exit(1, "already exists");
+    assert_eq!(read_tables(&data)["cluster"], before);
+
+    run_tool_with(&data, &["user", "add", "added"], "Added-pass-1\n").expect_ok();
+    assert_ne!(read_tables(&data)["cluster"], before);
+}
+
+#[test]
 fn backup_of_every_release_is_restored_whole() {
     if !can_isolate() {
         return;

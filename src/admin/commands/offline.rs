@@ -10,6 +10,7 @@ use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
 use nacre_runtime::process::cores;
+use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::version;
 use nacre_storage::at_rest;
@@ -83,10 +84,15 @@ pub fn handle(
             let files = open_store_files(dir, kms).map_err(open_error)?;
             with_store(data, kms, files, false, async |group| {
                 let tables = group.with_machine(|replica| replica.state().tables().clone());
+                // Changes of users have the same effect in every version. So the raise can follow,
+                // and a refused change leaves the way back to an old release open.
                 let put = async |command| {
-                    let raise = Command::RaiseVersion { version: version::OLDEST };
-                    group.propose_and_wait(raise.encode()).await?;
-                    group.propose_and_wait(command).await
+                    let reply = group.propose_and_wait(command).await?;
+                    if matches!(reply, CommandReply::Done { .. }) {
+                        let raise = Command::RaiseVersion { version: version::OLDEST };
+                        group.propose_and_wait(raise.encode()).await?;
+                    }
+                    Ok::<_, nacre_storage::raft::ProposeError>(reply)
                 };
                 users::apply_change(&tables, put, change).await
             })
