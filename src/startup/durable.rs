@@ -6,6 +6,7 @@ use crate::startup::data_key::DataKey;
 use crate::startup::discovery::discover_cluster;
 use crate::startup::initial_version;
 use crate::startup::join::{self, run_unless_stopped};
+use crate::startup::old_cluster;
 use crate::startup::roster;
 use crate::startup::saved_instances::SavedInstances;
 use crate::startup::store_check::{CheckedStore, node_kind};
@@ -22,7 +23,7 @@ use nacre_storage::at_rest::SmallFileCipher;
 use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::group::InitMode;
 use nacre_storage::raft::marker::Marker;
-use nacre_storage::raft::{self, Directory, StorageThreads, StoreError};
+use nacre_storage::raft::{self, Directory, Group, StorageThreads, StoreError};
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -106,18 +107,12 @@ pub async fn open_raft_group(
     }
     if let Some(node) = &cluster {
         initial_version::start(node, &group, settings.consistency.max_version);
+        old_cluster::start(node, &group, replica.cluster_version());
         roster::start(node, &group, &dir).await?;
     }
     // Cancel loading on shutdown: it waits for the other cores, which exit then.
     let loaded = run_unless_stopped(stop, async {
-        let mut has_restored = saved.load().await;
-        if let Some(node) = &cluster
-            && join::join_cluster(node, &group, has_restored).await? == SyncStatus::Complete
-            && has_restored
-        {
-            saved.purge_all_restored().await;
-            has_restored = false;
-        }
+        let has_restored = load_and_join(cluster.as_ref(), &group, &saved).await?;
         mirrors.await;
         Ok::<_, StoreError>(has_restored)
     });
@@ -137,13 +132,32 @@ pub async fn open_raft_group(
     // This comes last, so that a node that fails to start can still return to its release.
     if cluster.is_none() {
         group.set_max_supported_version(settings.consistency.max_version);
+        try_raise_version(&group, replica.cluster_version()).await;
     }
-    try_raise_version(&group, replica.cluster_version()).await;
     replica.tables.set_ready();
     executor::spawn(mark_store_with_configs(replica.clone(), settings.data.clone())).detach();
     executor::spawn(saved.clone().run(stop.clone())).detach();
     executor::spawn(await_returning_clients(has_restored.then_some(saved), cluster)).detach();
     Ok(())
+}
+
+/// Loads the saved instances, and joins the cluster, if there is one. Returns whether restored
+/// instances remain.
+async fn load_and_join(
+    cluster: Option<&Rc<Node>>,
+    group: &Group<Replica>,
+    saved: &SavedInstances,
+) -> Result<bool, StoreError> {
+    let mut has_restored = saved.load().await;
+    let Some(node) = cluster else { return Ok(has_restored) };
+
+    if join::join_cluster(node, group, has_restored).await? == SyncStatus::Complete && has_restored
+    {
+        saved.purge_all_restored().await;
+        has_restored = false;
+    }
+    old_cluster::wait_for_version(node, group).await;
+    Ok(has_restored)
 }
 
 fn add_remedy(error: StoreError, settings: &Settings) -> StoreError {

@@ -6,7 +6,7 @@ use crate::startup::dns::DnsSockets;
 use crate::startup::host::HostCapabilities;
 use crate::startup::ports::ReservedPorts;
 use crate::startup::store_check::{CheckedStore, check_store};
-use crate::startup::{address_server, host_check, peer_check};
+use crate::startup::{address_server, host_check, old_cluster};
 use nacre_node::telemetry::{log, process};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
@@ -60,7 +60,7 @@ pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
 
     let store = check_store(&settings, &signals)?;
     if let Some(cluster) = &settings.cluster {
-        peer_check::check_peers(cluster, &store)?;
+        old_cluster::check_peers(cluster, &store)?;
     }
 
     data.discard_interrupted_exchange().map_err(|error| FatalError::new(exit::DATA, error.0))?;

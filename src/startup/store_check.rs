@@ -9,7 +9,7 @@ use nacre_admin::commands::{reset, restore};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
 use nacre_storage::at_rest::{DataKeyStore, KeyEnvelope};
-use nacre_storage::raft::check::{StateReport, check_before_start};
+use nacre_storage::raft::check::check_before_start;
 use nacre_storage::raft::files::FileWatch;
 use nacre_storage::raft::files::sealed::files;
 use nacre_storage::raft::marker::Marker;
@@ -24,8 +24,8 @@ pub struct CheckedStore {
     pub key_store: Option<DataKeyStore>,
     /// Notices from now on if a file is removed or replaced.
     pub watch: Arc<FileWatch>,
-    /// `None` if there is no checkpoint yet.
-    pub state: Option<StateReport>,
+    /// `None` if the node has no data of its own yet.
+    pub cluster_version: Option<u16>,
 }
 
 /// Reads the key, the log and every page of the checkpoint, and writes nothing.
@@ -43,7 +43,7 @@ pub fn check_store(settings: &Settings, signals: &Signals) -> Result<CheckedStor
 
     let envelope = KeyEnvelope::read(&dir).map_err(|error| unusable_store(settings, &error))?;
     let key_store = data_key::decrypt(settings, signals, envelope)?;
-    let mut state = None;
+    let mut cluster_version = None;
     if !is_new {
         let files = files(Directory::open_read_only(&dir), key_store.as_ref());
         let report = check_before_start(&files, key_store.is_some()).map_err(|error| {
@@ -53,11 +53,12 @@ pub fn check_store(settings: &Settings, signals: &Signals) -> Result<CheckedStor
         if let Some(finding) = report.findings.first() {
             return Err(unusable_store(settings, finding));
         }
-        state = report.state;
+        let state = report.state.filter(|_| !Marker::Joining.is_set(&dir));
+        cluster_version = state.map(|state| state.cluster_version);
     }
 
     let watch = FileWatch::new(&settings.data, node_kind(settings));
-    Ok(CheckedStore { key_store, watch, state })
+    Ok(CheckedStore { key_store, watch, cluster_version })
 }
 
 pub fn node_kind(settings: &Settings) -> NodeKind {

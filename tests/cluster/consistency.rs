@@ -67,6 +67,26 @@ fn downgrade_is_possible_for_all_nodes_while_the_version_is_held() {
 
 #[test]
 #[ignore = "needs the previous release: tests/run --part upgrade"]
+fn upgraded_empty_node_is_not_ready_until_the_hold_is_removed() {
+    let Some(mut nodes) = start_previous_release_at(10) else { return };
+    let node = &mut nodes.nodes[0];
+    node.kill();
+    fs::remove_dir_all(data_dir(node)).unwrap();
+    node.remove_setting("nacre.cluster.max-version");
+    node.set_binary(binary());
+    node.respawn();
+    until("the reason", || node.log().contains("the cluster version is below 11"));
+    assert_eq!(node.run_command(&["status", "--ready"]).exit, 1);
+
+    for node in &mut nodes.nodes[1..] {
+        node.remove_setting("nacre.cluster.max-version");
+        node.kill_and_restart();
+    }
+    until("a write", || nodes.publish(0, "raised", "after"));
+}
+
+#[test]
+#[ignore = "needs the previous release: tests/run --part upgrade"]
 fn upgrade_is_refused_while_a_peer_holds_a_lower_version() {
     let Some(mut nodes) = start_previous_release_at(10) else { return };
     let holder = nodes.nodes[1].address();
@@ -82,8 +102,17 @@ fn upgrade_is_refused_while_a_peer_holds_a_lower_version() {
     node.respawn();
 
     assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
-    assert!(node.log().contains(&format!("{holder} sets nacre.cluster.max-version=10")));
+    assert!(node.log().contains(&format!("its version is below 11, and 0.7.0 runs on {holder}")));
     assert!(read_store(node) == store);
+
+    // Members that start later end it too, and keep their version.
+    nodes.nodes[1..].iter_mut().for_each(Server::kill);
+    nodes.nodes[0].start_again();
+    nodes.nodes[1].respawn();
+    assert_eq!(nodes.nodes[0].wait_exit(WAIT).and_then(|status| status.code()), Some(5));
+    nodes.nodes[2].respawn();
+    until("a write", || nodes.publish(1, "held", "still"));
+    assert_eq!(cluster_version(&nodes.nodes[1]), 10);
 
     // The other way: all nodes stop, and a quorum starts with this release.
     for node in &mut nodes.nodes[1..] {

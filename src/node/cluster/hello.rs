@@ -7,7 +7,7 @@ use nacre_shards::config::function_mode::FunctionMode;
 use nacre_shards::distro::assessment::{AssessmentReport, ListState};
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::late_members::LateMembers;
-use nacre_shards::durable::version::{OLDEST, PREVIOUS_RELEASE, SUPPORTED, UNSET};
+use nacre_shards::durable::version::{OLDEST, PREVIOUS_RELEASE, UNSET};
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -16,9 +16,10 @@ use std::time::Instant;
 
 const MAGIC: u32 = 0x6e63_7231;
 
-/// The highest cluster version that this binary supports. Fields appended to a message need no new
-/// version, because older nodes ignore them.
-pub const VERSION: u16 = SUPPORTED;
+/// The cluster version that follows that of the previous release. It tells the two releases apart,
+/// also while no command needs it. Fields appended to a message need no new version, because older
+/// nodes ignore them.
+pub const VERSION: u16 = OLDEST + 1;
 
 const ADDRESS_BYTES_MAX: usize = 512;
 
@@ -74,7 +75,7 @@ pub struct ClusterView {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
-    /// The highest cluster version that the node supports.
+    /// The [`VERSION`] of the node's release.
     pub version: u16,
     pub address: String,
     pub incarnation: u64,

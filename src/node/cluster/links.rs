@@ -2,7 +2,7 @@
 //! reopened after a failure.
 
 use super::dial::{Dialer, peer_endpoint};
-use super::hello::{Hello, LocalNode};
+use super::hello::{Hello, HelloError, LocalNode};
 use super::limits::{CALLS_MAX, HELLO_TIMEOUT, RECONNECT_DELAY};
 use super::secret::CurrentSecret;
 use super::stream::PeerStream;
@@ -76,12 +76,10 @@ impl Links {
         hello.or_else(|| link.foreign_hello.take())
     }
 
-    /// Exchanges handshake messages with the node at `address`, on a connection of its own.
-    pub async fn handshake(&self, address: &str) -> io::Result<Hello> {
-        let connected = self.dialer.connect(address, PeerChannel::Control);
-        let (.., hello) =
-            with_timeout(HELLO_TIMEOUT, connected).await.ok_or(io::ErrorKind::TimedOut)??;
-        Ok(hello)
+    /// Whether the last attempt to probe `address` found a release that cannot be a peer.
+    pub fn runs_old_release(&self, address: &str) -> bool {
+        let links = self.links.borrow();
+        links.get(&(address.to_owned(), PeerChannel::Control)).is_some_and(|it| it.is_old.get())
     }
 
     /// Discards the IP addresses that the node at `address` has reported in its last hello.
@@ -181,6 +179,8 @@ struct Link {
     /// When the last connection attempt ended, and its error if it failed.
     last_attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
     resolve_error: RefCell<Option<String>>,
+    /// The last connection attempt has failed with [`HelloError::OldRelease`].
+    is_old: Cell<bool>,
 }
 
 impl Link {
@@ -267,6 +267,8 @@ async fn run_link(link: Rc<Link>, address: String, channel: PeerChannel, dialer:
         link.last_attempt.set(Some((now(), failure)));
         let unresolved = error.filter(|error| error.kind() == io::ErrorKind::NotFound);
         link.resolve_error.replace(unresolved.map(io::Error::to_string));
+        let cause = error.and_then(|error| error.get_ref()?.downcast_ref());
+        link.is_old.set(matches!(cause, Some(HelloError::OldRelease(_))));
 
         let hello = connected.as_ref().ok().map(|(.., hello)| hello);
         link.foreign_hello.replace(hello.filter(|hello| local.is_other_cluster(hello)).cloned());

@@ -1,7 +1,5 @@
-//! Raises the cluster version, on a standalone node as in a cluster.
-//!
-//! The leader raises it once all voters and learners support a higher one. Data below [`OLDEST`]
-//! accepts no writes, so any member raises it that far, and does not wait for absent members.
+//! The leader raises the cluster version once all voters and learners support a higher one. A
+//! standalone node follows the same rule.
 
 use crate::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor::sleep;
@@ -49,11 +47,9 @@ pub async fn try_set_initial_version(group: &Group<Replica>) -> bool {
 /// Tries to raise the cluster version. Returns the addresses of the members that prevent it.
 pub async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> {
     let (roster, status) = (group.member_list(), group.status());
-    let is_responsible = match current {
-        OLDEST.. => status.role == RaftRole::Leader,
-        _ => status.leader.is_some() || roster.peers.is_empty(),
-    };
-    if current >= group.max_supported_version() || !is_responsible {
+    // A sole member's proposal waits for its election.
+    let leads = status.role == RaftRole::Leader || roster.peers.is_empty();
+    if current >= group.max_supported_version() || !leads {
         return Vec::new();
     }
 
@@ -86,7 +82,7 @@ fn next_version(
     roster: &MemberList,
     reported: &BTreeMap<u64, u16>,
 ) -> Result<u16, Vec<String>> {
-    let allowed_by = |node: &u64| reported.get(node).copied().unwrap_or(OLDEST);
+    let allowed_by = |node: &u64| reported.get(node).copied().unwrap_or(0);
     let lowest_useful = OLDEST.max(current + 1);
 
     let blocking = roster.peers.iter().filter(|(node, _)| allowed_by(node) < lowest_useful);
@@ -102,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_old_data_is_raised_without_absent_members() {
+    fn version_rises_to_what_every_member_allows() {
         const NEXT: u16 = OLDEST + 1;
         let peers = [(1, "a".to_owned()), (2, "b".to_owned())].into();
         let roster = MemberList { peers, voters: Vec::new() };
@@ -114,7 +110,7 @@ mod tests {
             (OLDEST, None, blocked()),
             (1, Some(NEXT), Ok(NEXT)),
             (1, Some(OLDEST), Ok(OLDEST)),
-            (1, None, Ok(OLDEST)),
+            (1, None, blocked()),
             (1, Some(OLDEST - 1), blocked()),
         ] {
             let reported = [(1, NEXT)].into_iter().chain(limit_of_b.map(|it| (2, it))).collect();
