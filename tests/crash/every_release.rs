@@ -182,7 +182,8 @@ fn killed_cluster_of_every_release_opens_whole_without_one_member() {
         let arguments = |number| {
             format!(
                 "--data n{number} --host 127.0.0.{number} --port 41848 \
-                 -D nacre.cluster.secret.file=secret -D nacos.inetutils.ip-address=127.0.0.{number} \
+                 -D nacre.cluster.secret.file=secret \
+                 -D nacos.inetutils.ip-address=127.0.0.{number} \
                  -D nacos.member.list=127.0.0.1:41848,127.0.0.2:41848,127.0.0.3:41848"
             )
         };

@@ -17,6 +17,7 @@ use crate::durable::history::HistoryTrim;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::locks::change::LockChange;
 use crate::durable::naming;
+use crate::durable::replay::encoding::decode_trim;
 use crate::key::ConfigName;
 use bytes::Bytes;
 
@@ -298,7 +299,12 @@ impl<'a> Command<'a> {
                 let publish = Publish::read(reader)?;
                 Command::Publish(Publish { comment: reader.text()?, is_author_verified, ..publish })
             }
-            opcode::REMOVE => super::replay::decode_removal(Remove::read(reader)?),
+            opcode::REMOVE => {
+                let remove = Remove::read(reader)?;
+                let texts = [remove.gray, remove.source_user, remove.source_ip];
+                decode_trim(remove.at_ms, &remove.limits, remove.name, texts)
+                    .map_or(Command::Remove(remove), Command::TrimHistory)
+            }
             opcode::TRIM_HISTORY => Command::TrimHistory(HistoryTrim::read(reader)?),
             opcode::BATCH => Command::Batch(Batch::read(reader)?),
             opcode::CREATE_NAMESPACE => Command::CreateNamespace(NamespaceDraft::read(reader)?),

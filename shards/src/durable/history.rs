@@ -16,8 +16,10 @@ pub mod losses;
 mod row_list;
 mod shares;
 pub mod since;
+pub(super) mod trim;
 
-pub use eviction::{HistoryTrim, NewRow};
+pub use eviction::NewRow;
+pub use trim::HistoryTrim;
 pub use kind::{LoadedRow, RowKind};
 pub(super) use shares::Order;
 

@@ -5,7 +5,7 @@ use crate::codec::DecodeError;
 use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::Command;
-use crate::durable::{Record, Table, version};
+use crate::durable::{Record, Table};
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
@@ -18,10 +18,9 @@ pub(super) trait ResourceKind: Default {
     /// True if an external database, when configured, stores this kind instead of the Raft log.
     const IN_DATABASE: bool;
 
-    /// The cluster version that a command requires. Override it for those that the previous
-    /// release cannot apply.
-    fn required_version(_: &Command<'_>) -> u16 {
-        version::OLDEST
+    /// The cluster version that a command requires, if the previous release cannot apply it.
+    fn required_version(_: &Command<'_>) -> Option<u16> {
+        None
     }
 
     /// Returns true if this command is stored in the external database. Override it if some

@@ -81,7 +81,7 @@ macro_rules! kinds {
         impl Command<'_> {
             pub fn required_version(&self) -> u16 {
                 $(if <$kind>::OPCODES.contains(&self.opcode()) {
-                    return <$kind>::required_version(self);
+                    return <$kind>::required_version(self).unwrap_or(version::OLDEST);
                 })+
                 u16::MAX
             }

@@ -10,9 +10,11 @@
 use super::horizon::{ALL_NAMESPACES, Marker};
 use super::losses::HistoryLimit;
 use super::shares::{Holding, Order};
+use super::trim::HistoryTrim;
 use super::{History, RowKind, RowSize, SWEEP_ROWS_MAX};
 use crate::config::rules::Limits;
-use crate::durable::{Record, replay};
+use crate::durable::Record;
+use crate::durable::replay::encoding;
 use crate::key::ConfigKey;
 use std::collections::{BTreeMap, BinaryHeap};
 
@@ -25,22 +27,12 @@ pub struct NewRow<'a> {
     pub kind: RowKind,
 }
 
-/// The limits to which the leader reduces the history between writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct HistoryTrim {
-    pub bytes_max: u64,
-    /// Stands for the memory limit, because the memory of a row may differ between releases.
-    pub rows_max: u64,
-    /// Until when an earlier release may have evicted deletions without a marker; otherwise 0.
-    pub truncated_until_ms: u64,
-}
-
 impl History {
     /// Adds the newest row, and deletes others to meet the limits. The new row always stays, so
     /// the history can exceed its size limit by one row.
     pub fn append(&mut self, row: NewRow<'_>, limits: &Limits, records: &mut Vec<Record>) {
         let entries_max = limits.history_entries_max.max(1) as usize;
-        let (bytes_max, is_fair) = replay::decode_size_limit(limits);
+        let (bytes_max, is_fair) = encoding::decode_size_limit(limits);
         if is_fair || self.order != Order::OldestFirst {
             return self.append_fairly(row, entries_max, bytes_max, records);
         }
@@ -57,8 +49,8 @@ impl History {
 
     /// Returns limits under which a write leaves the size of the history to the next trim.
     pub(in crate::durable) fn without_size_limit(&self, limits: Limits) -> Limits {
-        let history_bytes_max = match replay::decode_size_limit(&limits) {
-            (_, true) => replay::FAIR_SIZE_LIMIT_MAX,
+        let history_bytes_max = match encoding::decode_size_limit(&limits) {
+            (_, true) => encoding::FAIR_SIZE_LIMIT_MAX,
             // No trim follows this order.
             (bytes_max, false) if self.order == Order::OldestFirst => bytes_max,
             (_, false) => u64::MAX,
