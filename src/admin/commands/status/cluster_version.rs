@@ -16,9 +16,14 @@ impl Reason {
         let current = status.cluster_version?;
         let supported = status.cluster_version_supported?;
         let allowed = status.cluster_version_allowed?;
+        let has_peers = status.store.as_ref().is_some_and(|store| store.members.len() > 1);
 
-        let reason = if current >= allowed { Self::Setting } else { Self::Members };
-        (current < supported).then_some(reason)
+        let reason = if current >= allowed {
+            Some(Self::Setting)
+        } else {
+            has_peers.then_some(Self::Members)
+        };
+        reason.filter(|_| current < supported)
     }
 
     fn text(self) -> String {
