@@ -19,9 +19,9 @@ pub mod since;
 pub(super) mod trim;
 
 pub use eviction::NewRow;
-pub use trim::HistoryTrim;
 pub use kind::{LoadedRow, RowKind};
 pub(super) use shares::Order;
+pub use trim::HistoryTrim;
 
 use crate::budget::usage::{Amount, Ledger, Usage};
 use crate::codec::DecodeError;

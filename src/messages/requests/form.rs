@@ -256,19 +256,12 @@ impl<'s, 'a> Field<'s, 'a> {
         text.parse().map_err(|_| ParameterError::invalid_number(text))
     }
 
-    fn unsigned<T>(&self, kind: ParamType, max: T) -> Result<T, ParameterError>
-    where
-        T: TryFrom<u64> + fmt::Display,
-    {
-        let invalid = |limit: &str| {
-            let name = self.name;
-            ParameterError::Invalid(format!(
-                "invalid {name}: expected a whole number from 0{limit}"
-            ))
-        };
+    /// The errors name no range, because a route may accept less than the type holds.
+    fn unsigned<T: TryFrom<u64>>(&self, kind: ParamType) -> Result<T, ParameterError> {
+        let invalid = |reason| ParameterError::Invalid(format!("invalid {}: {reason}", self.name));
         match self.number::<u64>(kind) {
-            Ok(number) => T::try_from(number).map_err(|_| invalid(&format!(" to {max}"))),
-            Err(ParameterError::Invalid(_)) => Err(invalid("")),
+            Ok(number) => T::try_from(number).map_err(|_| invalid("the number is too large")),
+            Err(ParameterError::Invalid(_)) => Err(invalid("expected digits only")),
             Err(missing) => Err(missing),
         }
     }
@@ -346,15 +339,15 @@ impl<'de> Deserializer<'de> for Field<'_, '_> {
     }
 
     fn deserialize_u16<V: Visitor<'de>>(self, visitor: V) -> Parsed<'de, V> {
-        visitor.visit_u16(self.unsigned(ParamType::Integer, u16::MAX)?)
+        visitor.visit_u16(self.unsigned(ParamType::Integer)?)
     }
 
     fn deserialize_u32<V: Visitor<'de>>(self, visitor: V) -> Parsed<'de, V> {
-        visitor.visit_u32(self.unsigned(ParamType::Integer, u32::MAX)?)
+        visitor.visit_u32(self.unsigned(ParamType::Integer)?)
     }
 
     fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Parsed<'de, V> {
-        visitor.visit_u64(self.unsigned(ParamType::Long, u64::MAX)?)
+        visitor.visit_u64(self.unsigned(ParamType::Long)?)
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Parsed<'de, V> {

@@ -63,9 +63,9 @@ fn only_verbatim_fields_reject_lenient_spellings() {
         ("pageSize=1.5", "For input string: \"1.5\""),
         ("dryRun=1", "invalid dryRun: expected true or false"),
         ("dryRun=", "invalid dryRun: expected true or false"),
-        ("port=", "invalid port: expected a whole number from 0"),
-        ("port= 1", "invalid port: expected a whole number from 0"),
-        ("port=65536", "invalid port: expected a whole number from 0 to 65535"),
+        ("port=", "invalid port: expected digits only"),
+        ("port= 1", "invalid port: expected digits only"),
+        ("port=65536", "invalid port: the number is too large"),
     ] {
         assert_eq!(parse_sample(query), Err(ParameterError::Invalid(text.to_owned())), "{query}");
     }
