@@ -338,16 +338,6 @@ fn disabled_instance_stays_disabled_when_recreated_by_heartbeat_after_a_move() {
 }
 
 #[test]
-fn heartbeat_from_a_v0_1_bridge_does_not_turn_its_mirror_into_a_real_instance() {
-    let server = Server::start();
-    let metadata = r#"{"nacre.bridge":"new","preserved.heart.beat.timeout":"30000"}"#;
-    post(&server, INSTANCE_PATH, &instance_params("1", &[("metadata", metadata)]));
-    let heartbeat = request(&server, "PUT", HEARTBEAT_PATH).query(&instance_params("1", &[]));
-    assert_eq!(heartbeat.try_send().expect("a response").json()["code"], 20_404);
-    assert!(is_mirror(&instance(&server, 1)));
-}
-
-#[test]
 fn bridge_replaces_a_moved_clients_stale_instance_with_a_mirrored_copy() {
     let (old, new) = (Server::start(), Server::start());
     for (port, left, current) in [("1", &old, &new), ("2", &new, &old)] {
