@@ -136,6 +136,11 @@ impl Machine for Replica {
             )
     }
 
+    /// A new node has written nothing, although it has raised its version.
+    fn is_counted(command: &[u8]) -> bool {
+        !Command::is_raise_version(command)
+    }
+
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
         long_lived(|| self.state.apply(position, command, records))
     }

@@ -54,6 +54,11 @@ pub trait Machine: 'static {
         false
     }
 
+    /// Whether the command adds to the count of applied commands.
+    fn is_counted(_command: &[u8]) -> bool {
+        true
+    }
+
     /// Applies one command. `at` is its position: the entry's index × 1,024 + its offset in the
     /// entry. Positions increase strictly and are the same on every member. Changed records are
     /// pushed to `records` with their new values. The command shares the memory of its entry, so
@@ -267,7 +272,7 @@ impl<M: Machine> AppliedState<M> {
             }
         }
         let counters = &self.store.shared.counters;
-        counters.commands.add(commands.len() as u64);
+        counters.commands.add(commands.iter().filter(|it| M::is_counted(it)).count() as u64);
         counters.command_bytes.add(commands.iter().map(|c| c.len() as u64).sum());
         let mut pending = self.pending.borrow_mut();
         pending.add(&mut self.current_records.take());
