@@ -311,8 +311,9 @@ fn parse_int(text: &str) -> Result<i64, CallError> {
     text.parse::<i32>().map(i64::from).map_err(|_| invalid_number(text))
 }
 
+/// Worded as in Java.
 fn invalid_number(text: &str) -> CallError {
-    CallError::invalid(ParameterError::invalid_number(text).to_string())
+    CallError::invalid(format!("For input string: \"{text}\""))
 }
 
 #[cfg(test)]

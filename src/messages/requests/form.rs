@@ -73,13 +73,6 @@ pub enum ParameterError {
     Invalid(String),
 }
 
-impl ParameterError {
-    /// The error for an invalid number, worded as in Java.
-    pub fn invalid_number(text: &str) -> Self {
-        Self::Invalid(format!("For input string: \"{text}\""))
-    }
-}
-
 impl fmt::Display for ParameterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -249,19 +242,22 @@ impl<'s, 'a> Field<'s, 'a> {
         }
     }
 
-    /// Parses a signed number, and reports an error as Nacos does.
     fn number<T: FromStr>(&self, kind: ParamType) -> Result<T, ParameterError> {
         let text = self.text(kind)?;
         let text = if self.is_verbatim { text } else { text.trim() };
-        text.parse().map_err(|_| ParameterError::invalid_number(text))
+        let expected = if kind == ParamType::Number { "a number" } else { "a whole number" };
+        text.parse().map_err(|_| self.invalid(&format!("expected {expected}")))
+    }
+
+    fn invalid(&self, reason: &str) -> ParameterError {
+        ParameterError::Invalid(format!("invalid {}: {reason}", self.name))
     }
 
     /// The errors name no range, because a route may accept less than the type holds.
     fn unsigned<T: TryFrom<u64>>(&self, kind: ParamType) -> Result<T, ParameterError> {
-        let invalid = |reason| ParameterError::Invalid(format!("invalid {}: {reason}", self.name));
         match self.number::<u64>(kind) {
-            Ok(number) => T::try_from(number).map_err(|_| invalid("the number is too large")),
-            Err(ParameterError::Invalid(_)) => Err(invalid("expected digits only")),
+            Ok(number) => T::try_from(number).map_err(|_| self.invalid("the number is too large")),
+            Err(ParameterError::Invalid(_)) => Err(self.invalid("expected digits only")),
             Err(missing) => Err(missing),
         }
     }
@@ -312,9 +308,8 @@ impl<'de> Deserializer<'de> for Field<'_, '_> {
         }
 
         let text = field.text(ParamType::Flag)?;
-        let invalid = |_| format!("invalid {}: expected true or false", self.name);
         visitor.visit_bool(match self.is_verbatim {
-            true => text.parse().map_err(invalid).map_err(ParameterError::Invalid)?,
+            true => text.parse().map_err(|_| self.invalid("expected true or false"))?,
             false => parse_flag(text)?,
         })
     }

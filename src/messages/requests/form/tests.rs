@@ -60,7 +60,7 @@ fn only_verbatim_fields_reject_lenient_spellings() {
 
     for (query, text) in [
         ("force=maybe", "Invalid boolean value [maybe]"),
-        ("pageSize=1.5", "For input string: \"1.5\""),
+        ("pageSize=1.5", "invalid pageSize: expected a whole number"),
         ("dryRun=1", "invalid dryRun: expected true or false"),
         ("dryRun=", "invalid dryRun: expected true or false"),
         ("port=", "invalid port: expected digits only"),
