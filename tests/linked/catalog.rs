@@ -69,7 +69,7 @@ fn describe_all(table: &[route::Route]) -> impl Iterator<Item = Route> {
 }
 
 fn entries() -> Vec<Entry> {
-    let mut entries = vec![Entry::ClusterVersion(nacre_node::cluster::hello::VERSION)];
+    let mut entries = vec![Entry::ClusterVersion(nacre_shards::durable::version::SUPPORTED)];
     entries.extend(nacre_remote::variable::ALL.map(Entry::ClientVariable));
     entries.extend(PARAMETERS.map(Entry::ConfigAttribute).into_fields());
     entries.extend(nacre_api::typed_api::method_paths().map(Entry::TypedMethod));
