@@ -89,14 +89,18 @@ impl SingleNodeGroup {
 
 async fn check_kind_survives_recovery(kind: &KindDescriptor, root: &Path) {
     let name = kind.name;
-    let node = SingleNodeGroup::open(&root.join("original")).await;
+    let node = SingleNodeGroup::open_at(&root.join("empty"), version::UNSET).await;
     let empty = node.dump();
+    node.group.stop().await;
+
+    let node = SingleNodeGroup::open(&root.join("original")).await;
     let replies = node.put_examples(kind).await;
     let is_applied =
         |it: &CommandReply| matches!(it, CommandReply::Done { .. } | CommandReply::Lock(_));
     assert!(replies.iter().all(is_applied), "{name}: {replies:?}");
     let expected = node.dump();
-    assert_ne!(expected.0, empty.0, "{name}");
+    let own = |dump: &Dump| dump.0.iter().find(|(kind, _)| *kind == name).cloned();
+    assert_ne!(own(&expected), own(&empty), "{name}");
     let (meta, chunks) = node.take_backup().await;
     // This node is never interrupted, so its results are the reference for the recovered nodes.
     let next = (node.put_examples(kind).await, node.dump(), node.take_backup().await.0.totals);
