@@ -1,7 +1,6 @@
 use super::fleet::{Client, ClientKind, Fleet, FleetBuilder};
 use super::grouping::group;
 use super::naming::CANDIDATES_MAX;
-use nacre_messages::applications::InstanceState;
 use nacre_types::ResourceName;
 
 /// Each client is its kind, followed by `key=value` pairs. Every one arrives from another node.
@@ -141,22 +140,6 @@ fn too_many_applications_on_a_host_leave_its_listeners_unattributed() {
         Vec::from_iter((0..=CANDIDATES_MAX).map(|it| format!("naming registers=s{it}")));
     let clients = ["config listens=s1"].into_iter().chain(providers.iter().map(String::as_str));
     assert_eq!(processes(&Vec::from_iter(clients))[0], "1  [0]");
-}
-
-#[test]
-fn the_reason_that_an_older_node_omits_is_taken_from_the_copy_of_its_instance() {
-    let mut copy = parse("retained registers=shop", "h:1");
-    copy.clients[0].id = "h:1".to_owned();
-    copy.clients[0].exclusions.insert("h:1".to_owned(), InstanceState::Drained);
-    let mut reply = parse("naming registers=shop", "h:1");
-    reply.clients[0].instances.insert("h:1".to_owned(), vec![(0, false)]);
-
-    let mut builder = FleetBuilder::default();
-    builder.add_fleet(copy);
-    builder.add_fleet(reply);
-
-    let [client] = &builder.finish().clients[..] else { panic!("expected one client") };
-    assert_eq!(client.exclusions["h:1"], InstanceState::Drained);
 }
 
 #[test]

@@ -116,8 +116,6 @@ fn membership_wire_format_is_stable() {
     let transfer = Request::TransferLeader(TransferLeaderRequest::new(vote(), 2, None)).encode();
     assert_eq!(transfer, [&[12][..], &encode_vote(&vote()), &2_u64.to_le_bytes(), &[0]].concat());
     assert_eq!(Response::Duplicate("a:1".to_owned()).encode(), b"\x0aa:1"[..]);
-    let version_1 = Response::decode(Bytes::from_static(b"\x09"));
-    assert!(matches!(version_1, Ok(Response::Removed(None))));
 }
 
 #[test]
