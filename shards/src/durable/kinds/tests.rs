@@ -60,11 +60,12 @@ fn examples_cover_every_declared_opcode_and_table() {
 #[test]
 fn only_released_opcodes_are_allowed_at_the_oldest_cluster_version() {
     let examples = ALL.iter().flat_map(|kind| (kind.examples)());
-    let initial = examples.filter_map(|bytes| {
+    let allowed = examples.filter_map(|bytes| {
         let command = Command::decode(&bytes).unwrap();
         (command.required_version() == version::OLDEST).then(|| command.opcode())
     });
-    assert_eq!(initial.collect::<BTreeSet<_>>(), [1, 2, 3, 4, 5, 6, 7, 16, 17, 32, 33].into());
+    let released = (1..=11).chain([16, 17, 32, 33, 34, 48, 64, 65, 66, 67, 80, 81, 82]);
+    assert_eq!(allowed.collect::<BTreeSet<_>>(), released.collect());
 }
 
 #[test]
