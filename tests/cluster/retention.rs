@@ -137,7 +137,8 @@ fn held_standalone_node_returns_to_the_earlier_release_after_fair_eviction() {
         node.set_binary(binary());
         node.start_again();
         until("a trim", || ["a", "b", "c"].map(|it| history(&node, it).len()) != [5; 3]);
-        publish(&node, "deleted", &"x".repeat(900_000));
+        // The last contents must fit the limit, or the oldest of them is evicted.
+        publish(&node, "deleted", &"x".repeat(200_000));
         send_ok(&node, "DELETE", "/nacos/v1/cs/configs?group=g&dataId=deleted");
         write_busy_configs(&node);
         publish(&node, "last", &is_killed.to_string());
