@@ -1,10 +1,13 @@
 //! The publications of one service, in the order of first registration.
 
+mod addresses;
+
 use crate::budget::usage::Amount;
 use crate::key::{ClientKey, ServiceKey};
 use crate::naming::host::store::{HostStore, HostTotals};
 use crate::naming::host::{Host, Publication};
 use crate::naming::version::Flags;
+use addresses::AddressIndex;
 use ahash::RandomState;
 use std::collections::HashMap;
 
@@ -25,9 +28,18 @@ pub struct Publishers {
     store: HostStore,
 }
 
-/// Maps clients to entry positions. Boxed in [`Publishers`], because most services need no index.
+/// Maps clients and addresses to entry positions. Boxed in [`Publishers`], because most services need no index.
 #[derive(Debug)]
-struct ClientIndex(HashMap<ClientKey, u32, RandomState>);
+struct ClientIndex(HashMap<ClientKey, u32, RandomState>, AddressIndex);
+
+/// A publication, with its position in the order of first registration.
+#[derive(Debug, Clone, Copy)]
+pub struct Listing<'a> {
+    pub position: u32,
+    pub client: ClientKey,
+    pub version: u32,
+    pub publication: &'a Publication,
+}
 
 #[derive(Debug)]
 struct Entry {
@@ -82,6 +94,36 @@ impl Publishers {
         let entries = self.entries.iter();
         entries
             .filter_map(|entry| Some((entry.client, entry.version, entry.publication.as_deref()?)))
+    }
+
+    pub fn listings(&self) -> impl Iterator<Item = Listing<'_>> {
+        (0..self.entries.len() as u32).filter_map(|position| self.listing_at(position))
+    }
+
+    pub fn listing(&self, client: ClientKey) -> Option<Listing<'_>> {
+        self.listing_at(self.position_of(client)? as u32)
+    }
+
+    fn listing_at(&self, position: u32) -> Option<Listing<'_>> {
+        let Entry { client, version, ref publication } = self.entries[position as usize];
+        Some(Listing { position, client, version, publication: publication.as_deref()? })
+    }
+
+    /// Iterates over the publications that have an instance at an address, in registration order.
+    pub fn at_address(&self, ip: &str, port: i32) -> impl Iterator<Item = Listing<'_>> {
+        let indexed = self.index.as_ref().map(|it| it.1.find(ip, port, || self.listings()));
+        let unindexed = 0..if indexed.is_some() { 0 } else { self.entries.len() as u32 };
+
+        let candidates = indexed.into_iter().flatten().chain(unindexed);
+        let listings = candidates.filter_map(|position| self.listing_at(position));
+        listings.filter(move |it| it.publication.hosts().iter().any(|host| host.has_addr(ip, port)))
+    }
+
+    /// Frees the index of addresses, unless it has been used since the last call.
+    pub fn drop_unused_index(&mut self) {
+        if let Some(index) = &mut self.index {
+            index.1.drop_if_unused();
+        }
     }
 
     /// Iterates over the visible instances of all publications, in registration order.
@@ -152,6 +194,7 @@ impl Publishers {
             // Add before removing, so that a base that only this publication uses is kept.
             self.add_to_store(&mut publication);
             self.store.remove(before.hosts());
+            self.index_addresses(at as u32, &publication);
             self.entries[at].publication = Some(publication);
             return PutOutcome::Replaced(before.hosts().len());
         }
@@ -162,6 +205,7 @@ impl Publishers {
             // Grow by 25 %: doubling would waste six entries per service with ten publishers.
             self.entries.reserve_exact((self.entries.len() / 4).max(2));
         }
+        self.index_addresses(at, &publication);
         self.entries.push(Entry { client, version: 0, publication: Some(publication) });
         self.live_count += 1;
         match &mut self.index {
@@ -172,6 +216,12 @@ impl Publishers {
             None => {}
         }
         PutOutcome::Inserted
+    }
+
+    fn index_addresses(&mut self, position: u32, publication: &Publication) {
+        if let Some(index) = &mut self.index {
+            index.1.add(position, publication, self.store.totals().instances);
+        }
     }
 
     fn add_to_store(&mut self, publication: &mut Publication) {
@@ -213,6 +263,7 @@ impl Publishers {
 
         if let Some(index) = &mut self.index {
             index.0.clear();
+            index.1.clear();
             index.0.extend(self.entries.iter().map(|entry| entry.client).zip(0..));
         }
     }
@@ -234,7 +285,7 @@ impl Publishers {
                 index.insert(entry.client, at as u32);
             }
         }
-        self.index = Some(Box::new(ClientIndex(index)));
+        self.index = Some(Box::new(ClientIndex(index, AddressIndex::new(hasher.clone()))));
     }
 }
 
@@ -310,6 +361,9 @@ mod tests {
                     prop_assert_eq!(put, expected);
                 }
                 prop_assert_eq!(publishers.len(), model.len());
+                let found = publishers.at_address("1", 2).map(|it| it.client);
+                let expected = model.iter().filter(|it| it.1 == 2).map(|it| client_key(it.0));
+                prop_assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
                 prop_assert!(publishers.entries.len() <= 2 * model.len() + 5);
             }
             let ports: Vec<i64> = publishers.hosts().map(|host| i64::from(host.port())).collect();
