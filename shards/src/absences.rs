@@ -3,7 +3,7 @@
 //! No node sees such a client. Until it has had time to return, the remaining clients prove neither
 //! that all have received a list, nor that all have started since a change.
 
-use crate::key::ConfigName;
+use crate::key::{ConfigName, PeerId};
 use ahash::RandomState;
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,6 +27,15 @@ impl LatestTimes {
     }
 }
 
+#[derive(Debug)]
+struct PeerTimes([AtomicU64; 256]);
+
+impl Default for PeerTimes {
+    fn default() -> Self {
+        Self([const { AtomicU64::new(0) }; 256])
+    }
+}
+
 /// In a mass disconnect, most calls only read the shared value.
 fn raise(time: &AtomicU64, tick_ms: u64) {
     if time.load(Ordering::Relaxed) < tick_ms {
@@ -41,6 +50,8 @@ pub struct Absences {
     listeners: LatestTimes,
     /// When each client, and each address, last registered an instance that was retained.
     providers: LatestTimes,
+    /// When a client of each departed peer last did so.
+    peers: PeerTimes,
     /// By when the clients that had to leave this node have subscribed again.
     resubscribed_ms: AtomicU64,
     /// When a client that may have given up on this node last closed its connection.
@@ -83,6 +94,14 @@ impl Absences {
 
     pub(crate) fn last_reregistration_ms(&self, provider: impl Hash) -> u64 {
         self.providers.slot(provider).load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_return_from(&self, peer: PeerId, tick_ms: u64) {
+        raise(&self.peers.0[usize::from(peer.0)], tick_ms);
+    }
+
+    pub(crate) fn last_return_from_ms(&self, peer: PeerId) -> u64 {
+        self.peers.0[usize::from(peer.0)].load(Ordering::Relaxed)
     }
 }
 

@@ -1,6 +1,8 @@
 //! The rules that name an application, and that relate its connections and instances.
 
-use nacre_types::absence::{GO_RELISTEN_MS, RECONNECT_MS, RESUBSCRIBE_MS, RUST_RELISTEN_MS};
+use nacre_types::absence::{
+    GO_RELISTEN_MS, PYTHON_PAUSE_MS, RECONNECT_MS, RESUBSCRIBE_MS, RUST_PAUSE_MS, RUST_RELISTEN_MS,
+};
 use std::collections::HashMap;
 use std::net::IpAddr;
 
@@ -19,6 +21,15 @@ pub fn names_all_connections(sdk: &str) -> bool {
 /// Whether the SDK may need more than 30 s to register again after a reconnect.
 pub fn reregisters_slowly(sdk: &str) -> bool {
     sdk.starts_with("Nacos-Python-Client")
+}
+
+/// The SDK's longest pause before it registers again; 0 if that is only a few seconds.
+pub fn longest_pause_ms(sdk: &str) -> u64 {
+    match sdk {
+        _ if reregisters_slowly(sdk) => PYTHON_PAUSE_MS,
+        _ if sdk.starts_with("Nacos-Rust-Client") => RUST_PAUSE_MS,
+        _ => 0,
+    }
 }
 
 /// How long the SDK may need after a reconnect to listen to its configs again.

@@ -131,6 +131,8 @@ pub struct ServiceCounts {
     pub instances: usize,
     /// Those of them that stay listed while their clients are expected to reconnect.
     pub retained: usize,
+    /// The instances that have been waiting for their clients for over 3 min.
+    pub retained_too_long: usize,
     pub persistent: usize,
     /// Linked services in use by clients, and how many of them currently fall back to a source.
     pub linked: usize,

@@ -21,14 +21,14 @@ pub mod message;
 pub mod peers;
 mod queue;
 pub mod registration;
-pub mod retention;
-mod returns;
+pub mod sweep;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
-use crate::distro::retention::{ClusterState, Reach};
+use crate::distro::sweep::{Sweep, SweepReport};
 pub use crate::key::PeerId;
 use crate::key::splitmix64;
+use crate::presence::{Claim, ClusterState, Delay, Evidence, Removal, judge};
 use bytes::Bytes;
 
 /// A request from the cluster replication tasks to an owner core.
@@ -63,8 +63,6 @@ pub enum Request {
     Members(LiveNodes),
     /// Update this core's copy of the node's assessment of cluster reachability.
     Reachability(Reachability),
-    /// Fetch the conditions under which this core retains the instances of disconnected clients.
-    Conditions,
     Execute {
         from: u64,
         call: Bytes,
@@ -84,32 +82,28 @@ pub enum Request {
         peer: PeerId,
         is_departed: bool,
     },
-    /// Remove another node's publications that are within `scope`, from service position `from` on.
+    /// Remove the publications of a departed node that have expired.
+    Sweep(Sweep),
+    /// Remove another node's publications from service position `from` on: those in `slots`, whose
+    /// link is down, or else all. The core then forgets the node.
     Purge {
         peer: PeerId,
+        slots: Option<SlotRange>,
         from: u32,
-        scope: PurgeScope,
+        removal: Removal,
     },
     Link(LinkRequest),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PurgeScope {
-    /// Instances that are also published through another node, meaning that their client has moved.
-    Moved,
-    /// Instances of HTTP clients that can use other nodes and have been idle for `idle_ms`.
-    Idle {
-        idle_ms: u64,
-    },
-    /// Like [`PurgeScope::ExceptSlowRedo`], but skips services that would exceed the sudden-loss
-    /// limit (`nacre.naming.sudden-loss`).
-    WithinLossLimit,
-    /// All instances, except those of SDKs that re-register slowly after a reconnect
-    /// ([`crate::naming::version::Flags::SLOW_REDO`]).
-    ExceptSlowRedo,
-    /// All instances in a range of slots whose core link has been down for the retention time.
-    Slots(SlotRange),
-    All,
+impl Request {
+    /// Forgets this node's previous run, once the peers have sent all that they list, or none of
+    /// its instances is left.
+    pub fn purge_previous_run(from: u32) -> Self {
+        let peer = PeerId::PREVIOUS_RUN;
+        let verdict = judge(Claim::of_departed(peer), Evidence::Resynced, &ClusterState::default());
+        let removal = verdict.removal().expect("nothing outlasts a resync");
+        Self::Purge { peer, slots: None, from, removal }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -136,14 +130,11 @@ pub enum Reply {
     Applied {
         mismatched: Vec<u16>,
     },
-    /// Reply to [`Request::Purge`]: the position to continue from, the number of services over the
-    /// sudden-loss limit, and the number of publications outside the scope.
+    Swept(SweepReport),
+    /// Reply to [`Request::Purge`], with the position to continue from.
     Purged {
         next: Option<u32>,
-        over_limit: u32,
-        kept: u32,
     },
-    Conditions(ClusterState),
     Executed {
         response: Bytes,
     },
@@ -201,33 +192,17 @@ impl LiveNodes {
 /// The part of the [`assessment`] that an owner core needs. The default suits a standalone node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reachability {
-    /// True once this node has fetched the other nodes' instances at startup.
-    pub has_started: bool,
     pub conditions: ClusterState,
+    /// The delay of the slowest other member.
+    pub peer_delay: Delay,
     /// The members from which this node receives no instances.
     pub unreachable: Vec<Route>,
-    /// This node must not own health checks: nodes with complete instance lists now receive the
-    /// heartbeats of all live HTTP clients.
-    pub is_excluded: bool,
-    /// Many clients of a departed node are reconnecting, which may delay other clients.
-    pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.
     pub blocks_cleanup: bool,
     /// A new subscriber may already hold another node's instance list with a higher revision.
     pub peers_may_differ: bool,
     /// This node is not part of a quorum, while other nodes may be.
     pub is_in_minority: bool,
-    /// Another member is late.
-    pub has_late_peer: bool,
-}
-
-impl Reachability {
-    /// Whether this node's HTTP clients send their heartbeats to other nodes, whose instances may
-    /// not be replicated here. A missed heartbeat then does not prove that a client is dead.
-    pub fn may_miss_heartbeats(&self) -> bool {
-        self.is_excluded
-            || matches!(self.conditions.visibility, Reach::Fragmented | Reach::Isolated)
-    }
 }
 
 /// A 16-bit summary of the nodes that an HTTP client has contacted: this one, another, or several.

@@ -43,7 +43,7 @@ use crate::home::config::ConfigListeners;
 use crate::home::config::client_metrics::PendingMetricsQueries;
 use crate::home::config::watch::WatchScans;
 use crate::home::conns::connection::Stage as ConnectionStage;
-use crate::home::conns::departure::{Departure, LossCause, Trigger};
+use crate::home::conns::departure::Trigger;
 use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::env::Env;
@@ -65,6 +65,7 @@ use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Ending, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
 use crate::naming::host::IdGenerator;
+use crate::presence::{Departure, LossCause};
 use crate::settings::{PlantedBug, Settings};
 use crate::time::Lateness;
 use crate::wheel::{Tick, Timer, Wheel};
@@ -451,12 +452,15 @@ impl HomeState {
         self.record_departure(conn, departure, turn);
 
         let Context { conns, env, .. } = &mut self.cx;
-        conns.end_lock_session(env, conn, departure.releases_locks(), turn);
         if matches!(trigger, Trigger::SocketClosed | Trigger::Transport(Ending::Aborted)) {
             conns.hold_if_proxied(env, conn, departure, turn);
         }
+        if let Some(session) = conns.take_lock_session(conn) {
+            session.end(env, departure, turn);
+        }
 
-        self.release_connection(conn, departure, turn);
+        let retention = conns.retain_reason(conn, departure, trigger);
+        self.release_connection(conn, retention, turn);
         true
     }
 
@@ -500,7 +504,12 @@ impl HomeState {
 
     /// Withdraws the connection's subscriptions, and withdraws or retains its publications. The
     /// connection record remains in state `Closing`.
-    fn release_connection(&mut self, conn: ConnKey, departure: Departure, turn: &mut Turn<'_>) {
+    fn release_connection(
+        &mut self,
+        conn: ConnKey,
+        retention: Option<RetainReason>,
+        turn: &mut Turn<'_>,
+    ) {
         self.subscriptions.report_oversized_lists(&self.cx, conn, turn);
         let resources = self.cx.conns.detach_resources(&mut self.cx.env, conn);
         self.subscriptions.unsubscribe_all(&mut self.cx, conn, &self.watchers, turn);
@@ -513,7 +522,7 @@ impl HomeState {
             &mut self.cx.env,
             conn,
             resources.published.into_list(),
-            departure.retains_instances().then_some(RetainReason::Disconnected),
+            retention,
             turn,
         );
         if let Some(fuzzy) = resources.service_fuzzy {

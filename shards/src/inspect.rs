@@ -310,6 +310,10 @@ impl UnixTimeConverter {
         (self.now.unix_ms + at_ms).saturating_sub(self.run_time_ms)
     }
 
+    fn tick_to_unix_ms(self, tick_ms: u64) -> u64 {
+        (self.now.unix_ms + tick_ms).saturating_sub(self.now.tick_ms)
+    }
+
     fn deadline_unix_ms(self, deadline: u32) -> u64 {
         self.to_unix_ms(expand_deadline(deadline, self.run_time_ms))
     }

@@ -35,6 +35,7 @@ pub mod limits;
 pub mod message;
 pub mod naming;
 pub mod owner;
+pub mod presence;
 pub mod problems;
 pub mod proxies;
 pub mod response;

@@ -505,11 +505,6 @@ pub const CONSECUTIVE_REPAIRS_MAX: u32 = 10;
 /// locally, so two nodes hold the client's instance for a while.
 pub const FORWARDED_CALLS_MAX: usize = 10_000;
 
-/// Maximum publications of a service that are scanned, on registration, for a departed node's
-/// instance at the same address. In larger services that instance stays until the node's
-/// publications expire, and is listed alongside the new one if they differ.
-pub const REPLACEMENT_SCAN_MAX: usize = 1_000;
-
 /// Maximum bytes of changes that are batched into one message to another node.
 pub const DISTRO_BATCH_BYTES_MAX: usize = 1 << 20;
 

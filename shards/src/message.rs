@@ -332,14 +332,14 @@ pub enum Ending {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetainReason {
-    /// The client disconnected just after it had registered again, as in a second reconnect.
-    Reconnecting,
     /// The client's SDK registers again late, so the publication needs a longer grace period.
     SlowRedo,
     /// The client was redirected: its next registration supersedes the publication.
     Redirected,
     /// The client was lost through this node or its proxy: the grace period begins.
     Disconnected,
+    /// The client may have given up on this node, and needs up to `pause_ms` to register again.
+    Abandoned { pause_ms: u32 },
 }
 
 /// Encodes the response to a gRPC request, on the connection's home core.

@@ -56,15 +56,14 @@ use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::link::{LinkReply, LinkRequest};
 use crate::distro::link_calls::{self, CallBatch};
-use crate::distro::retention::ClusterState;
 use crate::distro::{LiveNodes, Reply, Request, Route};
 use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome};
-use crate::key::{Core, CoreMap, ServiceKey};
+use crate::key::{Core, CoreMap, Home, ServiceKey};
 use crate::limits::TIMERS_PER_TURN_MAX;
 use crate::message::checked_call::CheckedCall;
 use crate::message::effect::{Effect, Effects};
 use crate::message::inspection::diagnosis::FailedCheck;
-use crate::message::inspection::history::{CoreChanges, Origin};
+use crate::message::inspection::history::CoreChanges;
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest};
@@ -74,7 +73,7 @@ use crate::naming::services::{Service, Services};
 use crate::owner::checker::Scheduler;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
-use crate::owner::distro::DistroState;
+use crate::owner::distro::{DistroState, UnansweredHeartbeat};
 use crate::owner::environment::OwnerEnv;
 use crate::owner::events::EventRecorder;
 use crate::owner::health::{HealthChecks, opt_in_checks};
@@ -89,8 +88,9 @@ use crate::owner::requests::success_reply;
 use crate::owner::retention::Retention;
 use crate::owner::subscribers::{Subscriber, WaitingSubscribers};
 use crate::owner::table::ServiceTable;
+use crate::presence::Delay;
 use crate::response;
-use crate::settings::{PlantedBug, Settings};
+use crate::settings::PlantedBug;
 use crate::time::{Lag, Lateness, Now};
 use crate::wheel::{Timer, Wheel};
 use ahash::RandomState;
@@ -180,9 +180,9 @@ impl OwnerState {
         self.log.block_cleanup_until_assessed();
     }
 
-    pub(crate) fn plant_bugs(&mut self, settings: &Settings) {
-        self.heartbeats.hides_repeats = settings.has_bug(PlantedBug::RepeatIsNotReplicated);
-        self.retention.ignores_progress = settings.has_bug(PlantedBug::SlowReturnExpires);
+    #[cfg(any(test, feature = "sim"))]
+    pub(crate) fn plant_bug(&mut self, bug: Option<PlantedBug>) {
+        self.env.planted = bug;
     }
 
     /// Starts reporting instance changes to health checks. Existing instances count as changed.
@@ -222,9 +222,7 @@ impl OwnerState {
             }
             CoreRequest::Release { waiter, service, address } => {
                 let (ip, port) = *address;
-                cx.with_removal_origin(Origin::Request, |cx| {
-                    self.retention.drop_retained_and_notify_peers(cx, &service, &ip, port);
-                });
+                self.retention.on_released_locally(cx, &service, (&ip, port));
                 success_reply(waiter, response::naming::deregister_response)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
@@ -321,10 +319,9 @@ impl OwnerState {
             }
             Request::Reachability(reachability) => {
                 self.log.set_cleanup_blocked(now, reachability.blocks_cleanup);
-                self.env.set_reachability(now, reachability);
+                self.env.reachability = reachability;
                 Reply::Done
             }
-            Request::Conditions => Reply::Conditions(self.conditions()),
             Request::Execute { from, call } => {
                 Reply::Executed { response: self.execute_forwarded(now, from, &call) }
             }
@@ -357,18 +354,15 @@ impl OwnerState {
                 retention.set_departed(peer, is_departed);
                 Reply::Done
             }
-            Request::Purge { peer, from, scope } => retention.purge_lost(cx, peer, from, scope),
+            Request::Sweep(sweep) => Reply::Swept(retention.sweep(cx, sweep)),
+            Request::Purge { peer, slots, from, removal } => {
+                Reply::Purged { next: retention.purge(cx, (peer, slots), from, removal) }
+            }
             Request::Link(request) => {
                 Reply::Link(self.handle_link(now, (from, waiter), request)?)
             }
         };
         Some(CoreReply::ApiReply { waiter, result: CallResult::Distro(Box::new(reply)) })
-    }
-
-    /// The state of the cluster, with this node's own lateness as of this turn.
-    fn conditions(&self) -> ClusterState {
-        let conditions = self.env.reachability.conditions;
-        ClusterState { is_late: conditions.is_late || self.env.lateness.is_late(), ..conditions }
     }
 
     /// Handles a request of a link's task. Returns `None` if the reply is deferred.
@@ -437,9 +431,27 @@ impl OwnerState {
     }
 
     fn drain_distro(&mut self, now: Now, out: &mut Vec<Effect>) {
-        if let Some(distro) = &mut self.distro {
-            distro.drain_output(&mut context!(self, now), out);
+        let Some(distro) = &mut self.distro else { return };
+        distro.drain_output(&mut context!(self, now), out);
+
+        for UnansweredHeartbeat { from, waiter, call, result } in distro.take_unanswered() {
+            let result = self.take_over(now, &call, &result).unwrap_or(result);
+            let core_reply = CoreReply::ApiReply { waiter, result };
+            out.push(Effect::CoreReply { to: Home(from), core_reply });
         }
+    }
+
+    /// Records a heartbeat here, because the responsible node hangs or lacks the instance.
+    fn take_over(&mut self, now: Now, call: &[u8], result: &CallResult) -> Option<CallResult> {
+        // An overloaded node may be the cause of a timeout, and each takeover adds to its load.
+        let is_at_fault =
+            *result != CallResult::UnknownInstance && self.env.lateness.is_overloaded();
+        if is_at_fault || self.stopping || self.env.has_bug(PlantedBug::FailedHeartbeatIsLost) {
+            return None;
+        }
+
+        let result = self.execute_via(now, forwarding::decode(call).ok()?, Route::MULTIPLE_NODES);
+        matches!(result, CallResult::Heartbeat { .. }).then_some(result)
     }
 
     /// The next time at which [`Self::drain`] has output that is not pending yet.
@@ -472,8 +484,7 @@ impl OwnerState {
         self.services.tick(now);
         self.services.tick_revisions(now, &self.env);
         self.heartbeats.expire_tombstones(now.tick_ms);
-        context!(self, now)
-            .with_removal_origin(Origin::LostNode, |cx| self.retention.expire_retained(cx));
+        self.retention.tick(&context!(self, now));
         self.services.event_recorder().drop_unused_journal(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
         self.env.apply_switches();
@@ -495,17 +506,17 @@ impl OwnerState {
             return false;
         }
         let run_time_ms = self.env.run_time_ms(now);
-        let (mut changed, is_enabled) = (false, self.env.is_health_check_enabled());
+        let mut changed = false;
+        if self.next_presence_check_ms().is_some_and(|due_ms| due_ms <= now.tick_ms) {
+            let cx = &mut context!(self, now);
+            changed |= self.heartbeats.handle_timers(cx, &mut self.retention);
+            changed |= self.retention.check_waits(cx);
+        }
         for _ in 0..TIMERS_PER_TURN_MAX {
             let Some((timer, tick)) = self.wheel.pop_due(run_time_ms) else { break };
             match timer {
                 Timer::Check(at) => {
                     self.health.handle_timer(now, &self.env, &mut self.wheel, at, tick)
-                }
-                Timer::Heartbeat(at) => {
-                    let cx = &mut context!(self, now);
-                    changed |=
-                        self.heartbeats.handle_timer(cx, &mut self.retention, at, tick, is_enabled);
                 }
                 Timer::Poller(at) => {
                     changed = true;
@@ -515,6 +526,10 @@ impl OwnerState {
             }
         }
         changed
+    }
+
+    fn next_presence_check_ms(&self) -> Option<u64> {
+        self.heartbeats().next_due_ms().into_iter().chain(self.retention.next_due_ms()).min()
     }
 
     /// Runs the health checks. Returns true if a command was proposed.
@@ -542,12 +557,14 @@ impl OwnerState {
             return None;
         }
         let next = self.wheel.next_due_ms().map(|run_time_ms| run_time_ms + self.env.stalled_ms);
-        [next, self.health.next_work_ms(&self.env)].into_iter().flatten().min()
+        let checks = self.health.next_work_ms(&self.env);
+        [next, checks, self.next_presence_check_ms()].into_iter().flatten().min()
     }
 
     /// Returns true if [`Self::handle_timers`] left due timers for its next call.
     pub fn has_due_timers(&self, now: Now) -> bool {
-        !self.stopping && self.wheel.is_due(self.env.run_time_ms(now))
+        let has_waits = self.next_presence_check_ms().is_some_and(|due_ms| due_ms <= now.tick_ms);
+        !self.stopping && (has_waits || self.wheel.is_due(self.env.run_time_ms(now)))
     }
 
     /// Begins the shutdown: stops instance expiry, health checks and UDP pushes.
@@ -558,11 +575,11 @@ impl OwnerState {
 
     /// See [`crate::shard::Shard::on_lag`].
     pub fn on_lag(&mut self, now: Now, lag: Lag) {
-        self.env.lateness.observe(now.tick_ms, lag);
-        if lag.stall_ms > 0 {
-            self.on_process_stall(now, lag.stall_ms);
+        self.env.on_lag(now, lag);
+        if lag.stall_ms > 0 && self.distro.is_some() {
+            self.log.restart_cleanup_delay(now);
+            self.heartbeats.on_stall(&mut context!(self, now), &mut self.retention, lag.stall_ms);
         }
-        self.heartbeats.on_lag(&self.env);
     }
 
     pub fn lateness(&self) -> Lateness {
@@ -570,16 +587,11 @@ impl OwnerState {
     }
 
     pub fn has_late_peer(&self) -> bool {
-        self.env.reachability.has_late_peer
+        self.env.reachability.conditions.has_late_peer
     }
 
-    /// Records a process stall of `gap_ms`, during which the node counts as isolated.
-    pub fn on_process_stall(&mut self, now: Now, gap_ms: u64) {
-        self.env.stalled_ms += gap_ms;
-        if self.distro.is_some() {
-            self.log.restart_cleanup_delay(now);
-            self.heartbeats.on_stall(&mut context!(self, now), &mut self.retention, gap_ms);
-        }
+    pub fn peer_delay(&self) -> Delay {
+        self.env.reachability.peer_delay
     }
 
     /// The number of (service, subscribed home core) pairs, for consistency checks.
@@ -676,6 +688,7 @@ impl OwnerState {
 
     pub fn service_counts(&self) -> ServiceCounts {
         let (timed_out, expired) = self.heartbeats.unhealthy_and_removed_counts();
+        let (retained, overdue) = self.retention.counts(&self.services);
         ServiceCounts {
             names: self.directory.name_count(),
             patterns: self.directory.pattern_count(),
@@ -689,7 +702,8 @@ impl OwnerState {
             subscribers_delayed: self.subscribers.delayed,
             subscriber_overflows: self.subscribers.overflows,
             pollers_dropped: self.pollers.dropped,
-            retained: self.services.retained.total(self.retention.departed_peers()),
+            retained,
+            retained_too_long: overdue + self.heartbeats().overdue_count(),
             ..self.services.counts()
         }
     }

@@ -36,6 +36,16 @@ impl Proxies {
     }
 }
 
+/// What explains the loss of a proxy's connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ProxyLoss {
+    /// The proxy has kept other connections open, so the client has ended this one.
+    Client,
+    /// Most connections have ended, but they may all belong to one application that has exited.
+    OnlyApplication,
+    Restart,
+}
+
 /// The SDK connections of one proxy, on all cores.
 #[derive(Debug, Default)]
 pub(crate) struct Proxy(ArcSwap<ProxyState>);
@@ -46,6 +56,8 @@ struct ProxyState {
     burst: Option<Burst>,
     /// The time of the latest close that was part of a restart.
     restart_ms: Option<u64>,
+    /// The time of the latest close with which most connections had ended.
+    emptied_ms: Option<u64>,
 }
 
 /// The connections that were lost within [`PROXY_WINDOW_MS`] of the first one.
@@ -62,10 +74,12 @@ struct Burst {
 impl Burst {
     /// One application has several connections, but usually registers on only one of them.
     fn is_restart(&self) -> bool {
-        let has_several_applications = self.has_other_clients || self.publishers > 1;
-        let three_quarters = self.open_before - self.open_before / 4;
+        (self.has_other_clients || self.publishers > 1) && self.has_ended_most()
+    }
 
-        has_several_applications && self.lost >= three_quarters.min(PROXY_RESTART_CLOSES)
+    fn has_ended_most(&self) -> bool {
+        let three_quarters = self.open_before - self.open_before / 4;
+        self.lost >= three_quarters.min(PROXY_RESTART_CLOSES)
     }
 }
 
@@ -96,13 +110,20 @@ impl Proxy {
             burst.has_other_clients |= client != burst.first_client;
 
             let restart_ms = state.restart_ms.max(burst.is_restart().then_some(now_ms));
-            ProxyState { open: state.open - 1, burst: Some(burst), restart_ms }
+            let emptied_ms = state.emptied_ms.max(burst.has_ended_most().then_some(now_ms));
+            ProxyState { open: state.open - 1, burst: Some(burst), restart_ms, emptied_ms }
         });
     }
 
-    /// Whether a restart explains a loss at `lost_ms`. False is final after [`PROXY_WINDOW_MS`].
-    pub fn has_restarted_around(&self, lost_ms: u64) -> bool {
-        self.0.load().restart_ms.is_some_and(|at_ms| at_ms + PROXY_WINDOW_MS >= lost_ms)
+    /// Explains a loss at `lost_ms`. The result is final after [`PROXY_WINDOW_MS`].
+    pub fn loss_around(&self, lost_ms: u64) -> ProxyLoss {
+        let state = self.0.load();
+        let covers = |at_ms: Option<u64>| at_ms.is_some_and(|it| it + PROXY_WINDOW_MS >= lost_ms);
+        match () {
+            () if covers(state.restart_ms) => ProxyLoss::Restart,
+            () if covers(state.emptied_ms) => ProxyLoss::OnlyApplication,
+            () => ProxyLoss::Client,
+        }
     }
 }
 
@@ -121,7 +142,7 @@ mod tests {
         for (step, (client, is_publisher)) in (0..).zip(lost) {
             proxy.on_lost(address(client), is_publisher, step * interval_ms);
         }
-        proxy.has_restarted_around(0)
+        proxy.loss_around(0) == ProxyLoss::Restart
     }
 
     #[test]

@@ -88,6 +88,21 @@ pub enum PlantedBug {
     RepeatIsNotReplicated,
     /// Injected bug: a retention ends although its client is still registering on a late member.
     SlowReturnExpires,
+    /// Injected bug: short delays excuse a client as much as an overload does.
+    LatenessIsUnbounded,
+    /// Injected bug: the HTTP clients of a departed node expire like its gRPC clients.
+    DepartureIgnoresTimeouts,
+    /// Injected bug: a heartbeat that cannot be forwarded is rejected, and no client is expected
+    /// to wait for a member that hangs.
+    FailedHeartbeatIsLost,
+    /// Injected bug: the registrations of an address are not found in a service that has an index.
+    LargeServiceIsNotSearched,
+    /// Injected bug: a lock is released before its connection's proxy is known to be running.
+    ProxyFreesLocks,
+    /// Injected bug: the Rust SDK is expected to reconnect as promptly as the Java SDK.
+    RustReturnsPromptly,
+    /// Injected bug: a returning member is not told which of its former clients have stopped.
+    EndingsAreForgotten,
 }
 
 impl Default for Settings {
@@ -118,7 +133,7 @@ impl Default for Settings {
 }
 
 impl PlantedBug {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 25] = [
         Self::AckDropsDeferredPush,
         Self::UnsubscribeMovesCursor,
         Self::WithdrawIsRefusable,
@@ -137,6 +152,13 @@ impl PlantedBug {
         Self::PeerLagIsIgnored,
         Self::RepeatIsNotReplicated,
         Self::SlowReturnExpires,
+        Self::LatenessIsUnbounded,
+        Self::DepartureIgnoresTimeouts,
+        Self::FailedHeartbeatIsLost,
+        Self::LargeServiceIsNotSearched,
+        Self::ProxyFreesLocks,
+        Self::RustReturnsPromptly,
+        Self::EndingsAreForgotten,
     ];
 }
 

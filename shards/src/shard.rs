@@ -25,6 +25,7 @@ use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::owner;
 use crate::owner::OwnerState;
+use crate::presence::Delay;
 use crate::problems::{Client, Problems};
 use crate::settings::Settings;
 use crate::time::{Lag, Lateness, Now};
@@ -88,7 +89,8 @@ impl Shard {
             owner.enable_replication();
         }
         owner.track_check_changes();
-        owner.plant_bugs(&settings);
+        #[cfg(any(test, feature = "sim"))]
+        owner.plant_bug(settings.planted);
 
         let hasher = RandomState::with_seeds(seed, 1, 2, 3);
         let usage = tables.budget().usage().clone();
@@ -266,7 +268,7 @@ impl Shard {
 
     /// Reports the node's lag. Call it at the start of every turn, before the input is handled.
     pub fn on_lag(&mut self, now: Now, lag: Lag) {
-        self.stalled_ms += lag.stall_ms;
+        self.stalled_ms += lag.long_stall_ms();
         self.owner.on_lag(now, lag);
         self.home.cx.env.lateness = self.owner.lateness();
         self.home.cx.env.has_late_peer = self.owner.has_late_peer();
@@ -277,9 +279,9 @@ impl Shard {
         self.owner.lateness()
     }
 
-    /// Whether another member of the cluster is late, or has just been.
-    pub fn has_late_peer(&self) -> bool {
-        self.owner.has_late_peer()
+    /// The delay of the slowest other member of the cluster.
+    pub fn peer_delay(&self) -> Delay {
+        self.owner.peer_delay()
     }
 
     /// The next monotonic time at which [`Shard::tick`] or [`Shard::drain`] has work.

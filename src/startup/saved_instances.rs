@@ -18,8 +18,8 @@ use nacre_runtime::process::memory;
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::table::Tables;
 use nacre_shards::distro::item::Items;
-use nacre_shards::distro::retention::{ClusterState, PurgeTimer};
-use nacre_shards::distro::{PeerId, PurgeScope, Reply, Request};
+use nacre_shards::distro::sweep::{SWEEP_INTERVAL_MS, Sweep, SweepReport};
+use nacre_shards::distro::{PeerId, Reply, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
@@ -32,9 +32,6 @@ use std::{fs, io};
 
 /// Time after startup within which providers are expected to register again.
 pub const REDO_WINDOW: Duration = Duration::from_secs(15);
-
-/// How often the instances of the previous run are checked for expiry.
-const EXPIRY_POLL: Duration = Duration::from_millis(250);
 
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -134,60 +131,55 @@ impl SavedInstances {
     }
 
     pub async fn purge_all_restored(&self) {
-        self.purge_restored(PurgeScope::All).await;
+        for core in (0..self.map.cores).map(Core) {
+            let mut from = 0;
+            while let Reply::Purged { next: Some(next) } =
+                self.call(core, Request::purge_previous_run(from)).await
+            {
+                from = next;
+            }
+        }
     }
 
     /// Removes the restored instances once their clients have had time to register again. Returns
     /// when none is left.
     pub async fn expire_restored(&self) {
-        let (started_at, mut departure) = (now(), PurgeTimer::LAST_RUN);
-        // Sweep without delay, to count the restored instances before most clients can reconnect.
-        let mut delay = Duration::ZERO;
-        loop {
-            sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
-            let elapsed_ms = (now() - started_at).as_millis() as u64;
-            let Some(part) = departure.due_sweep(elapsed_ms, self.retention_conditions().await)
-            else {
-                continue;
-            };
-            let outstanding = self.purge_restored(part).await;
-            if part == PurgeScope::All {
-                return;
-            }
-            if part == PurgeScope::ExceptSlowRedo && outstanding == 0 {
-                return self.purge_all_restored().await;
-            }
-            if departure.on_swept(elapsed_ms, part, 0, outstanding) {
+        let started_at = now();
+        // The first round counts the restored instances before most clients can reconnect.
+        let mut report = self.sweep_restored(0, 0).await;
+        let mut has_logged = false;
+        while report.left > 0 {
+            let absent_ms = (now() - started_at).as_millis() as u64;
+            report = self.sweep_restored(absent_ms, report.left).await;
+
+            let is_extended =
+                report.awaits_clients && Duration::from_millis(report.counted_ms) >= REDO_WINDOW;
+            if is_extended && !std::mem::replace(&mut has_logged, true) {
                 tracing::info!(
                     target: "nacre::boot::remembered",
-                    outstanding,
+                    outstanding = report.left,
                     "retaining the instances of the previous run while their clients return"
                 );
             }
-        }
-    }
-
-    async fn retention_conditions(&self) -> ClusterState {
-        match self.call(Core(0), Request::Conditions).await {
-            Reply::Conditions(conditions) => conditions,
-            other => unreachable!("{other:?} is no reply to a request for the conditions"),
-        }
-    }
-
-    /// Removes the restored publications in `scope` from all cores. Returns the number that remain.
-    async fn purge_restored(&self, scope: PurgeScope) -> u32 {
-        let mut left = 0;
-        for core in (0..self.map.cores).map(Core) {
-            let mut page = Some(0);
-            while let Some(from) = page
-                && let Reply::Purged { next, kept, .. } = self
-                    .call(core, Request::Purge { peer: PeerId::PREVIOUS_RUN, from, scope })
-                    .await
-            {
-                (page, left) = (next, left + kept);
+            if report.left > 0 {
+                sleep(Duration::from_millis(SWEEP_INTERVAL_MS)).await;
             }
         }
-        left
+        self.purge_all_restored().await;
+    }
+
+    async fn sweep_restored(&self, absent_ms: u64, outstanding: u32) -> SweepReport {
+        let sweep = Sweep { peer: PeerId::PREVIOUS_RUN, absent_ms, outstanding };
+        let mut report = SweepReport::default();
+        for core in (0..self.map.cores).map(Core) {
+            while let Reply::Swept(page) = self.call(core, Request::Sweep(sweep)).await {
+                report.add(page);
+                if !page.has_more {
+                    break;
+                }
+            }
+        }
+        report
     }
 
     /// Appends changes to the file every `WRITE_INTERVAL` and at shutdown. Writes a new snapshot

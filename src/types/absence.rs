@@ -3,13 +3,16 @@
 //! Instances, drains, rollouts, outages and restart reports all take these times from here. They
 //! follow from what the SDKs do (`docs/wire/grpc-protocol.md`, section 15).
 
+/// An SDK gives up on a request, and on a new connection, after this.
+pub const GIVE_UP_MS: u64 = 3_000;
+
 /// An HTTP client is absent for up to this long between two long polls.
 pub const POLL_GAP_MS: u64 = 3_000;
 
 /// An SDK that has a new connection has subscribed again after this. Java tries every 3 s.
 pub const RESUBSCRIBE_MS: u64 = 5_000;
 
-/// An SDK that has lost its connection is back after this. It retries at least every 5 s.
+/// An SDK that has lost its connection is back after this. Most retry at least every 5 s.
 pub const RECONNECT_MS: u64 = 10_000;
 
 /// Clients are back this long after a node or the quorum has returned.
@@ -18,12 +21,17 @@ pub const RECONNECT_GRACE_MS: u64 = 15_000;
 /// SDKs have noticed that their node does not respond, and are back, after this.
 pub const FAILOVER_MS: u64 = 30_000;
 
-/// An HTTP client whose heartbeat waits on a node that hangs has sent the next one after this. The
-/// Java SDK waits 50 s for a response.
-pub const BLOCKED_HEARTBEAT_MS: u64 = 60_000;
+/// The Java SDK 1.x waits this long for a node that hangs, and sends no heartbeat meanwhile.
+pub const BLOCKED_CALL_MS: u64 = 50_000;
 
-/// The Python SDK has registered again after this. It notices a closed connection within 5 s and
-/// retries registrations every 30 s, so this covers three attempts.
+/// The Python SDK retries its registrations at this interval.
+pub const PYTHON_PAUSE_MS: u64 = 30_000;
+
+/// The Rust SDK up to 0.8, and so its bindings, double their pause between reconnects up to this.
+pub const RUST_PAUSE_MS: u64 = 64_000;
+
+/// The Python and Rust SDKs have registered again after this. It covers three attempts of Python,
+/// which needs 5 s to notice a closed connection.
 pub const SLOW_REDO_MS: u64 = 120_000;
 
 /// The Rust SDK listens to its configs again this long after a reconnect: at a timer of 60 s.

@@ -2,6 +2,8 @@
 //!
 //! A late node blames itself: what a client or a peer fails to do meanwhile proves nothing.
 
+use crate::absence::{FAILOVER_MS, GIVE_UP_MS};
+
 /// A higher lag counts towards lateness. At this lag, a provider of 50 services, which registers
 /// one at a time, already needs a third of the time for which its instances are retained.
 pub const TOLERATED_LAG_MS: u64 = 250;
@@ -11,6 +13,10 @@ pub const TOLERATED_LAG_MS: u64 = 250;
 /// a third of the SDKs' request timeout.
 const LATE_AFTER_MS: u64 = 750;
 
+/// A late node stays overloaded for this long after a wait that made SDKs give up. It is their usual
+/// pause before the next attempt.
+const OVERLOAD_HOLD_MS: u64 = 5_000;
+
 /// The measurement that a core takes at the start of a turn.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Lag {
@@ -18,6 +24,9 @@ pub struct Lag {
     pub age_ms: u64,
     /// For how long this core has not run at all, if that was more than a second; otherwise 0.
     pub stall_ms: u64,
+    /// For how long connections have been waiting to be accepted, without interruption. The backlog
+    /// may be full, so new clients can be waiting for much longer than any that it holds.
+    pub admission_ms: u64,
 }
 
 impl Lag {
@@ -25,12 +34,18 @@ impl Lag {
 
     /// The lag of a node that runs, but too slowly.
     pub const fn behind(age_ms: u64) -> Self {
-        Self { age_ms, stall_ms: 0 }
+        Self { age_ms, stall_ms: 0, admission_ms: 0 }
     }
 
     /// The lag of a core that has not run for `gap_ms`.
     pub const fn stall(gap_ms: u64) -> Self {
-        Self { age_ms: gap_ms, stall_ms: gap_ms }
+        Self { age_ms: gap_ms, stall_ms: gap_ms, admission_ms: 0 }
+    }
+
+    /// The stall, if it is long enough for SDKs to give up. Only such a stall stops a core's run
+    /// time, because frequent short ones would otherwise postpone its timers without a limit.
+    pub const fn long_stall_ms(self) -> u64 {
+        if self.stall_ms >= GIVE_UP_MS { self.stall_ms } else { 0 }
     }
 }
 
@@ -44,6 +59,10 @@ pub struct Lateness {
     is_late: bool,
     late_ms: u64,
     last_late_ms: Option<u64>,
+    overloaded_ms: u64,
+    frozen_ms: u64,
+    /// When a client last had to wait for so long that it may have given up.
+    last_overload_ms: Option<u64>,
 }
 
 impl Lateness {
@@ -70,8 +89,23 @@ impl Lateness {
         self.is_late |= self.debt_ms == LATE_AFTER_MS || lag.stall_ms > 0;
         self.late_ms += tail_ms;
         if self.is_late {
-            self.late_ms += lag.age_ms.max(high_ms).min(elapsed_ms - tail_ms);
-            self.last_late_ms = Some(self.observed_ms);
+            self.record_late_turn(lag, lag.age_ms.max(high_ms).min(elapsed_ms - tail_ms), tail_ms);
+        }
+    }
+
+    /// `tail_ms` precedes `high_ms`, and is already counted as late.
+    fn record_late_turn(&mut self, lag: Lag, high_ms: u64, tail_ms: u64) {
+        self.late_ms += high_ms;
+        self.last_late_ms = Some(self.observed_ms);
+        if lag.age_ms.max(lag.admission_ms) >= GIVE_UP_MS {
+            self.last_overload_ms = Some(self.observed_ms);
+        }
+
+        if self.is_overloaded() {
+            self.overloaded_ms += high_ms + tail_ms;
+        }
+        if lag.stall_ms >= FAILOVER_MS {
+            self.frozen_ms += high_ms;
         }
     }
 
@@ -89,14 +123,29 @@ impl Lateness {
         self.late_ms
     }
 
-    /// A clock for the deadlines of clients and peers, which stands still while the node is late.
-    pub fn on_time_ms(&self, tick_ms: u64) -> u64 {
-        tick_ms.saturating_sub(self.late_ms)
+    /// Whether the node is so late that SDKs give up on it.
+    pub fn is_overloaded(&self) -> bool {
+        self.is_late && self.was_overloaded_since(self.observed_ms.saturating_sub(OVERLOAD_HOLD_MS))
     }
 
-    /// [`Self::on_time_ms`] at the latest measurement, for tasks that run between two turns.
-    pub fn observed_on_time_ms(&self) -> u64 {
-        self.on_time_ms(self.observed_ms)
+    /// The part of [`Self::late_ms`] in which the node was overloaded.
+    pub fn overloaded_ms(&self) -> u64 {
+        self.overloaded_ms
+    }
+
+    /// The part of [`Self::overloaded_ms`] in stalls so long that all clients have left.
+    pub fn frozen_ms(&self) -> u64 {
+        self.frozen_ms
+    }
+
+    /// The time of the latest measurement, for tasks that run between two turns.
+    pub fn observed_ms(&self) -> u64 {
+        self.observed_ms
+    }
+
+    /// Whether a client may have given up at `tick_ms`, or at any time after it.
+    pub fn was_overloaded_since(&self, tick_ms: u64) -> bool {
+        self.last_overload_ms.is_some_and(|at_ms| at_ms >= tick_ms)
     }
 
     /// Whether the node has been late at `tick_ms`, or at any time after it.
@@ -133,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_lag_stops_the_clock_until_it_has_ended() {
+    fn a_lasting_lag_counts_until_it_has_ended() {
         let mut lateness = Lateness::default();
         run(&mut lateness, 60_000, 300);
         assert!(lateness.is_late());
-        assert_eq!(lateness.on_time_ms(60_000), LATE_AFTER_MS - 10);
+        assert_eq!(lateness.late_ms(), 60_010 - LATE_AFTER_MS);
 
         run(&mut lateness, LATE_AFTER_MS - 10, 0);
         assert!(lateness.is_late());
@@ -146,6 +195,23 @@ mod tests {
         assert!(!lateness.is_late());
         assert_eq!(lateness.late_ms(), 60_010);
         assert!(lateness.was_late_since(60_750) && !lateness.was_late_since(60_751));
+    }
+
+    #[test]
+    fn only_a_wait_that_makes_clients_give_up_is_an_overload() {
+        let held_back = Lag { admission_ms: GIVE_UP_MS, ..Lag::behind(900) };
+        for lag in [Lag::behind(GIVE_UP_MS), held_back] {
+            let mut lateness = Lateness::default();
+            run(&mut lateness, 60_000, GIVE_UP_MS - 1);
+            assert_eq!((lateness.is_overloaded(), lateness.overloaded_ms()), (false, 0));
+
+            lateness.observe(60_010, lag);
+            assert!(lateness.is_overloaded());
+
+            run(&mut lateness, 60_000, 900);
+            assert!(lateness.is_late() && !lateness.is_overloaded());
+            assert_eq!(lateness.overloaded_ms(), OVERLOAD_HOLD_MS + 10);
+        }
     }
 
     #[test]

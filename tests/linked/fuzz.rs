@@ -39,8 +39,7 @@ fn peer_message_corpus() -> Vec<Vec<u8>> {
     let origin = Origin { core: 1, slot: 2, generation: 3 };
     let batch = Publication::Batch([host.clone(), host.clone()].into());
     let put = Bytes::from(item::encode_put(&service, origin, 9, &batch));
-    let retained =
-        Control::Retained { run: RunId { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
+    let retained = Control::Retained { run: RunId { node: 1, incarnation: 2 }, item: put.clone() };
     let packed =
         item::pack(&vec![(7, put.clone()), (8, item::encode_removed(&service, origin).into())]);
     let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };

@@ -5,12 +5,12 @@
 //! keeps serving its clients. A late member is at fault itself: no node is incomplete because its
 //! instances do not arrive, and none leaves its clients to it.
 
-use super::late_members::{LateMembers, Pace};
+use super::late_members::{LateMembers, MemberDelays, Pace};
 use super::limits::{
     INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LATE_LEADER_MS,
     LEADER_TRANSFER_MS, RECONNECT_GRACE_FACTOR, REPLACEMENT_STABLE_MS,
 };
-use super::retention::Reach;
+use crate::presence::Reach;
 use nacre_types::absence::{FAILOVER_MS, RECONNECT_GRACE_MS, RESUBSCRIBE_MS};
 use std::collections::BTreeMap;
 
@@ -126,9 +126,7 @@ pub struct Assessment {
     /// The voters with complete instance lists that can take this node's clients if it redirects.
     pub replacements: Vec<u64>,
     pub late: LateMembers,
-    /// The probes of an `unreachable` voter time out. Unlike one that refuses connections, it may
-    /// be hanging, and hold the requests of clients.
-    pub has_silent_member: bool,
+    pub delays: MemberDelays,
     /// The nodes that must not own health checks: they are starting, late, or lack instances.
     pub excluded: Vec<u64>,
     /// Set on the leader: a voter that should take over, because it is connected to more members,
@@ -425,9 +423,8 @@ impl Assessment {
         let assessment =
             self.assess(now_ms, &AssessmentInputs { voters: &voters, is_late, ..*inputs }, late);
 
-        let mut silent = inputs.voters.iter().filter(|voter| voter.pace == Pace::Unknown);
-        let has_silent_member = silent.any(|voter| assessment.unreachable.contains(&voter.node));
-        Self { has_silent_member, ..assessment }
+        let paces = inputs.voters.iter().map(|voter| (voter.node, voter.pace));
+        Self { delays: self.delays.updated(now_ms, paces), ..assessment }
     }
 
     /// In `inputs`, exactly the members of `late` are late.
@@ -497,7 +494,7 @@ impl Assessment {
                 sources,
             },
             late,
-            has_silent_member: false,
+            delays: MemberDelays::default(),
             timers,
         }
     }

@@ -3,7 +3,9 @@
 
 use super::SlotItem;
 use super::item::RunId;
+use crate::limits::DISTRO_EXPIRY_MS;
 use bytes::{Buf, BufMut, Bytes};
+use nacre_types::absence::SLOW_REDO_MS;
 
 // Item type tags. They must not collide with the tags in `item.rs`.
 const RETAINED: u8 = 5;
@@ -14,25 +16,21 @@ const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
 const POLL: u8 = 15;
 
-/// Which of a departed node's publications are still listed; the set shrinks with each stage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum RetentionStage {
-    All,
-    /// Keeps publications of services over the sudden-loss limit, plus those of [`Self::SlowRedo`].
-    LossGuarded,
-    /// Keeps only the publications of clients that are slow to re-register.
-    SlowRedo,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExpirySchedule {
-    pub stage: RetentionStage,
-    /// Time until the stage ends.
-    pub left_ms: u32,
-    /// Time until [`RetentionStage::SlowRedo`] ends.
-    pub slow_left_ms: u32,
-    /// Time since the departed node's last message.
+    /// The time since the departed node's last message that counts against its clients.
     pub elapsed_ms: u32,
+    /// Many of its clients are still returning.
+    pub awaits_clients: bool,
+}
+
+impl ExpirySchedule {
+    /// The time that is left of a retention. The previous release takes more than
+    /// [`DISTRO_EXPIRY_MS`] as the sign of returning clients.
+    fn left_ms(self, retention_ms: u64) -> u32 {
+        let extra_ms = if self.awaits_clients { DISTRO_EXPIRY_MS as u32 + 1 } else { 0 };
+        (retention_ms as u32).saturating_sub(self.elapsed_ms) + extra_ms
+    }
 }
 
 /// Marks the end of the transfer of departed nodes' items to a starting node.
@@ -48,8 +46,8 @@ pub struct RetainedEnd {
 pub enum Control {
     /// Tells a starting node when the departed node's items that follow this message expire.
     RetainedExpiry { run: RunId, expiry: ExpirySchedule },
-    /// Sends a starting node one item of a departed node. The item stays listed for `left_ms`.
-    Retained { run: RunId, left_ms: u32, item: Bytes },
+    /// Sends a starting node one item of a departed node.
+    Retained { run: RunId, item: Bytes },
     /// Ends the transfer of a departed node's items.
     RetainedEnd(RetainedEnd),
     /// A starting node requests the publications of all nodes except the `synced` ones.
@@ -68,13 +66,13 @@ impl Control {
         let mut bytes = Vec::new();
         match self {
             Self::RetainedExpiry { run, expiry } => {
-                write_header(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms);
-                bytes.put_u32_le(expiry.slow_left_ms);
-                bytes.put_u8(expiry.stage as u8);
+                write_header(&mut bytes, RETAINED_EXPIRY, *run, expiry.left_ms(DISTRO_EXPIRY_MS));
+                bytes.put_u32_le(expiry.left_ms(SLOW_REDO_MS));
+                bytes.put_u8(0);
                 bytes.put_u32_le(expiry.elapsed_ms);
             }
-            Self::Retained { run, left_ms, item } => {
-                write_header(&mut bytes, RETAINED, *run, *left_ms);
+            Self::Retained { run, item } => {
+                write_header(&mut bytes, RETAINED, *run, 0);
                 bytes.put_slice(item);
             }
             Self::RetainedEnd(end) => {
@@ -100,17 +98,16 @@ impl Control {
         match item.try_get_u8().ok()? {
             RETAINED_EXPIRY => {
                 let (run, left_ms) = read_header(&mut item)?;
-                let slow_left_ms = item.try_get_u32_le().ok()?;
-                let stages =
-                    [RetentionStage::All, RetentionStage::LossGuarded, RetentionStage::SlowRedo];
-                let stage = *stages.get(usize::from(item.try_get_u8().ok()?))?;
+                let (_slow_left_ms, stage) = (item.try_get_u32_le().ok()?, item.try_get_u8().ok()?);
                 let elapsed_ms = item.try_get_u32_le().ok()?;
-                let expiry = ExpirySchedule { stage, left_ms, slow_left_ms, elapsed_ms };
+                // In stage 2 of the previous release, only the instances of slow SDKs are left.
+                let awaits_clients = stage < 2 && u64::from(left_ms) > DISTRO_EXPIRY_MS;
+                let expiry = ExpirySchedule { elapsed_ms, awaits_clients };
                 Some(Self::RetainedExpiry { run, expiry })
             }
             RETAINED => {
-                let (run, left_ms) = read_header(&mut item)?;
-                Some(Self::Retained { run, left_ms, item })
+                let (run, _) = read_header(&mut item)?;
+                Some(Self::Retained { run, item })
             }
             RETAINED_END => {
                 let end =
@@ -156,15 +153,13 @@ mod tests {
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
         };
-        let expiry = ExpirySchedule {
-            stage: RetentionStage::LossGuarded,
-            left_ms: 9,
-            slow_left_ms: 258,
-            elapsed_ms: 4,
-        };
+        let expiry = ExpirySchedule { elapsed_ms: 14_991, awaits_clients: false };
+        let times = [0x31, 0x9a, 1, 0, 0, 0x8f, 0x3a, 0, 0];
+        let mut retained = head(5, b"x");
+        retained[17] = 0;
         for (control, bytes) in [
-            (Control::Retained { run, left_ms: 9, item: Bytes::from_static(b"x") }, head(5, b"x")),
-            (Control::RetainedExpiry { run, expiry }, head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0])),
+            (Control::Retained { run, item: Bytes::from_static(b"x") }, retained),
+            (Control::RetainedExpiry { run, expiry }, head(10, &times)),
             (Control::RetainedEnd(RetainedEnd { is_complete: false, is_relay: true }), vec![6, 2]),
             (Control::RelayRequest { synced: vec![3] }, vec![11, 3, 0, 0, 0, 0, 0, 0, 0]),
             (Control::Shutdown, vec![12]),
@@ -175,7 +170,7 @@ mod tests {
             assert!(item::decode(&bytes).is_err(), "{control:?}");
             assert_eq!(Control::decode(&bytes.into()), Some(control));
         }
-        let complete = Bytes::from(head(10, &[2, 1, 0, 0, 1, 4, 0, 0, 0]));
+        let complete = Bytes::from(head(10, &times));
         assert!(
             (0..complete.len()).all(|length| Control::decode(&complete.slice(..length)).is_none())
         );

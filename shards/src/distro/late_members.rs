@@ -2,13 +2,18 @@
 //! instances may arrive slowly or not at all, and they must be sent no further clients.
 
 use super::limits::{LATE_HANDOVER_MS, LATE_HOLD_MS};
+use crate::presence::Delay;
+use crate::presence::limits::RETENTION_MS_MAX;
+use nacre_types::absence::{FAILOVER_MS, GIVE_UP_MS};
 use std::collections::BTreeMap;
 
 /// What the latest probe of a member shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// The member reports that it is late.
+    /// The member reports that it is late, but responds within the SDKs' timeouts.
     Late,
+    /// The member reports that it is so late that SDKs give up.
+    Overloaded,
     /// The member reports no lateness, or refuses connections, which a slow process does not.
     NotLate,
     /// The probe has timed out. A member that was late is assumed to have become slower.
@@ -39,7 +44,7 @@ impl LateMembers {
         let period = |(node, pace): (u64, Pace)| {
             let previous = self.0.get(&node).copied();
             let period = match (pace, previous) {
-                (Pace::Late, _) => {
+                (Pace::Late | Pace::Overloaded, _) => {
                     let first_ms = previous.map_or(now_ms, |it| it.first_ms);
                     LatePeriod { first_ms, reported_ms: now_ms, last_ms: now_ms }
                 }
@@ -75,24 +80,90 @@ impl LateMembers {
     }
 }
 
-/// A clock that stands still while a member is late.
-#[derive(Debug, Clone, Copy)]
-pub struct PausableClock {
-    paused_ms: u64,
-    paused_since_ms: Option<u64>,
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct MemberDelay {
+    delay: Delay,
+    /// When the member last reported that it is late.
+    late_ms: Option<u64>,
+    /// Since when its probes have been timing out.
+    silent_since_ms: Option<u64>,
+    /// When it was last silent for so long that it may be hanging.
+    hanging_ms: Option<u64>,
 }
 
-impl PausableClock {
-    pub const RUNNING: Self = Self { paused_ms: 0, paused_since_ms: None };
+/// How long the other members keep their clients waiting at present.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MemberDelays(BTreeMap<u64, MemberDelay>);
 
-    pub fn set_paused(&mut self, now_ms: u64, is_paused: bool) {
-        let since_ms = self.paused_since_ms.take().unwrap_or(now_ms);
-        self.paused_ms += now_ms.saturating_sub(since_ms);
-        self.paused_since_ms = is_paused.then_some(now_ms);
+impl MemberDelay {
+    fn updated(self, now_ms: u64, pace: Pace) -> Self {
+        let is_late = matches!(pace, Pace::Late | Pace::Overloaded);
+        let late_ms = if is_late { Some(now_ms) } else { self.late_ms };
+        let silent_since_ms =
+            (pace == Pace::Unknown).then(|| self.silent_since_ms.unwrap_or(now_ms));
+        let silent_ms = silent_since_ms.map_or(0, |since_ms| now_ms - since_ms);
+        let is_hanging = (GIVE_UP_MS..RETENTION_MS_MAX).contains(&silent_ms);
+
+        // A late member that falls silent has become slower. Its clients soon use other nodes.
+        let was_late = late_ms.is_some_and(|at_ms| now_ms < at_ms + FAILOVER_MS);
+        let delay = match pace {
+            Pace::Overloaded => Delay::Long,
+            Pace::Unknown if was_late && is_hanging => Delay::Long,
+            Pace::Unknown if was_late => Delay::Short,
+            Pace::Late => Delay::Short,
+            Pace::Unknown | Pace::NotLate => Delay::None,
+        };
+
+        // The calls that have waited for it need a moment to take effect.
+        let recent_ms = self.hanging_ms.filter(|at_ms| now_ms < at_ms + LATE_HOLD_MS);
+        let hanging_ms = if is_hanging { Some(now_ms) } else { recent_ms };
+        Self { delay, late_ms, silent_since_ms, hanging_ms }
+    }
+}
+
+impl MemberDelays {
+    pub(super) fn updated(&self, now_ms: u64, paces: impl Iterator<Item = (u64, Pace)>) -> Self {
+        let previous = |node| self.0.get(&node).copied().unwrap_or_default();
+        Self(paces.map(|(node, pace)| (node, previous(node).updated(now_ms, pace))).collect())
     }
 
-    /// Returns `now_ms` minus all pauses.
-    pub fn time_ms(self, now_ms: u64) -> u64 {
-        self.paused_since_ms.unwrap_or(now_ms).min(now_ms).saturating_sub(self.paused_ms)
+    pub fn longest(&self) -> Delay {
+        self.0.values().map(|member| member.delay).max().unwrap_or_default()
+    }
+
+    /// The members whose probes time out. Unlike one that refuses connections, such a member may be
+    /// hanging, and hold the requests of clients.
+    pub fn silent_count(&self) -> u8 {
+        self.0.values().filter(|member| member.hanging_ms.is_some()).count() as u8
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the delay and the silent members after each pace has lasted for its seconds.
+    fn after(paces: &[(Pace, u64)]) -> (Delay, u8) {
+        let seconds = paces.iter().flat_map(|(pace, seconds)| (0..*seconds).map(move |_| *pace));
+        let delays = seconds.zip(0..).fold(MemberDelays::default(), |delays, (pace, second)| {
+            delays.updated(second * 1_000, [(2, pace)].into_iter())
+        });
+        (delays.longest(), delays.silent_count())
+    }
+
+    #[test]
+    fn a_delay_ends_with_its_report() {
+        assert_eq!(after(&[(Pace::Late, 60)]), (Delay::Short, 0));
+        assert_eq!(after(&[(Pace::Overloaded, 60)]), (Delay::Long, 0));
+        assert_eq!(after(&[(Pace::Overloaded, 60), (Pace::NotLate, 1)]), (Delay::None, 0));
+    }
+
+    #[test]
+    fn a_silent_member_delays_clients_only_until_they_have_moved() {
+        assert_eq!(after(&[(Pace::Late, 1), (Pace::Unknown, 2)]), (Delay::Short, 0));
+        assert_eq!(after(&[(Pace::Late, 1), (Pace::Unknown, 20)]), (Delay::Long, 1));
+        assert_eq!(after(&[(Pace::Late, 1), (Pace::Unknown, 600)]), (Delay::None, 1));
+        assert_eq!(after(&[(Pace::Unknown, 20), (Pace::NotLate, 4)]), (Delay::None, 1));
+        assert_eq!(after(&[(Pace::Unknown, 910)]), (Delay::None, 0));
     }
 }

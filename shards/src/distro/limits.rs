@@ -1,6 +1,4 @@
-//! Limits of core links and reconnecting clients. Other Distro limits are in [`crate::limits`].
-
-use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
+//! Limits of core links and late members. Other Distro limits are in [`crate::limits`].
 
 /// Minimum queue size of one core link (two messages), used if the link's share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less. On overflow the link is closed, and
@@ -23,16 +21,6 @@ pub const LINKS_OPEN_MS: u64 = 3_000;
 /// than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), the time that a repair may take.
 pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 
-/// Milliseconds of extra retention per instance whose client has yet to reconnect. Assumes that a
-/// cluster accepts at least 1,000 reconnecting clients per second.
-pub const RECONNECT_MS_PER_CLIENT: u64 = 1;
-
-/// Minimum number of retained publications at which retention is extended for reconnecting clients.
-pub const RECONNECTING_MIN: u32 = 100;
-
-/// Milliseconds after which reconnecting clients no longer extend their instances' retention.
-pub const RECONNECT_WAIT_MS_MAX: u64 = 900_000;
-
 /// How long a member's instances may be missing before this node reports its lists as incomplete
 /// and stops running health checks. Exceeds the maximum age of a peer's status report.
 pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
@@ -54,15 +42,8 @@ pub const LEADER_TRANSFER_MS: u64 = 2_000;
 /// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
-/// Time allowed for an HTTP client's instances to be replicated from the node that it has moved to.
-/// If the link from that node is broken, this node marks its lists incomplete within this time.
-pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
-
 /// If a peer's revision (a timestamp) is this far ahead of the local clock, a clock is wrong.
 pub const REVISION_LEAP_MS: u64 = 5_000;
-
-/// Milliseconds between sweeps for the idle HTTP clients of a departed node.
-pub const IDLE_SWEEP_MS: u64 = 2_000;
 
 /// Maximum heartbeats in one message of a core link. The peer executes them in one step.
 pub const LINK_CALL_BATCH_MAX: usize = 256;

@@ -29,8 +29,7 @@ use super::limits::STALE_QUEUE_MS;
 use super::link::{self, LinkRequest, SlotRange};
 use super::message::{self, EncodedDigests, PolledPage, SyncResponse};
 use super::queue::QueueEntry;
-use super::retention::PurgeTimer;
-use super::{ForwardedCall, LiveNodes, PurgeScope, Reachability, Reply, Request};
+use super::{ForwardedCall, LiveNodes, Reachability, Reply, Request};
 use crate::key::{Core, CoreMap, PeerId, SLOTS};
 use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
@@ -38,7 +37,7 @@ use bytes::{Buf, Bytes};
 use feed::PeerFeed;
 use job::{Job, JobKind};
 use links::OutLink;
-use sender::Sender;
+use sender::{Sender, Sweeps};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use take_over::RetainedTransfer;
 
@@ -525,13 +524,11 @@ impl Peers {
             self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
         let mut departed = Vec::new();
         for (peer, sender) in senders {
-            (sender.is_departed, sender.departure) = (true, PurgeTimer::NODE);
+            (sender.is_departed, sender.sweeps) = (true, Sweeps::default());
             departed.push(*peer);
         }
         for peer in departed {
             self.notify_cores(|| Request::Departed { peer, is_departed: true });
-            // The node's clients may have registered elsewhere before its departure was noticed.
-            self.start_purge(peer, PurgeScope::Moved);
         }
     }
 
@@ -628,12 +625,9 @@ impl Peers {
             (JobKind::Poll { number, slots }, Reply::Slots { items, next }) => {
                 self.respond_to_poll(*number, *slots, (items, next));
             }
-            (
-                JobKind::SendRetained { retained_transfer, source, left_ms },
-                Reply::Slots { items, next },
-            ) => {
+            (JobKind::SendRetained { retained_transfer, source }, Reply::Slots { items, next }) => {
                 let wrap = |(slot, item): (u16, Bytes)| {
-                    Control::Retained { run: source.1, left_ms: *left_ms, item }.to_item(slot)
+                    Control::Retained { run: source.1, item }.to_item(slot)
                 };
                 let items: Items = items.into_iter().map(wrap).collect();
                 let rest = next.map(|from| (core, Request::Retained { peer: source.0, from }));
@@ -645,17 +639,14 @@ impl Peers {
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
                 waits = self.queue_page(*feed, &items, rest, &mut job.steps, number);
             }
-            (
-                JobKind::Purge { peer, scope, over_limit, kept },
-                Reply::Purged { next, over_limit: more_over_limit, kept: more_kept },
-            ) => {
-                *over_limit += more_over_limit;
-                *kept += more_kept;
-                let (peer, scope) = (*peer, *scope);
-                let rest = next.map(|from| (core, Request::Purge { peer, from, scope }));
-                if let Some(step) = rest {
-                    job.steps.push_front(step);
+            (JobKind::Sweep { sweep, report }, Reply::Swept(page)) => {
+                report.add(page);
+                if page.has_more {
+                    job.steps.push_front((core, Request::Sweep(*sweep)));
                 }
+            }
+            (&mut JobKind::Purge { peer, slots, removal }, Reply::Purged { next: Some(from) }) => {
+                job.steps.push_front((core, Request::Purge { peer, slots, from, removal }));
             }
             _ => {}
         }
@@ -753,9 +744,8 @@ impl Peers {
                 let cores: BTreeSet<u16> = slots.iter().map(owner).collect();
                 self.enqueue(cores.into_iter().map(|core| (Core(core), Request::Compare)));
             }
-            JobKind::Purge { peer, scope, over_limit, kept } => {
-                self.on_purged(now_ms, (peer, scope), over_limit, kept);
-            }
+            JobKind::Sweep { sweep, report } => self.on_swept(now_ms, sweep, report),
+            JobKind::Purge { peer, slots, .. } => self.on_purged(peer, slots),
         }
     }
 }

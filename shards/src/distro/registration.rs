@@ -11,7 +11,7 @@ use crate::key::{ClientKey, splitmix64};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Registration(u64);
 
-/// Set in every registration id, and never in the client ids that older versions assigned.
+/// Set in every registration id, and never in the id of a saved instance.
 const MARKER_BIT: u64 = 1 << 63;
 
 /// The number of low bits below the timestamp. They hold a tie-breaker for two nodes that register
@@ -32,7 +32,7 @@ impl Registration {
         Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 
-    /// Extracts an HTTP client's registration id; `None` for gRPC clients and old saved keys.
+    /// Extracts an HTTP client's registration id; `None` for gRPC clients and saved instances.
     pub fn from_client(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),
@@ -67,11 +67,6 @@ impl Registration {
     pub fn successor(self) -> Self {
         Self(self.0 + 1)
     }
-
-    /// Whether this may be a registration of the address with this hash. False positives are rare.
-    pub fn may_match_address(self, address: u64) -> bool {
-        (self.0 ^ address) & ADDRESS_MASK == 0
-    }
 }
 
 #[cfg(test)]
@@ -93,7 +88,5 @@ mod tests {
         assert_eq!([client, remote].map(Registration::from_client), [Some(at(ms, 1)); 2]);
         let older = ClientKey::Remote { peer: PeerId(1), core, slot: 70_000, generation };
         assert_eq!(Registration::from_client(older), None);
-        assert!(at(ms, 1).may_match_address(address_hash("10.0.0.1", 80)));
-        assert!(!at(ms, 1).may_match_address(address_hash("10.0.0.1", 81)));
     }
 }

@@ -9,6 +9,7 @@ pub mod ability;
 pub mod connection;
 pub(crate) mod departure;
 pub mod liveness;
+mod lock_session;
 mod problems;
 mod proxied;
 pub mod published;

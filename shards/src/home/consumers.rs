@@ -6,7 +6,6 @@ use crate::application::{main_service, reported_name};
 use crate::config::sharing::record::Kind;
 use crate::config::sharing::rules::is_ai_registry_name;
 use crate::home::conns::connection::Connection;
-use crate::home::conns::departure::{Departure, LossCause, Symptom};
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
 use crate::home::push::Subscriptions;
@@ -16,6 +15,7 @@ use crate::limits::{
     HISTORY_EXIT_MS, HISTORY_EXITS_MAX, HISTORY_NAMES_MAX, HISTORY_UNSUBSCRIBED_MS,
 };
 use crate::message::inspection::history::ServiceState;
+use crate::presence::{Departure, LossCause, Symptom};
 use ahash::RandomState;
 use std::collections::{HashMap, VecDeque};
 use std::num::NonZeroU32;
@@ -119,7 +119,7 @@ impl Consumers {
             Departure::Crashed(Symptom::Unresponsive) => {
                 self.add_provider_exits(connection, &ExitKind::ProviderTimedOut, now_ms)
             }
-            Departure::Crashed(_) | Departure::Lost(LossCause::Redirected) => {}
+            Departure::Crashed(_) | Departure::Lost(_) => {}
         }
 
         let mut kind = (departure == Departure::Left).then_some(ExitKind::Left);

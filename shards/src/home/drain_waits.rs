@@ -4,7 +4,6 @@
 //! acknowledging, because they may still use the old list.
 
 use crate::home::conns::connection::Connection;
-use crate::home::conns::departure::{Departure, LossCause};
 use crate::home::consumers::application_of;
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -13,6 +12,7 @@ use crate::home::push::subscription::Stage;
 use crate::home::push::trace::TraceEvent;
 use crate::key::{ConnKey, ServiceKey};
 use crate::message::inspection::drain::{Acknowledgements, Departed, NAMED_MAX};
+use crate::presence::{Departure, LossCause};
 use nacre_types::absence::RECONNECT_MS;
 use std::collections::{BTreeMap, BTreeSet};
 

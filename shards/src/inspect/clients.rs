@@ -298,7 +298,7 @@ impl OwnerState {
             service: service.key.clone(),
             address: Address { ip: instance.ip.into(), port: instance.port },
             role: HttpClientRole::Publishes { cluster },
-            active_ms: clock.to_unix_ms(instance.last_ms),
+            active_ms: clock.tick_to_unix_ms(instance.last_ms),
         })
     }
 

@@ -62,8 +62,8 @@ impl OwnerState {
             }
             ClientKey::Heartbeats { .. } => match self.heartbeat_record(key, host) {
                 Some(row) => HealthSource::Heartbeats {
-                    last_ms: clock.to_unix_ms(row.last_ms),
-                    unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.to_unix_ms(at_ms)),
+                    last_ms: clock.tick_to_unix_ms(row.last_ms),
+                    unhealthy_ms: row.unhealthy_ms.map(|at_ms| clock.tick_to_unix_ms(at_ms)),
                 },
                 None => HealthSource::Remote,
             },

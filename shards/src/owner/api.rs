@@ -53,11 +53,11 @@ impl OwnerState {
                 heartbeats.api_register(cx, retention, &service, (host, timeouts), via)
             }
             CheckedCall::Deregister { service, address } => {
-                heartbeats.api_deregister(cx, &service, &address);
+                heartbeats.api_deregister(cx, &self.retention, &service, &address);
                 Ok(CallResult::Done)
             }
             CheckedCall::DeregisterMirror { service, address } => {
-                heartbeats.api_deregister_mirror(cx, &service, &address);
+                heartbeats.api_deregister_mirror(cx, &self.retention, &service, &address);
                 Ok(CallResult::Done)
             }
             CheckedCall::Edit { service, address, edit, mode } => {

@@ -5,12 +5,12 @@
 
 use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
-use crate::message::inspection::history::Origin;
 use crate::naming::host::Publication;
 use crate::naming::services::ServiceId;
 use crate::owner::environment::OwnerEnv;
 use crate::owner::health::{HealthChecks, opt_in_checks};
 use crate::owner::table::ServiceTable;
+use crate::presence::{Elapsed, Removal};
 use crate::time::Now;
 use crate::wheel::Wheel;
 
@@ -37,8 +37,9 @@ impl<'a> Context<'a> {
         self.env.run_time_ms(self.now)
     }
 
-    pub fn retention_time_ms(&self) -> u64 {
-        self.env.retention_time_ms(self.now)
+    /// The time since `tick_ms`, as it counts for a client that is out of contact.
+    pub fn elapsed(&self, tick_ms: u64) -> Elapsed {
+        self.env.elapsed(tick_ms, self.now)
     }
 
     /// Stores a client's publication (its instances of a service). `version` is 0 unless another
@@ -70,24 +71,21 @@ impl<'a> Context<'a> {
         Ok(id)
     }
 
-    pub fn remove_publication(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
+    pub fn remove_publication(&mut self, id: ServiceId, publisher: ClientKey, removal: Removal) {
         let checked = self.health.checked_addresses(publisher, || self.services.get_ref(id));
-        self.services.remove_publication(self.now, self.env, id, publisher, cause);
+        self.services.remove_publication(self.now, self.env, id, publisher, removal);
         if !checked.is_empty() {
             self.update_health_checks(id, publisher, &checked);
         }
     }
 
-    /// Runs `remove`, whose removals with [`Cause::Node`] the client's own node has not recorded.
-    pub fn with_removal_origin<T>(
-        &mut self,
-        origin: Origin,
-        remove: impl FnOnce(&mut Self) -> T,
-    ) -> T {
-        self.services.history().removal_origin = Some(origin);
-        let result = remove(self);
-        self.services.history().removal_origin = None;
-        result
+    /// See [`ServiceTable::orphan_publication`].
+    pub fn orphan_publication(&mut self, id: ServiceId, publisher: ClientKey, to: ClientKey) {
+        let checked = self.health.checked_addresses(publisher, || self.services.get_ref(id));
+        self.services.orphan_publication(id, publisher, to);
+        if !checked.is_empty() {
+            self.update_health_checks(id, publisher, &checked);
+        }
     }
 
     fn update_health_checks(

@@ -40,14 +40,33 @@ pub struct DistroState {
     uses_links: bool,
     uses_link_calls: bool,
     pub forwarded: ForwardedCalls,
+    unanswered: Vec<UnansweredHeartbeat>,
+}
+
+/// A forwarded heartbeat that the responsible node has not recorded.
+#[derive(Debug)]
+pub struct UnansweredHeartbeat {
+    pub from: Core,
+    pub waiter: Waiter,
+    pub call: Bytes,
+    /// The response for the client, unless this node can take its instance over.
+    pub result: CallResult,
 }
 
 #[derive(Debug)]
 struct PendingCall {
     from: Core,
     waiter: Waiter,
-    /// True for a query about a whole node, false for a forwarded client call.
-    is_query: bool,
+    kind: CallKind,
+}
+
+#[derive(Debug)]
+enum CallKind {
+    /// A query about a whole node.
+    Query,
+    Heartbeat(Bytes),
+    /// A registration or deregistration, which must not be executed twice.
+    Change,
 }
 
 impl DistroState {
@@ -61,6 +80,7 @@ impl DistroState {
             uses_links: false,
             uses_link_calls: false,
             forwarded: ForwardedCalls::default(),
+            unanswered: Vec::new(),
         }
     }
 
@@ -80,14 +100,15 @@ impl DistroState {
             return false;
         };
         let slot = call.service().map_or(0, ServiceKey::slot) as u16;
-        let Some(number) = self.add_pending_call(PendingCall { from, waiter, is_query: false })
-        else {
+        let bytes = Bytes::from(forwarding::encode_call(call));
+        let is_heartbeat = matches!(call, CheckedCall::Heartbeat { .. });
+        let kind = if is_heartbeat { CallKind::Heartbeat(bytes.clone()) } else { CallKind::Change };
+        let Some(number) = self.add_pending_call(PendingCall { from, waiter, kind }) else {
             return false;
         };
 
-        let bytes = forwarding::encode_call(call).into();
         let forwarded = ForwardedCall { to, call: number, slot, bytes };
-        if !self.uses_link_calls || !matches!(call, CheckedCall::Heartbeat { .. }) {
+        if !self.uses_link_calls || !is_heartbeat {
             self.forward_on_control_connection(forwarded);
         } else if let Err(forwarded) = self.links.queue_call(now_ms, forwarded) {
             self.forward_on_control_connection(forwarded);
@@ -102,7 +123,8 @@ impl DistroState {
 
     /// Sends a query to another node. Returns false if too many calls are pending.
     pub fn query_node(&mut self, from: Core, waiter: Waiter, to: u64, query: Bytes) -> bool {
-        let Some(call) = self.add_pending_call(PendingCall { from, waiter, is_query: true }) else {
+        let Some(call) = self.add_pending_call(PendingCall { from, waiter, kind: CallKind::Query })
+        else {
             return false;
         };
         self.calls.push(ForwardedCall { to, call, slot: QUERY_SLOT, bytes: query });
@@ -121,17 +143,26 @@ impl DistroState {
 
     pub fn on_call_response(&mut self, call: u32, response: Option<Bytes>, out: &mut Vec<Effect>) {
         let pending = self.pending_calls.remove(&call);
-        let Some(PendingCall { from, waiter, is_query }) = pending else { return };
-        let response = match is_query {
-            true => response
+        let Some(PendingCall { from, waiter, kind }) = pending else { return };
+        let response = match kind {
+            CallKind::Query => response
                 .filter(|response| !response.is_empty())
                 .map(|response| CallResult::Distro(Box::new(Reply::QueryResponse { response }))),
-            false => response.and_then(|bytes| forwarding::decode_result(&bytes).ok()),
+            _ => response.and_then(|bytes| forwarding::decode_result(&bytes).ok()),
         };
         let busy = || CallError::busy("This client's node is not responding, please try again.");
-        let response = response.unwrap_or_else(|| CallResult::Rejected(busy()));
-        let core_reply = CoreReply::ApiReply { waiter, result: response };
+        let is_unanswered = matches!(response, None | Some(CallResult::UnknownInstance));
+        let result = response.unwrap_or_else(|| CallResult::Rejected(busy()));
+        if is_unanswered && let CallKind::Heartbeat(call) = kind {
+            return self.unanswered.push(UnansweredHeartbeat { from, waiter, call, result });
+        }
+
+        let core_reply = CoreReply::ApiReply { waiter, result };
         out.push(Effect::CoreReply { to: Home(from), core_reply });
+    }
+
+    pub fn take_unanswered(&mut self) -> Vec<UnansweredHeartbeat> {
+        std::mem::take(&mut self.unanswered)
     }
 
     /// Stores a long poll for [`Self::drain_output`] to complete. Returns the one it replaces.
@@ -143,6 +174,7 @@ impl DistroState {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
             || self.links.has_work()
+            || !self.unanswered.is_empty()
     }
 
     fn has_changes_for_links(&self, exchange: &DistroExchange) -> bool {
@@ -284,16 +316,14 @@ pub(super) fn apply_peer_items(
             }
             ReplicatedChange::Removed { service, client } => {
                 if let Some(id) = cx.services.find(&service) {
-                    let client = remote_client_key(peer, client);
-                    retention.drop_predecessors(cx, id, client);
-                    retention.on_peer_removal(cx, id, client);
+                    retention.on_peer_removal(cx, id, remote_client_key(peer, client));
                 }
             }
             ReplicatedChange::Ended { service, ip, port, end } => {
-                heartbeats.apply_tombstone(cx, &service, (&ip, port), end);
+                heartbeats.apply_tombstone(cx, retention, (&service, &ip, port), end, false);
             }
             ReplicatedChange::Released { service, ip, port } => {
-                retention.drop_retained_at_address(cx, &service, &ip, port);
+                retention.on_released(cx, &service, (&ip, port), false);
             }
             ReplicatedChange::Put { service, client, version, publication } => {
                 let client = remote_client_key(peer, client);
@@ -301,10 +331,11 @@ pub(super) fn apply_peer_items(
                     *left -= 1;
                     full.entry(*slot).or_default().insert((service.clone(), client));
                 }
-                if retention.reject_stale_retained(cx, &service, (client, version), &publication) {
+                if !retention.admits(cx, &service, (client, version), &publication) {
                     continue;
                 }
-                if !heartbeats.is_latest_registration(cx, &service, client, &publication) {
+                if !heartbeats.is_latest_registration(cx, retention, &service, client, &publication)
+                {
                     continue;
                 }
 
@@ -314,9 +345,9 @@ pub(super) fn apply_peer_items(
                 // then not listed.
                 let put = cx.put_publication(&service, client, publication, version);
                 let Ok(id) = put else { continue };
-                heartbeats.remove_superseded(cx, id, client);
+                heartbeats.remove_superseded(cx, retention, id, client);
                 if !is_repeated || client.uses_heartbeats() {
-                    retention.drop_superseded_publications(cx, id, client);
+                    retention.on_registered(cx, id, client);
                 }
             }
         }
@@ -349,9 +380,7 @@ fn remove_absent_publications(
         }
     }
     for (id, client) in missing {
-        if !retention.retain_as_orphan(cx, id, client) {
-            retention.on_peer_removal(cx, id, client);
-        }
+        retention.on_peer_drop(cx, id, client);
     }
 }
 

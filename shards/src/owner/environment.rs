@@ -1,14 +1,15 @@
 //! The owner core's settings, shared tables and cluster state. Only `OwnerState` modifies them.
 
 use crate::config::table::Tables;
-use crate::distro::late_members::PausableClock;
 use crate::distro::{LiveNodes, Reachability};
 use crate::key::{Core, CoreMap};
 use crate::naming::host::HeartbeatTimes;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::ViewContext;
 use crate::owner::heartbeat::Timeouts;
-use crate::time::{Lateness, Now};
+use crate::presence::{ClusterState, Elapsed, GraceClock};
+use crate::settings::PlantedBug;
+use crate::time::{Lag, Lateness, Now};
 use ahash::RandomState;
 use std::sync::Arc;
 
@@ -22,10 +23,14 @@ pub struct OwnerEnv {
     /// The cluster members; `None` on a standalone node.
     pub members: Option<LiveNodes>,
     pub reachability: Reachability,
-    /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
+    /// The total of the process's long stalls, ms. It does not count towards its run time.
     pub stalled_ms: u64,
+    /// The total of all its stalls.
+    pub all_stalls_ms: u64,
     pub lateness: Lateness,
-    retention_clock: PausableClock,
+    clock: GraceClock,
+    #[cfg(any(test, feature = "sim"))]
+    pub planted: Option<PlantedBug>,
     /// The configured `cacheMillis` for instance lists. A runtime switch may override it.
     configured_cache_ms: u64,
 }
@@ -48,8 +53,11 @@ impl OwnerEnv {
             members: None,
             reachability: Reachability::default(),
             stalled_ms: 0,
+            all_stalls_ms: 0,
             lateness: Lateness::default(),
-            retention_clock: PausableClock::RUNNING,
+            clock: GraceClock::default(),
+            #[cfg(any(test, feature = "sim"))]
+            planted: None,
         }
     }
 
@@ -63,20 +71,44 @@ impl OwnerEnv {
         }
     }
 
-    /// Milliseconds since the process started, excluding the time during which it was stalled.
+    /// Milliseconds since the process started, excluding its long stalls.
     pub fn run_time_ms(&self, now: Now) -> u64 {
         now.tick_ms.saturating_sub(self.stalled_ms)
     }
 
-    /// The clock of retained instances. It stands still while this node or another one is late.
-    pub fn retention_time_ms(&self, now: Now) -> u64 {
-        self.retention_clock.time_ms(self.lateness.on_time_ms(now.tick_ms))
+    pub fn on_lag(&mut self, now: Now, lag: Lag) {
+        self.stalled_ms += lag.long_stall_ms();
+        self.all_stalls_ms += lag.stall_ms;
+        self.lateness.observe(now.tick_ms, lag);
+        self.clock.observe(now.tick_ms, &self.lateness, self.reachability.peer_delay);
     }
 
-    pub fn set_reachability(&mut self, now: Now, reachability: Reachability) {
-        let on_time_ms = self.lateness.on_time_ms(now.tick_ms);
-        self.retention_clock.set_paused(on_time_ms, reachability.conditions.is_late);
-        self.reachability = reachability;
+    pub fn elapsed(&self, since_ms: u64, now: Now) -> Elapsed {
+        let mut elapsed = self.clock.elapsed(since_ms, now.tick_ms);
+        if self.has_bug(PlantedBug::LatenessIsUnbounded) {
+            elapsed.own_long_ms += elapsed.own_short_ms + elapsed.peer_short_ms;
+        }
+        elapsed
+    }
+
+    /// The state of the cluster. This core learns of its own lateness before the assessment has it.
+    pub fn cluster(&self) -> ClusterState {
+        let mut cluster = self.reachability.conditions;
+        cluster.is_late |= self.lateness.is_late();
+        if self.has_bug(PlantedBug::FailedHeartbeatIsLost) {
+            cluster.silent_members = 0;
+        }
+        cluster
+    }
+
+    #[cfg(any(test, feature = "sim"))]
+    pub fn has_bug(&self, bug: PlantedBug) -> bool {
+        self.planted == Some(bug)
+    }
+
+    #[cfg(not(any(test, feature = "sim")))]
+    pub const fn has_bug(&self, _: PlantedBug) -> bool {
+        false
     }
 
     pub fn heartbeat_timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {

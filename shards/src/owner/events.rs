@@ -3,7 +3,6 @@
 use crate::config::table::Tables;
 use crate::durable::state::{Author, ConfigChange, Removal};
 use crate::key::{ClientKey, Core, Home};
-use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::message::event::{Cause, Event, EventPage, Kind, Subject};
@@ -226,17 +225,15 @@ fn page_reply(waiter: Waiter, page: EventPage) -> CoreReply {
     CoreReply::ApiReply { waiter, result }
 }
 
-/// Finds the same instance in another client's publication. Skips very large services.
+/// Finds the same instance in another client's publication.
 fn find_in_other_publication<'a>(
     service: &'a Service,
     publisher: ClientKey,
     host: &Host,
 ) -> Option<Cow<'a, Host>> {
-    if service.publishers.len() > REPLACEMENT_SCAN_MAX {
-        return None;
-    }
-    let others = service.publishers.iter_from(0).filter(|(_, client, _)| *client != publisher);
-    let mut hosts = others.flat_map(|(.., publication)| publication.visible_hosts());
+    let listings = service.publishers.at_address(host.ip(), host.port());
+    let others = listings.filter(|it| it.client != publisher);
+    let mut hosts = others.flat_map(|it| it.publication.visible_hosts());
     hosts
         .find(|other| instance_key(other) == instance_key(host))
         .map(|other| service.apply_override(other))

@@ -2,18 +2,18 @@
 //! for each (service, ip, port), on the owner core of the service.
 //!
 //! A heartbeat only updates a timestamp, which a timer checks once per timeout, so a million
-//! instances need one table and one wheel. All times are process run time, which excludes stalls.
-//! The time during which this node is late does not count towards a timeout either.
+//! instances need one table and one wheel. All times are `Now::tick_ms`. The table only finds
+//! the instances whose timeouts have passed in real time; [`crate::presence`] judges them.
 
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
 use crate::distro::Route;
 use crate::distro::registration::Registration;
-use crate::distro::retention::{Cause, Retained};
 use crate::key::ClientKey;
 use crate::limits::HEARTBEATS_PER_CORE_MAX;
 use crate::naming::host::HeartbeatTimes;
 use crate::naming::services::ServiceId;
+use crate::presence::limits::RETENTION_REPORT_MS;
 use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use ahash::RandomState;
 
@@ -53,18 +53,15 @@ impl Timeouts {
     }
 }
 
+/// What is known about an instance whose heartbeats may have stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TimeoutAction {
-    Unhealthy,
-    /// The caller must remove the instance; its heartbeat record is already removed.
-    Remove,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MissedHeartbeats {
+pub struct Silence {
     pub service: ServiceId,
     pub publisher: ClientKey,
-    pub action: TimeoutAction,
+    pub since_ms: u64,
+    pub times: Timeouts,
+    pub route: Route,
+    pub healthy: bool,
 }
 
 #[derive(Debug)]
@@ -72,7 +69,7 @@ struct Record {
     service: ServiceId,
     ip: Box<str>,
     port: i32,
-    /// The time of the last heartbeat, minus the table's `late_ms` at that time.
+    /// The time of the last heartbeat.
     last_ms: u64,
     times: Timeouts,
     /// `identity` is the registration known to other nodes; `registered` is the most recent one.
@@ -82,6 +79,8 @@ struct Record {
     /// The nodes to which the client has sent requests.
     route: Route,
     healthy: bool,
+    /// Its timeout has been suspended for [`RETENTION_REPORT_MS`].
+    is_overdue: bool,
 }
 
 // Keep records small: a core may hold a million. Each IP string takes 16 more bytes on the heap.
@@ -109,22 +108,18 @@ pub struct HeartbeatTable {
     records: Slab<Record>,
     /// Index of `records` by (service, ip, port).
     index: RecordIndex,
-    /// The run time for which this node has been late. As it grows, all deadlines move with it.
-    late_ms: u64,
+    wheel: Wheel,
+    overdue: usize,
 }
 
 impl HeartbeatTable {
     pub fn new(hasher: RandomState) -> Self {
-        Self { records: Slab::default(), index: RecordIndex::new(hasher), late_ms: 0 }
-    }
-
-    /// Sets the total run time for which this node has been late.
-    pub fn set_late_ms(&mut self, late_ms: u64) {
-        self.late_ms = late_ms;
-    }
-
-    fn on_time_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.late_ms)
+        Self {
+            records: Slab::default(),
+            index: RecordIndex::new(hasher),
+            wheel: Wheel::default(),
+            overdue: 0,
+        }
     }
 
     pub fn len(&self) -> usize {
@@ -148,26 +143,25 @@ impl HeartbeatTable {
         healthy: bool,
         times: Timeouts,
         now_ms: u64,
-        wheel: &mut Wheel,
     ) -> Option<u32> {
         if self.records.len() >= HEARTBEATS_PER_CORE_MAX {
             return None;
         }
-        let last_ms = self.on_time_ms(now_ms);
         let at = self.records.insert(Record {
             service,
             ip: ip.into(),
             port,
-            last_ms,
+            last_ms: now_ms,
             times,
             identity: registered,
             registered,
             tick: NO_TICK,
             route: Route::NONE,
             healthy,
+            is_overdue: false,
         });
         self.index.insert(&(service, ip, port), at);
-        self.arm_timer(at, wheel);
+        self.arm_timer(at);
         Some(at)
     }
 
@@ -179,7 +173,6 @@ impl HeartbeatTable {
     pub fn inspection_row(&self, at: u32) -> Option<HeartbeatRow<'_>> {
         let record = self.records.get(at)?;
         let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
-        let last_ms = last_ms + self.late_ms;
         let unhealthy_ms = (!healthy).then(|| last_ms + u64::from(times.timeout));
         Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
     }
@@ -216,26 +209,23 @@ impl HeartbeatTable {
         healthy: bool,
         times: Timeouts,
         now_ms: u64,
-        wheel: &mut Wheel,
     ) {
-        let last_ms = self.on_time_ms(now_ms);
         let record = &mut self.records[at];
         record.registered = registered;
-        record.last_ms = last_ms;
+        record.last_ms = now_ms;
         record.times = times;
         record.healthy = healthy;
-        self.arm_timer(at, wheel);
+        self.arm_timer(at);
     }
 
     /// Sets the instance's timeouts after a metadata change. This does not count as a heartbeat.
-    pub fn update_timeouts(&mut self, at: u32, times: Timeouts, wheel: &mut Wheel) {
+    pub fn update_timeouts(&mut self, at: u32, times: Timeouts) {
         self.records[at].times = times;
-        self.arm_timer(at, wheel);
+        self.arm_timer(at);
     }
 
     /// Starts the timeouts one interval before `due_ms`, if the client will be silent until then.
     pub fn expect_heartbeat_at(&mut self, at: u32, due_ms: u64) {
-        let due_ms = self.on_time_ms(due_ms);
         let record = &mut self.records[at];
         let Timeouts { interval, timeout, delete } = record.times;
         let interval_ms = u64::from(interval.min(timeout).min(delete));
@@ -243,13 +233,12 @@ impl HeartbeatTable {
     }
 
     /// Records a heartbeat. Returns true if the instance was unhealthy.
-    pub fn record_heartbeat(&mut self, at: u32, now_ms: u64, wheel: &mut Wheel) -> bool {
-        let now_ms = self.on_time_ms(now_ms);
+    pub fn record_heartbeat(&mut self, at: u32, now_ms: u64) -> bool {
         let record = &mut self.records[at];
         let is_early = now_ms < std::mem::replace(&mut record.last_ms, now_ms);
         let was_unhealthy = !std::mem::replace(&mut record.healthy, true);
         if is_early || was_unhealthy {
-            self.arm_timer(at, wheel);
+            self.arm_timer(at);
         }
         was_unhealthy
     }
@@ -265,89 +254,74 @@ impl HeartbeatTable {
         self.records[at].route
     }
 
-    /// Returns the data that decides whether an instance with missed heartbeats is retained. If its
-    /// client has used only one node and that node is `unreachable`, the cause is the node's
-    /// departure.
-    pub fn retention_inputs(
-        &self,
-        at: u32,
-        unreachable: &[Route],
-        now_ms: u64,
-    ) -> Option<Retained> {
-        let record = self.records.get(at)?;
-        let cause = match unreachable.contains(&record.route) {
-            true => Cause::Departure,
-            // No timeout is needed here, because the record's own timer enforces it.
-            false => Cause::HeartbeatTimeout { timeout_ms: 0 },
-        };
-        Some(Retained::new(cause, self.on_time_ms(now_ms).saturating_sub(record.last_ms)))
-    }
-
     pub fn remove(&mut self, at: u32) {
         let Some(record) = self.records.remove(at) else { return };
         self.index.remove(&record.key(), at);
+        self.overdue -= usize::from(record.is_overdue);
     }
 
     /// When the instance becomes unhealthy or is removed: strictly after the timeout, as in Nacos.
-    fn next_deadline_ms(record: &Record, late_ms: u64) -> u64 {
+    fn next_deadline_ms(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
-        (record.last_ms + late_ms + u64::from(allowed) + 1)
-            .next_multiple_of(DEADLINE_GRANULARITY_MS)
+        (record.last_ms + u64::from(allowed) + 1).next_multiple_of(DEADLINE_GRANULARITY_MS)
     }
 
-    fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
-        let deadline = Self::next_deadline_ms(&self.records[at], self.late_ms);
+    fn arm_timer(&mut self, at: u32) {
         let record = &mut self.records[at];
-        if !wheel.entry_fires_by(record.tick, deadline) {
-            record.tick = wheel.insert(deadline, Timer::Heartbeat(at));
+        let deadline = Self::next_deadline_ms(record);
+        if !self.wheel.entry_fires_by(record.tick, deadline) {
+            record.tick = self.wheel.insert(deadline, Timer::Heartbeat(at));
         }
     }
 
-    /// Returns the service and client key of a timer's instance, if its heartbeats are overdue.
-    pub fn find_overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
-        let record = self.records.get(at).filter(|record| record.tick == tick)?;
-        (Self::next_deadline_ms(record, self.late_ms) <= now_ms)
-            .then(|| (record.service, record.identity.client_key()))
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.wheel.next_due_ms()
     }
 
-    /// Returns the instance's service and key if peers would have expired it after `idle_ms`
-    /// without a heartbeat.
-    pub fn find_expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
-        let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
-        let is_late = idle_ms >= u64::from(record.times.timeout);
-        is_late.then(|| (record.service, record.identity.client_key()))
-    }
-
-    /// Reschedules the timer of an instance when it fires while instance expiry is suspended.
-    pub fn postpone_timer(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
-        if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
-            let later_ms = u64::from(record.times.interval).clamp(1_000, RECHECK_MS);
-            record.tick = wheel.insert(now_ms + later_ms, Timer::Heartbeat(at));
-        }
-    }
-
-    pub fn on_timer(
-        &mut self,
-        at: u32,
-        tick: Tick,
-        now_ms: u64,
-        wheel: &mut Wheel,
-    ) -> Option<MissedHeartbeats> {
-        let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
+    /// Handles the next due timer; `None` if there is none. Returns its instance if that has timed
+    /// out. The caller must then remove it, mark it unhealthy, or postpone its timer.
+    pub fn pop_due(&mut self, now_ms: u64) -> Option<Option<u32>> {
+        let (Timer::Heartbeat(at), tick) = self.wheel.pop_due(now_ms)? else { return Some(None) };
+        let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) else {
+            return Some(None);
+        };
         record.tick = NO_TICK;
-        if Self::next_deadline_ms(record, self.late_ms) > now_ms {
-            self.arm_timer(at, wheel);
-            return None;
+
+        let deadline_ms = Self::next_deadline_ms(record);
+        self.overdue -= usize::from(std::mem::take(&mut record.is_overdue));
+        if deadline_ms > now_ms {
+            record.tick = self.wheel.insert(deadline_ms, Timer::Heartbeat(at));
         }
-        let (service, publisher) = (record.service, record.identity.client_key());
-        if now_ms.saturating_sub(record.last_ms + self.late_ms) > u64::from(record.times.delete) {
-            self.remove(at);
-            return Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Remove });
-        }
-        record.healthy = false;
-        self.arm_timer(at, wheel);
-        Some(MissedHeartbeats { service, publisher, action: TimeoutAction::Unhealthy })
+        Some((deadline_ms <= now_ms).then_some(at))
+    }
+
+    pub fn silence(&self, at: u32) -> Option<Silence> {
+        let Record { service, identity, last_ms, times, route, healthy, .. } =
+            *self.records.get(at)?;
+        let publisher = identity.client_key();
+        Some(Silence { service, publisher, since_ms: last_ms, times, route, healthy })
+    }
+
+    pub fn mark_unhealthy(&mut self, at: u32) {
+        self.records[at].healthy = false;
+        self.arm_timer(at);
+    }
+
+    /// Checks an instance again after at most `wait_ms`. It has been silent for `silent_ms`.
+    pub fn postpone_timer(&mut self, at: u32, now_ms: u64, wait_ms: u64, silent_ms: u64) {
+        let record = &mut self.records[at];
+        let recheck_ms = u64::from(record.times.interval).clamp(1_000, RECHECK_MS);
+        let due_ms = (now_ms + wait_ms.min(recheck_ms)).next_multiple_of(DEADLINE_GRANULARITY_MS);
+        record.tick = self.wheel.insert(due_ms, Timer::Heartbeat(at));
+
+        record.is_overdue = silent_ms >= u64::from(record.times.delete) + RETENTION_REPORT_MS;
+        self.overdue += usize::from(record.is_overdue);
+    }
+
+    /// The number of instances whose removal has been suspended for too long.
+    pub fn overdue_count(&self) -> usize {
+        self.overdue
     }
 }
 

@@ -5,25 +5,22 @@
 
 mod next_heartbeats;
 mod registrations;
+mod timeouts;
 
+use crate::distro::Route;
 use crate::distro::registration::Registration;
-use crate::distro::{Reachability, Route};
-use crate::key::{ClientKey, ServiceKey};
-use crate::limits::MEMBER_TIMEOUT_MS;
+use crate::key::ServiceKey;
 use crate::message::checked_call::InstanceAddr;
-use crate::message::event::Cause;
-use crate::message::inspection::history::Origin;
 use crate::message::result::{CallError, CallResult};
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::replicated::{Entry, Override};
 use crate::naming::services::ServiceId;
 use crate::owner::admission::admit_publication;
 use crate::owner::context::Context;
-use crate::owner::environment::OwnerEnv;
-use crate::owner::heartbeat::{HeartbeatTable, MissedHeartbeats, TimeoutAction};
+use crate::owner::heartbeat::HeartbeatTable;
 use crate::owner::retention::Retention;
 use crate::owner::tombstones::Tombstones;
-use crate::wheel::Tick;
+use crate::presence::{Arrival, Evidence, Removal, judge};
 use ahash::RandomState;
 use next_heartbeats::NextHeartbeats;
 use std::sync::Arc;
@@ -38,8 +35,6 @@ pub struct Heartbeats {
     next_heartbeats: NextHeartbeats,
     timed_out: u64,
     expired: u64,
-    /// Set only by the simulation: [`crate::settings::PlantedBug::RepeatIsNotReplicated`].
-    pub hides_repeats: bool,
 }
 
 impl Heartbeats {
@@ -50,7 +45,6 @@ impl Heartbeats {
             next_heartbeats: NextHeartbeats::default(),
             timed_out: 0,
             expired: 0,
-            hides_repeats: false,
         }
     }
 
@@ -97,7 +91,7 @@ impl Heartbeats {
         registration: Registration,
         via: Route,
     ) -> Result<u32, CallError> {
-        let (run_time_ms, times) = (cx.run_time_ms(), cx.env.heartbeat_timeouts(timeouts));
+        let (now_ms, times) = (cx.now.tick_ms, cx.env.heartbeat_timeouts(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
         let existing = cx.services.find(key);
@@ -112,10 +106,10 @@ impl Heartbeats {
             return Err(CallError::invalid(text));
         }
         let healthy = host.healthy();
-        let (wheel, address) = (&mut *cx.wheel, (id, host.ip(), host.port()));
+        let address = (id, host.ip(), host.port());
         let at = match existing {
             Some(at) => {
-                self.table.renew_registration(at, registration, healthy, times, run_time_ms, wheel);
+                self.table.renew_registration(at, registration, healthy, times, now_ms);
                 let before = service.publishers.get(self.table.publisher_key(at));
                 // An unchanged registration is not replicated again.
                 if before.map(Publication::hosts) != Some(publication.hosts()) {
@@ -125,7 +119,7 @@ impl Heartbeats {
             }
             None => {
                 let table = &mut self.table;
-                let new = table.insert(address, registration, healthy, times, run_time_ms, wheel);
+                let new = table.insert(address, registration, healthy, times, now_ms);
                 let Some(at) = new else {
                     cx.services.remove_if_idle(id);
                     return Err(CallError::busy("Too many instances that use heartbeats."));
@@ -138,7 +132,7 @@ impl Heartbeats {
         let (ip, port) = (host.ip().to_owned(), host.port());
         match retention.store_local(cx, key, publisher, publication) {
             Ok(id) => {
-                self.remove_superseded(cx, id, publisher);
+                self.remove_superseded(cx, retention, id, publisher);
                 self.update_timeouts(cx, id, &ip, port);
                 self.replicate_direct_flag(cx, id, at);
                 Ok(at)
@@ -161,7 +155,7 @@ impl Heartbeats {
     ) -> CallOutcome {
         let result = self.apply_heartbeat(cx, retention, key, address, register, via)?;
         if result == CallResult::UnknownInstance {
-            let due_ms = cx.run_time_ms() + u64::from(cx.env.default_heartbeat_interval());
+            let due_ms = cx.now.tick_ms + u64::from(cx.env.default_heartbeat_interval());
             self.next_heartbeats.expect(&address.ip, address.port, due_ms);
         }
         Ok(result)
@@ -182,11 +176,10 @@ impl Heartbeats {
             {
                 return self.adopt_mirror(cx, retention, key, &mirror, via);
             }
-            let run_time_ms = cx.run_time_ms();
             if self.table.merge_route(at, via) {
                 self.replicate_direct_flag(cx, id, at);
             }
-            if self.table.record_heartbeat(at, run_time_ms, cx.wheel) {
+            if self.table.record_heartbeat(at, cx.now.tick_ms) {
                 let publisher = self.table.publisher_key(at);
                 cx.set_healthy(id, publisher, true);
             }
@@ -235,22 +228,20 @@ impl Heartbeats {
     pub fn api_deregister(
         &mut self,
         cx: &mut Context<'_>,
+        retention: &Retention,
         key: &ServiceKey,
         address: &InstanceAddr,
     ) {
         let end = self.new_registration(cx, key, &address.ip, address.port);
         if let Some((id, at)) = self.find_heartbeat_record(cx, key, address) {
-            let publisher = self.table.publisher_key(at);
-            self.table.remove(at);
-            cx.remove_publication(id, publisher, Cause::Request);
+            self.remove_on(cx, retention, (id, at), Evidence::Deregistered);
         }
+
         // Another node may have taken the client over, and its update may not have arrived yet.
         if let Some(distro) = cx.services.distro_mut() {
             distro.send_tombstone(key, &address.ip, address.port, end);
-            cx.with_removal_origin(Origin::Request, |cx| {
-                self.apply_tombstone(cx, key, (&address.ip, address.port), end);
-            });
         }
+        self.apply_tombstone(cx, retention, (key, &address.ip, address.port), end, true);
     }
 
     /// Removes this node's registration of an address if the bridge has mirrored it. The tombstone
@@ -258,17 +249,36 @@ impl Heartbeats {
     pub fn api_deregister_mirror(
         &mut self,
         cx: &mut Context<'_>,
+        retention: &Retention,
         key: &ServiceKey,
         address: &InstanceAddr,
     ) {
         if self.registered_host(cx, key, &address.ip, address.port).is_some_and(Host::is_mirror)
             && let Some((id, at)) = self.find_heartbeat_record(cx, key, address)
         {
-            let publisher = self.table.publisher_key(at);
-            self.table.remove(at);
-            self.send_tombstone(cx, id, publisher);
-            cx.remove_publication(id, publisher, Cause::Request);
+            self.send_tombstone(cx, id, self.table.publisher_key(at));
+            self.remove_on(cx, retention, (id, at), Evidence::Deregistered);
         }
+    }
+
+    /// Removes an instance of this node if the evidence calls for it. Returns whether it did.
+    fn remove_on(
+        &mut self,
+        cx: &mut Context<'_>,
+        retention: &Retention,
+        (id, at): (ServiceId, u32),
+        evidence: Evidence,
+    ) -> bool {
+        let latest = self.table.latest_registration(at).client_key();
+        let claim = retention.claim(latest, 0, Arrival::Unlisted);
+        let removal = judge(claim, evidence, &cx.env.cluster()).removal();
+        removal.inspect(|removal| self.remove(cx, (id, at), *removal)).is_some()
+    }
+
+    fn remove(&mut self, cx: &mut Context<'_>, (id, at): (ServiceId, u32), removal: Removal) {
+        let publisher = self.table.publisher_key(at);
+        self.table.remove(at);
+        cx.remove_publication(id, publisher, removal);
     }
 
     /// The instance at an address as it was registered on this node, without any override.
@@ -297,88 +307,6 @@ impl Heartbeats {
         Some((id, self.table.find(id, &address.ip, address.port)?))
     }
 
-    /// Stops all timeouts while this node is late: the missing heartbeats may be waiting here.
-    pub fn on_lag(&mut self, env: &OwnerEnv) {
-        self.table.set_late_ms(env.lateness.late_ms().saturating_sub(env.stalled_ms));
-    }
-
-    /// Handles a process stall of `gap_ms`. Instances that other nodes have expired during the
-    /// stall are replaced by copies that are not replicated.
-    pub fn on_stall(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
-        if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
-            return;
-        }
-        for at in 0..self.table.index_bound() {
-            if let Some(client) = self.table.find_expired_on_peers(at, gap_ms - MEMBER_TIMEOUT_MS) {
-                self.release_ownership(cx, retention, at, client);
-            }
-        }
-    }
-
-    /// Handles an instance's heartbeat timer. Returns true if any state changed.
-    pub fn handle_timer(
-        &mut self,
-        cx: &mut Context<'_>,
-        retention: &mut Retention,
-        at: u32,
-        tick: Tick,
-        checks_enabled: bool,
-    ) -> bool {
-        let run_time_ms = cx.run_time_ms();
-        if checks_enabled
-            && cx.env.reachability.may_miss_heartbeats()
-            && let Some(overdue) = self.table.find_overdue(at, tick, run_time_ms)
-            && self.release_ownership(cx, retention, at, overdue)
-        {
-            return true;
-        }
-        if !checks_enabled || self.is_expiry_suspended(cx, at, run_time_ms) {
-            self.table.postpone_timer(at, tick, run_time_ms, cx.wheel);
-            return false;
-        }
-        let Some(missed) = self.table.on_timer(at, tick, run_time_ms, cx.wheel) else {
-            return false;
-        };
-        self.on_missed_heartbeats(cx, missed);
-        true
-    }
-
-    fn release_ownership(
-        &mut self,
-        cx: &mut Context<'_>,
-        retention: &mut Retention,
-        at: u32,
-        client: (ServiceId, ClientKey),
-    ) -> bool {
-        let is_copied = retention.demote_to_local_copy(cx, client);
-        if is_copied {
-            self.table.remove(at);
-        }
-        is_copied
-    }
-
-    fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
-        let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
-        let retained = self.table.retention_inputs(at, unreachable, run_time_ms);
-        // A node without health-check duty must expire dead clients, or peers keep listing them.
-        !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
-    }
-
-    fn on_missed_heartbeats(&mut self, cx: &mut Context<'_>, missed: MissedHeartbeats) {
-        let MissedHeartbeats { service: id, publisher, action } = missed;
-        match action {
-            TimeoutAction::Remove => {
-                self.expired += 1;
-                self.send_tombstone(cx, id, publisher);
-                cx.remove_publication(id, publisher, Cause::Heartbeat);
-            }
-            TimeoutAction::Unhealthy => {
-                self.timed_out += 1;
-                cx.set_healthy(id, publisher, false);
-            }
-        }
-    }
-
     fn update_timeouts(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let Some(service) = cx.services.get_ref(id) else { return };
@@ -387,7 +315,7 @@ impl Heartbeats {
         let heartbeat_times = host.map(|host| service.apply_override(host).heartbeat_times());
         if let Some(heartbeat_times) = heartbeat_times {
             let times = cx.env.heartbeat_timeouts(heartbeat_times);
-            self.table.update_timeouts(at, times, cx.wheel);
+            self.table.update_timeouts(at, times);
         }
     }
 

@@ -1,10 +1,9 @@
 //! Stateless handlers for gRPC requests to register, deregister and query.
 
 use crate::key::{Core, ServiceKey};
-use crate::message::event::Cause;
+use crate::message::CoreReply;
 use crate::message::inspection::clients::Address;
 use crate::message::waiter::{QueryPurpose, Waiter};
-use crate::message::{CoreReply, RetainReason};
 use crate::naming::host::Publication;
 use crate::naming::services::ViewContext;
 use crate::naming::view::{Filter, View, ViewParams};
@@ -71,14 +70,7 @@ pub fn deregister_instances(
     key: &ServiceKey,
 ) -> CoreReply {
     if let Some(id) = cx.services.find(key) {
-        let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
-        let may_reconnect =
-            retention.take_reregistered_flag(id, waiter.conn.into(), cx.run_time_ms());
-        if cause == Cause::Disconnect && may_reconnect {
-            retention.retain(cx, key, waiter.conn.into(), RetainReason::Reconnecting);
-        } else {
-            cx.remove_publication(id, waiter.conn.into(), cause);
-        }
+        retention.on_withdrawn(cx, id, waiter.conn.into(), waiter.response_stream().is_some());
     }
     success_reply(waiter, response::naming::deregister_response)
 }

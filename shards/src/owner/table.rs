@@ -23,7 +23,7 @@ use crate::distro::{DigestSpan, Reply};
 use crate::key::{ClientKey, Core, ServiceKey};
 use crate::message::effect::Effect;
 use crate::message::event::Cause;
-use crate::message::inspection::history::CoreChanges;
+use crate::message::inspection::history::{CoreChanges, Origin};
 use crate::naming::cores::CoreSet;
 use crate::naming::host::Publication;
 use crate::naming::namespace_revisions::NamespaceRevisions;
@@ -40,6 +40,7 @@ use crate::owner::history::HistoryRecorder;
 use crate::owner::list_readers::ServiceListPolls;
 use crate::owner::listing::ListingTracker;
 use crate::owner::unsaved::UnsavedPublications;
+use crate::presence::{Reason, Removal};
 use crate::time::Now;
 use std::collections::VecDeque;
 use std::ops::{Deref, Range};
@@ -385,8 +386,9 @@ impl ServiceTable {
         env: &OwnerEnv,
         id: ServiceId,
         publisher: ClientKey,
-        cause: Cause,
+        removal: Removal,
     ) {
+        let (cause, origin) = cause_of_removal(removal);
         let Some(service) = self.services.get_mut(id) else { return };
         let Some((version, publication)) = service.publishers.get_with_version(publisher) else {
             return;
@@ -423,7 +425,9 @@ impl ServiceTable {
             self.listing.queue_name_update(id, service);
             self.listing.queue_cleanup(id, service);
         }
+        self.changes.history.removal_origin = origin;
         self.changes.history.record_publication(now, (service, publisher), cause);
+        self.changes.history.removal_origin = None;
         if let Some(earlier) = earlier {
             self.events.record_publication_change(now, (service, publisher), &earlier, cause);
         }
@@ -489,8 +493,9 @@ impl ServiceTable {
         }
     }
 
-    /// Changes a remote client's key and version. Other nodes are not notified.
-    pub fn rekey_remote(&mut self, id: ServiceId, client: ClientKey, to: ClientKey, version: u32) {
+    /// Turns a publication into a retained copy with the key `to`. Other nodes are not notified.
+    pub fn orphan_publication(&mut self, id: ServiceId, client: ClientKey, to: ClientKey) {
+        let version = Flags::RETAINED.to_version(1);
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get_mut(id)) else {
             return;
         };
@@ -649,15 +654,19 @@ impl ServiceTable {
         }
     }
 
-    /// Continues or starts a pass over all views, which drops the JSON that is no longer read.
+    /// Continues or starts a pass over all views, which drops the JSON and indexes that are unused.
     fn drop_unread_bodies(&mut self, now: Now) {
         let (due_ms, slots) = &mut self.body_pass;
         if Range::is_empty(slots) && now.tick_ms >= *due_ms {
             (*due_ms, *slots) = (now.tick_ms + BODY_PASS_MS, 0..self.services.slot_count());
         }
 
-        let visited = slots.take(BODY_VISITS_PER_TICK).filter_map(|it| self.services.at_slot(it));
-        visited.for_each(Service::drop_unread_bodies);
+        for slot in slots.take(BODY_VISITS_PER_TICK) {
+            if let Some(service) = self.services.get_mut(self.services.id_at(slot)) {
+                service.drop_unread_bodies();
+                service.publishers.drop_unused_index();
+            }
+        }
     }
 
     /// Runs the cleaner of empty services. `on_unlisted` is called for each one that it removes.
@@ -684,6 +693,18 @@ impl ServiceTable {
             readers_behind: self.events.readers_behind,
             ..ServiceCounts::default()
         }
+    }
+}
+
+/// The cause for events and replication. The origin is set if no other node records the removal.
+fn cause_of_removal(removal: Removal) -> (Cause, Option<Origin>) {
+    match removal.reason() {
+        Reason::Deregistered => (Cause::Request, None),
+        Reason::Disconnected => (Cause::Disconnect, None),
+        Reason::TimedOut => (Cause::Heartbeat, None),
+        Reason::Released => (Cause::Node, Some(Origin::Request)),
+        Reason::Expired => (Cause::Node, Some(Origin::LostNode)),
+        Reason::Superseded | Reason::Replicated => (Cause::Node, None),
     }
 }
 

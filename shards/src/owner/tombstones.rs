@@ -13,7 +13,7 @@ pub struct Tombstones {
     queue: VecDeque<(u64, u64)>,
 }
 
-fn tombstone_key(service: &ServiceKey, ip: &str, port: i32) -> u64 {
+pub(super) fn tombstone_key(service: &ServiceKey, ip: &str, port: i32) -> u64 {
     splitmix64(key::slot_and_hash(service).1 ^ address_hash(ip, port))
 }
 

@@ -5,7 +5,6 @@
 
 use crate::codec::Reader;
 use crate::distro::item::{self, Items, Origin};
-use crate::distro::retention::is_slow_sdk;
 use crate::distro::{REPLY_BYTES, Reply};
 use crate::key::{ClientKey, ServiceKey, splitmix64};
 use crate::limits::UNSAVED_CHANGES_MIN;
@@ -87,7 +86,8 @@ fn encode_put_item(
     version: u32,
     publication: &Publication,
 ) -> Vec<u8> {
-    let version = if is_slow_sdk(client, version) { Flags::SLOW_REDO.to_version(0) } else { 0 };
+    let is_slow_sdk = !client.uses_heartbeats() && Flags::SLOW_REDO.are_set_in(version);
+    let version = if is_slow_sdk { Flags::SLOW_REDO.to_version(0) } else { 0 };
     item::encode_put(service, saved_client_id(client), version, publication)
 }
 
@@ -102,7 +102,12 @@ fn saved_client_id(client: ClientKey) -> Origin {
         }
     };
     let hash = splitmix64(splitmix64(source) ^ ((u64::from(slot) << 32) | u64::from(generation)));
-    Origin { core: 0, slot: (hash >> 32) as u32, generation: hash as u32 }
+    let (slot, generation) = ((hash >> 32) as u32, hash as u32);
+    match client.uses_heartbeats() {
+        // Without its top bit, the hash is not taken for a registration.
+        true => Origin { core: ClientKey::HEARTBEAT_FLAG, slot: slot >> 1, generation },
+        false => Origin { core: 0, slot, generation },
+    }
 }
 
 /// Reduces the items of a file to the latest one of each publication that was not removed.

@@ -28,10 +28,10 @@ use nacre_shards::message::call::{Call, ExistenceCheck, RawAddress, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::host::{HEART_BEAT_INTERVAL, HEART_BEAT_TIMEOUT, IP_DELETE_TIMEOUT};
 use nacre_shards::naming::view::{Filter, View};
+use nacre_shards::presence::Departure;
 use nacre_shards::problems::Client;
 use nacre_shards::validate::call::validated_key;
 use nacre_transport::grpc::Status;
-use nacre_types::absence::RECONNECT_MS;
 use std::ops::RangeInclusive;
 use std::pin::pin;
 use std::rc::Rc;
@@ -266,8 +266,7 @@ impl Drop for DeregisterGuard<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
         // The client may be alive, and hold the instance on another node. If not, its lease ends.
-        let is_lost = api.is_stopping() || lateness().was_late_within(RECONNECT_MS);
-        if !is_lost {
+        if !Departure::of_stream(api.is_stopping(), &lateness()).retains_instances() {
             let (name, address) = (self.request.name.clone(), self.request.address());
             drop(api.shard_client.call(Call::Deregister { name, address, ephemeral: true }));
         }

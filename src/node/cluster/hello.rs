@@ -8,6 +8,7 @@ use nacre_shards::distro::assessment::{AssessmentReport, ListState};
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::late_members::LateMembers;
 use nacre_shards::durable::version::{OLDEST, PREVIOUS_RELEASE, UNSET};
+use nacre_shards::presence::Delay;
 use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::store::redb_file::Identity;
 use std::cell::{Cell, RefCell};
@@ -69,8 +70,8 @@ pub struct ClusterView {
     pub peer_ips: PeerIps,
     /// Addresses that have belonged to members, and no longer do. Sent only with a report.
     pub former_members: Vec<String>,
-    /// The node is behind with its input. Sent only with a report.
-    pub is_late: bool,
+    /// How far the node is behind with its input. Sent only with a report.
+    pub delay: Delay,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +120,7 @@ impl LocalNode {
             clients: self.clients.get(),
             is_serving: self.is_serving(),
             // Read the lateness now: a late node may respond before it has updated its view.
-            view: ClusterView { is_late: lateness().is_late(), ..self.view.borrow().clone() },
+            view: ClusterView { delay: Delay::of(&lateness()), ..self.view.borrow().clone() },
         }
     }
 
@@ -202,7 +203,7 @@ impl Hello {
     /// Whether clients may be redirected to the node, given the members that are `late`.
     pub fn accepts_clients(&self, late: &LateMembers) -> bool {
         let was_late = self.identity.is_some_and(|identity| late.contains(identity.node));
-        self.is_ready() && !self.view.is_late && !was_late
+        self.is_ready() && self.view.delay == Delay::None && !was_late
     }
 
     /// Whether rebalancing may send clients to the node. A node that has just started is still
@@ -290,7 +291,7 @@ impl ClusterView {
         out.put_u8(self.function_mode.bits());
         if let Some(report) = &self.report {
             // A late node cannot know that its lists are still complete.
-            let is_outdated = self.is_late && report.lists == ListState::Complete;
+            let is_outdated = self.delay != Delay::None && report.lists == ListState::Complete;
             out.put_u8(if is_outdated { ListState::Unknown } else { report.lists } as u8);
             out.put_u16_le(report.links);
             for nodes in [&report.reachable_voters, &report.sources] {
@@ -298,12 +299,16 @@ impl ClusterView {
                 nodes.iter().for_each(|node| out.put_u64_le(*node));
             }
             self.encode_addresses(out);
-            out.extend(self.is_late.then_some(1));
+            match self.delay {
+                Delay::None => {}
+                Delay::Long => out.put_u8(1),
+                Delay::Short => out.put_u8(2),
+            }
         }
     }
 
     fn encode_addresses(&self, out: &mut Vec<u8>) {
-        if self.peer_ips.is_empty() && self.former_members.is_empty() && !self.is_late {
+        if self.peer_ips.is_empty() && self.former_members.is_empty() && self.delay == Delay::None {
             return;
         }
 
@@ -338,7 +343,11 @@ impl ClusterView {
                 .map_err(truncated)?,
             peer_ips: decode_optional_list(bytes, decode_peer_ip)?,
             former_members: decode_optional_list(bytes, read_prefixed_string)?,
-            is_late: bytes.try_get_u8().is_ok_and(|is_late| is_late != 0),
+            delay: match bytes.try_get_u8() {
+                Ok(0) | Err(_) => Delay::None,
+                Ok(2) => Delay::Short,
+                Ok(_) => Delay::Long,
+            },
         })
     }
 }
@@ -512,14 +521,16 @@ pub(super) mod tests {
 
         let report = AssessmentReport { lists: ListState::Complete, ..Default::default() };
         hello.view.report = Some(report);
-        hello.view.is_late = true;
+        hello.view.delay = Delay::Short;
         let bytes = hello.encode(PeerChannel::Control);
         assert_eq!(bytes, [&older[..], b"\0\0\0\0\0\0\0", b"\0\0\0\0\x01"].concat());
 
         let (decoded, _) = Hello::decode(bytes.clone()).unwrap();
-        assert!(decoded.view.is_late);
+        assert_eq!(decoded.view.delay, Delay::Short);
         let (without_flag, _) = Hello::decode(bytes.slice(..bytes.len() - 1)).unwrap();
-        assert!(!without_flag.view.is_late && !without_flag.accepts_rebalanced_clients());
+        assert!(
+            without_flag.view.delay == Delay::None && !without_flag.accepts_rebalanced_clients()
+        );
     }
 
     #[test]

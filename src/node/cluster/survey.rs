@@ -6,6 +6,7 @@ use super::limits::STARTUP_GRACE;
 use super::probe::{ObservationsByAddress, PeerProbeOutcome};
 use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
 use nacre_shards::distro::late_members::Pace;
+use nacre_shards::presence::Delay;
 use nacre_storage::raft::GroupStatus;
 use std::fmt;
 use std::time::Instant;
@@ -144,7 +145,11 @@ impl<'a> ClusterSurvey<'a> {
     fn pace(&self, node: u64) -> Pace {
         let seen = self.address(node).and_then(|address| self.observations.get(address));
         match (self.peer(node), seen.map(|seen| &seen.outcome)) {
-            (Some(hello), _) if hello.view.is_late && hello.is_serving => Pace::Late,
+            (Some(hello), _) if hello.is_serving => match hello.view.delay {
+                Delay::None => Pace::NotLate,
+                Delay::Short => Pace::Late,
+                Delay::Long => Pace::Overloaded,
+            },
             (None, Some(PeerProbeOutcome::Unreachable)) => Pace::Unknown,
             _ => Pace::NotLate,
         }

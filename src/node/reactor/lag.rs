@@ -74,6 +74,8 @@ pub(super) struct LagMeter {
     progress: CoreProgress,
     /// The listen backlog, the sockets, the tasks' descriptors, the messages and the calls.
     sources: [Source; 5],
+    /// Since when the listen backlog has not been empty.
+    admitting_since_ms: Option<u64>,
     /// The lag of the other cores when it was last sampled.
     others_ms: u64,
     next_sample_ms: u64,
@@ -81,8 +83,9 @@ pub(super) struct LagMeter {
 
 impl LagMeter {
     pub fn new(core: Core, progress: CoreProgress) -> Self {
-        let sources = Default::default();
-        Self { core: core.0.into(), progress, sources, others_ms: 0, next_sample_ms: 0 }
+        let (sources, admitting_since_ms) = Default::default();
+        let core = core.0.into();
+        Self { core, progress, sources, admitting_since_ms, others_ms: 0, next_sample_ms: 0 }
     }
 
     /// Forgets the time before `now_ms`, in which the core had no clients.
@@ -102,7 +105,8 @@ impl LagMeter {
         }
 
         let own_ms = now_ms.saturating_sub(self.served_ms()).max(stall_ms);
-        Lag { age_ms: own_ms.max(self.others_ms), stall_ms }
+        let admission_ms = self.admitting_since_ms.map_or(0, |at_ms| now_ms.saturating_sub(at_ms));
+        Lag { age_ms: own_ms.max(self.others_ms), stall_ms, admission_ms }
     }
 
     pub fn record_turn(&mut self, turn_ms: u64, served: ServedInput) {
@@ -112,6 +116,9 @@ impl LagMeter {
         tasks.record_turn(turn_ms, served.has_passed_tasks);
         messages.record_queue(turn_ms, served.messages);
         calls.record_queue(turn_ms, served.calls);
+
+        let since_ms = self.admitting_since_ms.unwrap_or(turn_ms);
+        self.admitting_since_ms = (served.backlog.left > 0).then_some(since_ms);
     }
 
     /// This core's lag without its listen backlog: how long the clients that it has are waiting.
@@ -202,7 +209,7 @@ mod tests {
         let backlog = QueueProgress { handled: 0, left: 10 };
         meter.record_turn(5_000, ServedInput { backlog, ..ALL });
 
-        assert_eq!(meter.measure(5_010, 0), Lag::behind(5_010));
+        assert_eq!(meter.measure(5_010, 0), Lag { admission_ms: 10, ..Lag::behind(5_010) });
         assert_eq!((meter.backlog_lag_ms(5_010), meter.established_lag_ms(5_010)), (5_010, 10));
     }
 

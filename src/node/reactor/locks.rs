@@ -28,6 +28,7 @@ use nacre_shards::message::Message;
 use nacre_shards::message::lock::{LockAction, LockCall, LockError, LockReply, LockRequest};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::message::waiter::Waiter;
+use nacre_shards::presence::Delay;
 use nacre_storage::raft::runtime::oneshot_channel;
 use sessions::LockSessions;
 use std::cell::{Cell, RefCell};
@@ -53,7 +54,7 @@ pub struct LockService {
     /// Pending notifications to this node's clients that a lock is reserved for them.
     offers: RefCell<Vec<LockOffer>>,
     has_maintenance_task: Cell<bool>,
-    has_late_peer: Cell<bool>,
+    peer_delay: Cell<Delay>,
 }
 
 impl LockService {
@@ -71,7 +72,7 @@ impl LockService {
             sessions,
             offers,
             has_maintenance_task: is_maintained,
-            has_late_peer: Cell::new(false),
+            peer_delay: Cell::default(),
         });
         let weak = Rc::downgrade(&service);
         service.replica.watch_locks(move |locks, events| {
@@ -82,9 +83,9 @@ impl LockService {
         service
     }
 
-    /// While another member is late, renewals may be waiting there, so leases stand still.
-    pub fn set_has_late_peer(&self, has_late_peer: bool) {
-        self.has_late_peer.set(has_late_peer);
+    /// While another member is late, renewals may be waiting there, so leases are extended.
+    pub fn set_peer_delay(&self, delay: Delay) {
+        self.peer_delay.set(delay);
     }
 
     /// Handles a lock call and sends exactly one reply to `waiter`.

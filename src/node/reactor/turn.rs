@@ -175,7 +175,7 @@ impl Reactor {
         self.stop_if_requested();
         self.flush_outgoing();
         if let Some(locks) = &self.locks {
-            locks.set_has_late_peer(self.core_state.shard.has_late_peer());
+            locks.set_peer_delay(self.core_state.shard.peer_delay());
         }
         self.reporter.is_stale |= messages > 0;
         if self.reporter.is_due(now_ms) {

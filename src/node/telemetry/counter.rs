@@ -486,6 +486,9 @@ entries! {
     "nacre_instances_retained", "Instances that stay listed until their clients have reconnected" {
         InstancesRetained [] = owner.retained
     }
+    "nacre_instances_retained_too_long", "Instances that have been retained for over 3 minutes" {
+        InstancesRetainedTooLong [] = owner.retained_too_long
+    }
     "nacre_late", "1 while the node is too slow to judge its clients and peers" { Late [] }
     "nacre_publishers", "Clients with registered instances" { Publishers [] = owner.publications }
     "nacre_subscribers", "Subscriptions" { Subscribers [] = shard.subscriptions }

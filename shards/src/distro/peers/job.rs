@@ -3,8 +3,10 @@
 use super::take_over::RetainedTransfer;
 use crate::distro::item::RunId;
 use crate::distro::link::SlotRange;
-use crate::distro::{DigestSpan, PurgeScope, Request};
+use crate::distro::sweep::{Sweep, SweepReport};
+use crate::distro::{DigestSpan, Request};
 use crate::key::{Core, PeerId};
+use crate::presence::Removal;
 use std::collections::VecDeque;
 
 #[derive(Debug)]
@@ -28,9 +30,11 @@ pub enum JobKind {
     /// Execute a call that another node has forwarded, then send the response.
     Execute { number: u64 },
     /// Send a starting node the retained publications of the node `source`, then resume the sync.
-    SendRetained { retained_transfer: RetainedTransfer, source: (PeerId, RunId), left_ms: u32 },
+    SendRetained { retained_transfer: RetainedTransfer, source: (PeerId, RunId) },
     /// Resend the slots whose digests differ between this node and the peer.
     Repair { feed: u32, slots: Vec<u16> },
-    /// Remove a departed node's publications. `over_limit`: services over the sudden-loss limit.
-    Purge { peer: PeerId, scope: PurgeScope, over_limit: u32, kept: u32 },
+    /// Have each core remove a departed node's publications that have expired.
+    Sweep { sweep: Sweep, report: SweepReport },
+    /// Remove a node's publications in some slots, or all of them.
+    Purge { peer: PeerId, slots: Option<SlotRange>, removal: Removal },
 }

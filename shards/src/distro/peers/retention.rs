@@ -1,24 +1,33 @@
-//! Reports each member's replication state to the cluster health assessment. Purges the instances
-//! received from departed nodes or over failed core links once their retention time ends.
+//! Reports each member's replication state to the cluster health assessment. Has the cores
+//! expire the instances of departed nodes, and those received over failed core links.
 
 use super::job::JobKind;
 use super::sender::Sender;
 use super::{PeerAction, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
 use crate::distro::limits::LINKS_OPEN_MS;
-use crate::distro::link::LinkRequest;
-use crate::distro::retention::{ClusterState, Reach};
-use crate::distro::{PurgeScope, Reachability, Request, Route};
+use crate::distro::link::{LinkRequest, SlotRange};
+use crate::distro::sweep::{SWEEP_INTERVAL_MS, Sweep, SweepReport};
+use crate::distro::{Reachability, Request, Route};
 use crate::key::{Core, PeerId};
-use crate::limits::SENDERS_RETAINED_MAX;
+use crate::limits::{DISTRO_EXPIRY_MS, SENDERS_RETAINED_MAX};
+use crate::presence::{
+    Absence, Claim, ClusterState, Elapsed, Evidence, Reach, Removal, Wait, judge,
+};
 use crate::settings::PlantedBug;
+
+/// Judges all publications of a peer alike, by the time since their last confirmation.
+fn judge_all(peer: PeerId, elapsed: Elapsed, cluster: &ClusterState) -> Option<Removal> {
+    let wait = Wait::new(Absence::NodeDeparted { is_sudden: false }, elapsed);
+    judge(Claim::of_departed(peer), Evidence::Waited(wait), cluster).removal()
+}
 
 impl Peers {
     /// Whether many clients of a departed node have yet to register again.
     pub fn awaits_reconnecting_clients(&self) -> bool {
-        self.senders
-            .values()
-            .any(|sender| sender.is_departed && sender.departure.has_many_clients())
+        self.senders.values().any(|sender| {
+            sender.is_departed && sender.sweeps.last.is_some_and(|it| it.awaits_clients)
+        })
     }
 
     /// The retention conditions that were last sent to the cores.
@@ -64,23 +73,22 @@ impl Peers {
             Reach::Complete | Reach::MemberUnreachable if is_repairing => Reach::Incomplete,
             visibility => visibility,
         };
-        let awaits_clients = self.awaits_reconnecting_clients();
         let reachability = Reachability {
-            has_started: !self.is_starting,
             conditions: ClusterState {
+                has_started: !self.is_starting,
                 visibility,
                 is_synced: assessment.is_synced && !is_repairing,
+                is_excluded: assessment.excluded.contains(&self.local_node),
                 is_late: !assessment.late.is_empty(),
-                has_silent_member: assessment.has_silent_member,
+                has_late_peer: assessment.late.contains_other_than(self.local_node),
+                silent_members: assessment.delays.silent_count(),
                 retention_ms: self.retention_ms,
             },
             unreachable: assessment.unreachable.iter().map(|node| Route::via(*node)).collect(),
-            is_excluded: assessment.excluded.contains(&self.local_node),
-            awaits_clients,
-            blocks_cleanup: !assessment.may_clean_up || awaits_clients,
+            peer_delay: assessment.delays.longest(),
+            blocks_cleanup: !assessment.may_clean_up || self.awaits_reconnecting_clients(),
             peers_may_differ: assessment.peer_lists_may_differ(),
             is_in_minority: assessment.is_in_minority,
-            has_late_peer: assessment.late.contains_other_than(self.local_node),
         };
         self.late.clone_from(&assessment.late);
         self.excluded.clone_from(&assessment.excluded);
@@ -107,10 +115,7 @@ impl Peers {
         for sender in self.senders.values_mut() {
             let is_late =
                 self.late.contains(self.local_node) || self.late.contains(sender.run.node);
-            let is_down = !sender.is_departed
-                && !is_late
-                && sender.links_since_ms.is_some()
-                && (sender.lacks_core_links() || !sender.is_in_contact(now_ms));
+            let is_down = !is_late && sender.has_failing_links(now_ms);
             sender.links_down_ms = is_down.then(|| sender.links_down_ms.unwrap_or(now_ms));
             if let Some(feed) = self.feeds.get_mut(&sender.address).filter(|_| !sender.is_departed)
             {
@@ -119,82 +124,102 @@ impl Peers {
         }
     }
 
-    /// Starts the due purges of instances from departed nodes and from core links that stay down.
+    /// Starts the due sweeps of departed nodes, and the purges of core links that stay down.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
-        let conditions = match () {
-            () if self.senders.len() > SENDERS_RETAINED_MAX => ClusterState::default(),
-            // The cores have not been notified of this node's start yet.
-            () if !self.reachability.has_started => return,
-            () => self.reachability.conditions,
-        };
-        let mut due = Vec::new();
-        for (peer, sender) in &mut self.senders {
-            if sender.is_departed
-                && sender.running_purges == 0
-                && let Some(scope) =
-                    sender.departure.due_sweep(sender.ms_since_last_message(now_ms), conditions)
-            {
-                sender.is_dropped = !matches!(scope, PurgeScope::Moved | PurgeScope::Idle { .. });
-                due.push((*peer, scope));
+        let cluster = self.reachability.conditions;
+        let (mut sweeps, mut purges) = (Vec::new(), Vec::new());
+        for (&peer, sender) in self.senders.iter_mut().filter(|(_, it)| it.running_jobs == 0) {
+            if sender.is_departed && now_ms >= sender.sweeps.due_ms {
+                let absent_ms = sender.ms_since_last_message(now_ms);
+                let absent_ms = if cluster.has_started { absent_ms } else { 0 };
+                sweeps.push((peer, absent_ms, sender.sweeps.last.map(|it| it.left)));
+            } else if cluster.has_started && sender.has_failing_links(now_ms) {
+                // Links that are not reported as down fail because a node is late.
+                let is_excused = !sender.has_links_down(now_ms);
+                let slots = sender.take_expired_slots(now_ms, |real_ms| {
+                    let own_long_ms = if is_excused { real_ms } else { 0 };
+                    judge_all(peer, Elapsed { own_long_ms, ..Elapsed::on_time(real_ms) }, &cluster)
+                });
+                purges.extend(slots.map(|(slots, removal)| (peer, slots, removal)));
             }
-            let slots = sender.take_expired_slots(now_ms, self.reachability.conditions);
-            due.extend(slots.map(|slots| (*peer, PurgeScope::Slots(slots))));
         }
-        self.revoke_links(|sender| sender.is_dropped);
-        for (peer, scope) in due {
-            self.start_purge(peer, scope);
+
+        for (peer, absent_ms, left) in sweeps {
+            // The first round counts the instances, and ends no wait.
+            let absent_ms = if left.is_some() { absent_ms } else { 0 };
+            self.start_sweep(Sweep { peer, absent_ms, outstanding: left.unwrap_or(0) });
+        }
+        for (peer, slots, removal) in purges {
+            self.start_purge(peer, Some(slots), removal);
         }
     }
 
-    pub(super) fn start_purge(&mut self, peer: PeerId, scope: PurgeScope) {
+    fn start_sweep(&mut self, sweep: Sweep) {
+        let Some(sender) = self.senders.get_mut(&sweep.peer) else { return };
+        sender.running_jobs += 1;
+
+        let steps = (0..self.map.cores).map(|core| (Core(core), Request::Sweep(sweep)));
+        self.start_job(JobKind::Sweep { sweep, report: SweepReport::default() }, steps);
+    }
+
+    pub(super) fn on_swept(&mut self, now_ms: u64, sweep: Sweep, report: SweepReport) {
+        let is_crowded = self.senders.len() > SENDERS_RETAINED_MAX;
+        let Some(sender) = self.senders.get_mut(&sweep.peer) else { return };
+        sender.running_jobs -= 1;
+        if !sender.is_departed {
+            return;
+        }
+
+        let (node, sweeps) = (sender.run.node, &mut sender.sweeps);
+        // A starting node relays the time that it has been told, until it counts that itself.
+        let counted_ms = sweeps.last.map_or(0, |it| it.counted_ms).max(sender.relayed_ms);
+        let counted_ms = if sweep.absent_ms == 0 { counted_ms } else { report.counted_ms };
+        sweeps.last = Some(SweepReport { counted_ms, ..report });
+        sweeps.due_ms = now_ms + SWEEP_INTERVAL_MS;
+
+        let is_extended = report.awaits_clients && report.counted_ms >= DISTRO_EXPIRY_MS;
+        if is_extended && !std::mem::replace(&mut sweeps.has_logged_returns, true) {
+            self.actions.push_back(PeerAction::Returning { node, outstanding: report.left });
+        }
+        if report.deferred_losses > 0 {
+            self.actions.push_back(PeerAction::Deferred { node, services: report.deferred_losses });
+        }
+        if report.has_expired {
+            self.actions.push_back(PeerAction::Dropped { node, services: report.sudden_losses });
+        }
+
+        // Release the peer's ID, unless it may still send something.
+        let absent = Elapsed::on_time(sweep.absent_ms.min(sender.ms_since_last_message(now_ms)));
+        if (report.left == 0 || is_crowded)
+            && let Some(removal) = judge_all(sweep.peer, absent, &ClusterState::default())
+        {
+            sender.is_dropped = true;
+            self.revoke_links(|sender| sender.is_dropped);
+            self.start_purge(sweep.peer, None, removal);
+        }
+    }
+
+    fn start_purge(&mut self, peer: PeerId, slots: Option<SlotRange>, removal: Removal) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
-        sender.running_purges += 1;
+        sender.running_jobs += 1;
         // Revoke the peer's links first, so that they cannot add publications during the purge.
         let revokes = sender.is_dropped && sender.links_since_ms.is_some();
         let mut steps = Vec::new();
         for core in (0..self.map.cores).map(Core) {
             steps.extend(revokes.then_some((core, Request::Link(LinkRequest::Revoke { peer }))));
-            steps.push((core, Request::Purge { peer, from: 0, scope }));
+            steps.push((core, Request::Purge { peer, slots, from: 0, removal }));
         }
-        self.start_job(JobKind::Purge { peer, scope, over_limit: 0, kept: 0 }, steps);
+        self.start_job(JobKind::Purge { peer, slots, removal }, steps);
     }
 
-    /// Called when all cores have purged a departed peer's publications. `services` counts the
-    /// services over the sudden-loss limit, and `kept` the publications that remain.
-    pub(super) fn on_purged(
-        &mut self,
-        now_ms: u64,
-        (peer, scope): (PeerId, PurgeScope),
-        services: u32,
-        kept: u32,
-    ) {
+    pub(super) fn on_purged(&mut self, peer: PeerId, slots: Option<SlotRange>) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
-        sender.running_purges = sender.running_purges.saturating_sub(1);
-        let node = sender.run.node;
-        if sender.departure.on_swept(sender.ms_since_last_message(now_ms), scope, services, kept) {
-            self.actions.push_back(PeerAction::Returning { node, outstanding: kept });
-        }
-        match scope {
-            PurgeScope::Moved | PurgeScope::Idle { .. } => {}
-            PurgeScope::WithinLossLimit if services > 0 => {
-                sender.is_dropped = false;
-                self.actions.push_back(PeerAction::Deferred { node, services });
+        sender.running_jobs -= 1;
+        match slots {
+            Some(_) => {
+                self.actions.push_back(PeerAction::Dropped { node: sender.run.node, services: 0 });
             }
-            // The peer has no publications left, so run a final purge to release its peer ID.
-            PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo
-                if kept == 0 && services == 0 =>
-            {
-                self.start_purge(peer, PurgeScope::All);
-            }
-            PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo => {
-                sender.is_dropped = false;
-                self.actions.push_back(PeerAction::Dropped { node, services });
-            }
-            PurgeScope::Slots(_) => self.actions.push_back(PeerAction::Dropped { node, services }),
-            PurgeScope::All => {
-                self.senders.remove(&peer);
-                self.actions.push_back(PeerAction::Dropped { node, services });
-            }
+            None => _ = self.senders.remove(&peer),
         }
     }
 }

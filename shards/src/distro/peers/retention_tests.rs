@@ -5,11 +5,12 @@ use crate::distro::DigestSpan;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::distro::late_members::Pace;
-use crate::distro::retention::Reach;
+use crate::distro::sweep::{SWEEP_INTERVAL_MS, Sweep, SweepReport};
 use crate::limits::{
     DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, INITIAL_SYNC_WAIT_MS, RELAY_REQUEST_DELAY_MS, SYNC_MS_MAX,
     UNREACHABLE_RETENTION_MS,
 };
+use crate::presence::{Absence, Claim, Elapsed, Evidence, Reach, Wait, judge};
 
 const TICK_MS: u64 = 100;
 
@@ -114,11 +115,12 @@ impl Node {
         while let Some(action) = self.peers.next_action() {
             match action {
                 PeerAction::Request { request: Request::Changes, .. } => {}
-                PeerAction::Request { job, core, request: Request::Purge { scope, .. } } => {
-                    if let PurgeScope::Slots(slots) = scope {
-                        self.purged_slots.push(slots);
-                    }
-                    let reply = Reply::Purged { next: None, over_limit: 0, kept: 0 };
+                PeerAction::Request { job, core, request: Request::Purge { slots, .. } } => {
+                    self.purged_slots.extend(slots);
+                    self.peers.on_reply(self.now_ms, job, core, Reply::Purged { next: None })
+                }
+                PeerAction::Request { job, core, request: Request::Sweep(sweep) } => {
+                    let reply = Reply::Swept(self.sweep(sweep));
                     self.peers.on_reply(self.now_ms, job, core, reply)
                 }
                 PeerAction::Request { job, core, .. } => {
@@ -143,6 +145,17 @@ impl Node {
         }
     }
 
+    /// Acts as a core that has one instance of each peer.
+    fn sweep(&self, sweep: Sweep) -> SweepReport {
+        let absence = Absence::NodeDeparted { is_sudden: false };
+        let evidence = Evidence::Waited(Wait::new(absence, Elapsed::on_time(sweep.absent_ms)));
+        let verdict =
+            judge(Claim::of_departed(sweep.peer), evidence, &self.peers.retention_conditions());
+
+        let has_expired = verdict.removal().is_some();
+        SweepReport { left: u32::from(!has_expired), has_expired, ..SweepReport::default() }
+    }
+
     /// Responds to a peer poll with a page that covers half of the slots and has no items.
     fn respond_to_poll(&mut self, message: Bytes) -> Bytes {
         let (items, _) = message::decode(message).expect("a message");
@@ -162,7 +175,9 @@ impl Node {
     /// Runs for an hour. Returns the time from node 3's last message until its instances expired.
     fn ms_until_member_is_dropped(mut self) -> Option<u64> {
         self.run_for(3_600_000);
-        self.dropped_ms.get(&3).map(|at_ms| at_ms - TICK_MS)
+        self.dropped_ms
+            .get(&3)
+            .map(|at_ms| (at_ms - TICK_MS) / SWEEP_INTERVAL_MS * SWEEP_INTERVAL_MS)
     }
 }
 
@@ -254,8 +269,9 @@ fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
     assert_eq!(node.peers.down_peers(), ["2"]);
     assert_eq!(node.peers.inbound_replication_state(2, None), Inbound::Failing);
     node.run_for(TICK_MS);
-    assert_eq!(node.dropped_ms, BTreeMap::from([(2, node.now_ms), (3, node.now_ms)]));
+    assert_eq!(node.dropped_ms.get(&2), Some(&node.now_ms));
     node.run_for(UNREACHABLE_RETENTION_MS);
+    assert!(node.dropped_ms.contains_key(&3));
     assert_eq!(node.purged_slots, [SlotRange { first: 2_048, end: 4_096 }]);
 }
 

@@ -5,20 +5,32 @@ use crate::distro::control::{ExpirySchedule, RetainedEnd};
 use crate::distro::item::RunId;
 use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::SlotRange;
-use crate::distro::retention::{Cause, ClusterState, PurgeTimer, Retained};
+use crate::distro::sweep::SweepReport;
 use crate::key::SLOTS;
 use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
+use nacre_types::absence::GIVE_UP_MS;
+
+/// The sweeps of a departed peer's publications.
+#[derive(Debug, Default)]
+pub struct Sweeps {
+    pub due_ms: u64,
+    /// The result of the last round; `None` before the first.
+    pub last: Option<SweepReport>,
+    pub has_logged_returns: bool,
+}
 
 #[derive(Debug)]
 pub struct Sender {
     pub run: RunId,
     /// The peer's listening address; empty if its instances were only relayed by other nodes.
     pub address: String,
-    /// When the peer's replicated instances expire while it is disconnected.
-    pub departure: PurgeTimer,
-    pub running_purges: u32,
+    pub sweeps: Sweeps,
+    /// The number of sweeps and purges in progress.
+    pub running_jobs: u32,
     /// How long the node had been gone when another peer relayed the node's instances here.
-    relayed_ms: u64,
+    pub relayed_ms: u64,
+    last_message_ms: u64,
+    /// The same time, plus the stalls of this node since then.
     last_seen_ms: u64,
     pub contact_since_ms: u64,
     /// The connection on which the peer's latest message arrived.
@@ -49,9 +61,10 @@ impl Sender {
         Self {
             run,
             address,
-            departure: PurgeTimer::NODE,
-            running_purges: 0,
+            sweeps: Sweeps::default(),
+            running_jobs: 0,
             relayed_ms: 0,
+            last_message_ms: now_ms,
             last_seen_ms: now_ms,
             contact_since_ms: now_ms,
             connection: 0,
@@ -71,7 +84,6 @@ impl Sender {
     /// Creates the state of a departed node whose instances another peer has relayed.
     pub fn new_departed(run: RunId, now_ms: u64, expiry: ExpirySchedule) -> Self {
         Self {
-            departure: PurgeTimer::from_relayed(expiry),
             relayed_ms: expiry.elapsed_ms.into(),
             is_departed: true,
             ..Self::new(run, String::new(), now_ms)
@@ -85,6 +97,7 @@ impl Sender {
             (self.was_synced, self.contact_since_ms) = (false, now_ms);
         }
         (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
+        self.last_message_ms = now_ms;
     }
 
     /// Records that these slots were fetched by polling, which postpones their instances' expiry.
@@ -143,23 +156,28 @@ impl Sender {
         self.links_down_ms.is_some_and(|since_ms| now_ms >= since_ms + LINKS_DOWN_REPORT_MS)
     }
 
-    /// Takes the next range of slots whose replicated instances expired while their link was down.
-    pub fn take_expired_slots(
+    /// Whether the peer is connected, but some of its changes do not arrive.
+    pub fn has_failing_links(&self, now_ms: u64) -> bool {
+        !self.is_departed
+            && self.links_since_ms.is_some()
+            && (self.lacks_core_links() || !self.is_in_contact(now_ms))
+    }
+
+    /// Takes the next range of slots that `expire` accepts, given the time since their last digest.
+    pub fn take_expired_slots<T>(
         &mut self,
         now_ms: u64,
-        conditions: ClusterState,
-    ) -> Option<SlotRange> {
-        if !self.has_links_down(now_ms) {
-            return None;
-        }
-        let has_expired = |compared_ms: &Option<u64>| {
-            let elapsed_ms = compared_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
-            elapsed_ms.is_some_and(|ms| Retained::new(Cause::Departure, ms).has_expired(conditions))
-        };
-        let first = self.compared_ms.iter().position(has_expired)?;
-        let end = first + self.compared_ms[first..].iter().take_while(|at| has_expired(at)).count();
+        expire: impl Fn(u64) -> Option<T>,
+    ) -> Option<(SlotRange, T)> {
+        let expiry = |at_ms: &Option<u64>| expire(now_ms.saturating_sub((*at_ms)?));
+        let oldest_ms = self.compared_ms.iter().flatten().min().copied();
+        let result = expiry(&oldest_ms)?;
+
+        let first = self.compared_ms.iter().position(|at_ms| expiry(at_ms).is_some())?;
+        let expired = self.compared_ms[first..].iter().take_while(|it| expiry(it).is_some());
+        let end = first + expired.count();
         self.compared_ms[first..end].fill(None);
-        Some(SlotRange { first: first as u16, end: end as u16 })
+        Some((SlotRange { first: first as u16, end: end as u16 }, result))
     }
 
     /// Records a digest comparison made on a core link. Ignored if the link is not this peer's.
@@ -172,7 +190,9 @@ impl Sender {
     pub fn postpone_timers(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
         self.contact_since_ms += gap_ms;
-        self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
+        if gap_ms >= GIVE_UP_MS {
+            self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
+        }
     }
 
     /// Whether the peer has neither timed out nor begun to stop, so it still owns its HTTP clients.
@@ -192,12 +212,16 @@ impl Sender {
     }
 
     pub fn ms_since_last_message(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
+        now_ms.saturating_sub(self.last_message_ms) + self.relayed_ms
     }
 
     pub fn expiry_schedule(&self, now_ms: u64) -> ExpirySchedule {
-        let departure = if self.is_departed { self.departure } else { PurgeTimer::NODE };
-        departure.export_schedule(self.ms_since_last_message(now_ms))
+        let last = self.sweeps.last.filter(|_| self.is_departed);
+        let elapsed_ms = last.map_or(self.ms_since_last_message(now_ms), |it| it.counted_ms);
+        ExpirySchedule {
+            elapsed_ms: u32::try_from(elapsed_ms).unwrap_or(u32::MAX),
+            awaits_clients: last.is_some_and(|it| it.awaits_clients),
+        }
     }
 
     pub fn on_digests_compared(&mut self, digests: &DigestSpan, mismatched: &[u16]) {

@@ -159,8 +159,8 @@ impl Peers {
             let steps =
                 (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
             let steps: Vec<_> = steps.collect();
-            let (source, left_ms) = ((peer, run), expiry.left_ms);
-            self.start_job(JobKind::SendRetained { retained_transfer, source, left_ms }, steps);
+            let source = (peer, run);
+            self.start_job(JobKind::SendRetained { retained_transfer, source }, steps);
             return;
         }
         let end = RetainedEnd { is_complete: self.is_complete, is_relay };
@@ -211,7 +211,7 @@ impl Peers {
                 Some(Control::RetainedExpiry { run, expiry }) => {
                     self.record_departed(now_ms, run, expiry);
                 }
-                Some(Control::Retained { run, item, .. }) => {
+                Some(Control::Retained { run, item }) => {
                     // The node's `RetainedExpiry` has come first.
                     let is_retained =
                         |it: &Sender| it.run == run && it.is_departed && !it.is_dropped;

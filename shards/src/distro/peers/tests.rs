@@ -159,8 +159,7 @@ fn node_in_initial_transfer(item: &Control) -> (Peers, u64) {
 #[test]
 fn starting_node_waits_for_a_long_transfer_of_retained_instances() {
     let run = RunId { node: 3, incarnation: 1 };
-    let (peers, now_ms) =
-        node_in_initial_transfer(&Control::Retained { run, left_ms: 60_000, item: Bytes::new() });
+    let (peers, now_ms) = node_in_initial_transfer(&Control::Retained { run, item: Bytes::new() });
     assert_eq!(peers.initial_sync_status(now_ms), None);
 }
 

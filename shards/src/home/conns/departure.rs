@@ -1,49 +1,21 @@
 //! Decides why an SDK's connection has ended. Instances, locks, drains, rollouts, outages and
-//! restart reports read the [`Departure`]. Streams of the typed API do not pass through here.
+//! restart reports read the [`Departure`].
 //!
 //! An SDK closes a connection in the same way whether it shuts down or gives up on a slow server
 //! (`grpc-protocol.md` 15.7). So a close shows an exit only if the connection was served on time.
 
-use crate::application::{reconnects_concurrently, resets_stream_on_shutdown};
+use crate::application::{longest_pause_ms, reconnects_concurrently, resets_stream_on_shutdown};
 use crate::home::conns::Connections;
 use crate::home::conns::connection::{Connection, Stage};
 use crate::home::env::Env;
 use crate::home::turn::Phase;
 use crate::key::ConnKey;
-use crate::message::Ending;
 use crate::message::effect::CloseReason;
+use crate::message::{Ending, RetainReason};
+use crate::presence::{Departure, LossCause, Symptom};
 use crate::settings::PlantedBug;
 use crate::time::{Lateness, expand_past};
-use nacre_types::absence::{FAILOVER_MS, RECONNECT_MS, REPLACEMENT_MS, SHUTDOWN_MS};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Departure {
-    /// The client has shut down its SDK, or has deregistered its last instance.
-    Left,
-    Crashed(Symptom),
-    /// This node has caused the disconnect, so the client is expected on another connection.
-    Lost(LossCause),
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Symptom {
-    /// The client's side has closed the connection without notice.
-    Closed,
-    /// The client has stopped responding or reading.
-    Unresponsive,
-    /// The connection has failed, or has broken a rule. The client may still be running.
-    Expelled,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LossCause {
-    /// The client was redirected, and has closed its connection in an orderly way.
-    Moved,
-    /// The client was redirected, or the node is stopping. It may also have crashed meanwhile.
-    Redirected,
-    /// The client has made no request since the node was last late, so it may have given up.
-    Lateness,
-}
+use nacre_types::absence::{RECONNECT_MS, REPLACEMENT_MS, SHUTDOWN_MS};
 
 /// What has ended a connection.
 #[derive(Debug, Clone, Copy)]
@@ -52,27 +24,6 @@ pub(crate) enum Trigger {
     SocketClosed,
     Transport(Ending),
     Shard(CloseReason),
-}
-
-impl Departure {
-    pub fn retains_instances(self) -> bool {
-        matches!(self, Self::Lost(_))
-    }
-
-    /// A client that may still be running keeps its locks until their leases end.
-    pub fn releases_locks(self) -> bool {
-        matches!(self, Self::Left | Self::Crashed(Symptom::Closed))
-    }
-
-    pub fn has_timed_out(self) -> bool {
-        self == Self::Crashed(Symptom::Unresponsive)
-    }
-
-    /// For how long the same process may be listening nowhere. No close rules that out, because a
-    /// network failure or a new list of servers also makes an SDK reconnect.
-    pub fn return_ms(self) -> u64 {
-        if self == Self::Lost(LossCause::Lateness) { FAILOVER_MS } else { RECONNECT_MS }
-    }
 }
 
 /// The latest `tick_ms` at which a client had not given up on its connection. It wraps around. The
@@ -141,8 +92,14 @@ impl Connections {
         let margin_ms = if reconnects_concurrently(sdk) { RECONNECT_MS } else { 0 };
         let in_use_ms = connection.last_use.time_ms(tick_ms).saturating_sub(margin_ms);
         let may_have_given_up = connection.stage == Stage::Registered
-            && env.lateness.was_late_since(in_use_ms)
-            && !matches!(trigger, Trigger::Shard(CloseReason::Revoked));
+            && match trigger {
+                Trigger::Shard(CloseReason::Revoked) => false,
+                // Short delays do not explain why a client has not responded at all.
+                Trigger::Shard(CloseReason::Ejected) => {
+                    env.lateness.was_overloaded_since(in_use_ms)
+                }
+                _ => env.lateness.was_late_since(in_use_ms),
+            };
         let is_redirected = (connection.is_being_redirected() || env.phase == Phase::Stopping)
             && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
 
@@ -159,6 +116,22 @@ impl Connections {
             _ if is_orderly || connection.is_shutting_down(tick_ms) => Departure::Left,
             _ => Departure::Crashed(Symptom::Closed),
         })
+    }
+
+    /// Why the instances of a departing connection are retained; `None` if they are not.
+    pub(crate) fn retain_reason(
+        &self,
+        conn: ConnKey,
+        departure: Departure,
+        trigger: Trigger,
+    ) -> Option<RetainReason> {
+        let connection = self.get(conn).filter(|_| departure.retains_instances())?;
+        if connection.is_being_redirected() || matches!(trigger, Trigger::Shard(_)) {
+            return Some(RetainReason::Disconnected);
+        }
+
+        let sdk = self.try_profile(connection).map_or("", |it| &it.client_version);
+        Some(RetainReason::Abandoned { pause_ms: longest_pause_ms(sdk) as u32 })
     }
 }
 

@@ -134,10 +134,10 @@ impl Connections {
         let reason = match (connection.stage, connection.expected) {
             (Stage::Accepted, _) => CloseReason::NeverSetUp,
             (_, ExpectedResponse::Reset) => env.phase.reset_reason(),
-            // A late node sends another probe instead.
+            // An overloaded node sends another probe instead.
             (_, ExpectedResponse::Detection)
                 if expand_deadline(connection.expected_by, now_ms) <= now_ms
-                    && !env.lateness.is_late() =>
+                    && !env.lateness.is_overloaded() =>
             {
                 CloseReason::Ejected
             }

@@ -1,15 +1,17 @@
-//! Connections through a trusted proxy. When one is lost, its instances stay listed until the
-//! proxy's other connections show whether the client has exited or the proxy has restarted.
+//! Connections through a trusted proxy. When one is lost, its instances and locks stay until
+//! the proxy's other connections show whether the client has exited or the proxy has restarted.
 
 use crate::home::conns::Connections;
 use crate::home::conns::connection::Stage;
-use crate::home::conns::departure::Departure;
+use crate::home::conns::lock_session::EndedLockSession;
 use crate::home::env::Env;
 use crate::home::turn::Turn;
 use crate::key::{ConnKey, ServiceKey};
 use crate::limits::{PROXY_WINDOW_MS, RETAINED_CAPACITY};
 use crate::message::RetainReason;
-use crate::proxies::Proxy;
+use crate::presence::{Departure, LossCause, Symptom};
+use crate::proxies::{Proxy, ProxyLoss};
+use crate::settings::PlantedBug;
 use crate::wheel::Timer;
 use ahash::RandomState;
 use nacre_types::absence::RECONNECT_MS;
@@ -23,12 +25,15 @@ pub(super) struct ProxiedConnections {
     /// health checks have no weight.
     proxies: HashMap<ConnKey, Arc<Proxy>, RandomState>,
     /// Oldest first, with one [`Timer::ProxyWindow`] each.
-    lost: VecDeque<LostPublisher>,
+    lost: VecDeque<LostClient>,
 }
 
-struct LostPublisher {
+struct LostClient {
     conn: ConnKey,
     services: Vec<ServiceKey>,
+    lock_session: Option<EndedLockSession>,
+    /// Why the connection has ended, if its proxy is still running.
+    departure: Departure,
     proxy: Arc<Proxy>,
     lost_ms: u64,
 }
@@ -64,7 +69,7 @@ impl Connections {
         (self.table.get(conn)?.stage == Stage::Registered).then_some(proxy)
     }
 
-    /// Takes over the publications of a connection that its proxy may have closed.
+    /// Takes over the publications and locks of a connection that its proxy may have closed.
     pub(crate) fn hold_if_proxied(
         &mut self,
         env: &mut Env,
@@ -81,29 +86,41 @@ impl Connections {
         let services = published.unwrap_or_default().into_list();
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
-        if !will_reconnect && proxy.has_restarted_around(lost_ms) {
+        if !will_reconnect && proxy.loss_around(lost_ms) == ProxyLoss::Restart {
             env.tables.local().absences().expect_resubscriptions_until(lost_ms + RECONNECT_MS);
         }
-        if services.is_empty() {
+        let holds_locks = !will_reconnect && !env.settings.has_bug(PlantedBug::ProxyFreesLocks);
+        let lock_session = holds_locks.then(|| self.take_lock_session(conn)).flatten();
+        if services.is_empty() && lock_session.is_none() {
             return;
         }
 
         // Mark them now, so that a client that returns within the window supersedes them.
         self.withdraw_instances(env, conn, services.clone(), Some(RetainReason::Redirected), turn);
-        self.proxied.lost.push_back(LostPublisher { conn, services, proxy, lost_ms });
+        let lost = LostClient { conn, services, lock_session, departure, proxy, lost_ms };
+        self.proxied.lost.push_back(lost);
         env.wheel.insert(turn.run_time_ms + PROXY_WINDOW_MS, Timer::ProxyWindow);
     }
 
-    /// Retains or removes the instances of the connection that was lost first.
+    /// Classifies the end of the connection that was lost first.
     pub(crate) fn on_proxy_window_end(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         let Some(lost) = self.proxied.lost.pop_front() else { return };
         if self.proxied.lost.is_empty() {
             self.proxied.lost.shrink_to(RETAINED_CAPACITY);
         }
 
-        let has_restarted = lost.proxy.has_restarted_around(lost.lost_ms);
-        env.counters.retained_for_proxies += u64::from(has_restarted);
-        let retention = has_restarted.then_some(RetainReason::Disconnected);
+        let departure = match lost.proxy.loss_around(lost.lost_ms) {
+            ProxyLoss::Restart => Departure::Lost(LossCause::ProxyRestart),
+            ProxyLoss::OnlyApplication => Departure::Crashed(Symptom::Expelled),
+            ProxyLoss::Client => lost.departure,
+        };
+        if let Some(session) = lost.lock_session {
+            session.end(env, departure, turn);
+        }
+
+        let retention = departure.retains_instances().then_some(RetainReason::Disconnected);
+        env.counters.retained_for_proxies +=
+            u64::from(retention.is_some() && !lost.services.is_empty());
         self.withdraw_instances(env, lost.conn, lost.services, retention, turn);
     }
 }
@@ -113,6 +130,7 @@ mod tests {
     use super::*;
     use crate::home::fixture::{Fixture, requests, service};
     use crate::message::effect::Effect;
+    use crate::message::lock::LockCall;
     use crate::message::{CoreRequest, Ending, Message};
     use crate::settings::Settings;
 
@@ -157,6 +175,28 @@ mod tests {
 
         assert_eq!(retentions(&core.advance(200)), [Some(RetainReason::Disconnected); 3]);
         assert!(core.home.cx.conns.proxied.proxies.is_empty());
+    }
+
+    #[test]
+    fn locks_are_released_only_if_the_proxy_keeps_other_connections() {
+        for (others, is_released) in [(0, false), (3, true)] {
+            let mut core = Fixture::new(Settings::default());
+            let conns = Vec::from_iter((0..=others).map(|slot| {
+                let conn = core.connect(slot);
+                core.handle(Message::Proxied { conn, client: "192.0.2.1:80".parse().unwrap() });
+                core.set_up(conn, "lock", false);
+                conn
+            }));
+            let holder = core.home.cx.conns.get_mut(conns[0]).unwrap();
+            holder.resources.get_or_insert_default().first_lock_token = std::num::NonZero::new(1);
+
+            assert!(requests(&core.handle(Message::Disconnected { conn: conns[0] })).is_empty());
+            let effects = core.advance(200);
+            let [CoreRequest::Lock { call, .. }] = requests(&effects)[..] else { panic!() };
+            assert!(
+                matches!(**call, LockCall::Disconnected { release, .. } if release == is_released)
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `InstanceRequest`, `PersistentInstanceRequest`, `BatchInstanceRequest`: (de)register instances.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
+use crate::application::longest_pause_ms;
 use crate::auth::request::service_permission;
 use crate::auth::resource::{Action, Resource, for_service};
 use crate::config::change::observation::SignalKind;
@@ -19,6 +20,7 @@ use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::problems::{self, Report};
 use crate::response::naming::{GrpcRejection, over_limit_rejection, register_response};
+use crate::settings::PlantedBug;
 use crate::time::Now;
 use crate::validate::naming::{
     RawServiceName, check_params, check_stored_field_limits, missing_param,
@@ -212,7 +214,12 @@ fn register_publication(
     home.query_cache.evict(&service);
     let profile = connection.profile;
     let age_ms = (turn.run_time_ms as u32).wrapping_sub(connection.accepted_ms);
-    let slow = home.cx.conns.profiles().get(profile).reregisters_slowly().then(|| service.clone());
+    let profile = home.cx.conns.profiles().get(profile);
+    let is_slow = match home.cx.env.settings.has_bug(PlantedBug::RustReturnsPromptly) {
+        true => profile.reregisters_slowly(),
+        false => longest_pause_ms(&profile.client_version) > 0,
+    };
+    let slow = is_slow.then(|| service.clone());
     let request = CoreRequest::Register { waiter, service, publication, age_ms };
     home.cx.env.queues.send(owner, request, turn);
     if let Some(service) = slow {

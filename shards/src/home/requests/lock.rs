@@ -6,10 +6,8 @@ use crate::durable::locks::claim::{LockKey, LockType};
 use crate::home::HomeState;
 use crate::home::conns::Connections;
 use crate::home::conns::connection::Stage;
-use crate::home::env::Env;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
-use crate::key::ConnKey;
 use crate::limits::{LOCK_LEASE_MS_DEFAULT, LOCK_LEASE_MS_MAX};
 use crate::message::CoreRequest;
 use crate::message::effect::Effect;
@@ -104,28 +102,6 @@ impl HomeState {
 }
 
 impl Connections {
-    /// Tells the lock service, once, that a connection has ended. If `release` is false, the
-    /// connection's locks are held until their leases expire.
-    pub(crate) fn end_lock_session(
-        &mut self,
-        env: &mut Env,
-        conn: ConnKey,
-        release: bool,
-        turn: &mut Turn<'_>,
-    ) {
-        let Some(connection) = self.get_mut(conn) else { return };
-        if connection
-            .resources
-            .as_mut()
-            .and_then(|resources| resources.first_lock_token.take())
-            .is_some()
-        {
-            let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
-            let request = CoreRequest::Lock { waiter: Waiter::without_response(conn), call };
-            env.queues.send_mandatory(env.map.raft_core(), request, turn);
-        }
-    }
-
     pub(crate) fn on_lock_reply(
         &mut self,
         waiter: Waiter,

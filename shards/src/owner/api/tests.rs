@@ -293,7 +293,7 @@ fn server_stall_or_shutdown_does_not_expire_instances() {
     let mut bench = Fixture::new();
     bench.register(IP_A, &[]);
     bench.now.tick_ms += 60_000;
-    bench.state.env.stalled_ms = 60_000;
+    bench.state.on_lag(bench.now, crate::time::Lag::stall(60_000));
     bench.advance(1_000);
     assert_eq!(bench.listed_ips(), [IP_A]);
     bench.state.stop();

@@ -26,7 +26,7 @@ impl DistroState {
         request: LinkRequest,
     ) -> Option<LinkReply> {
         let links = &mut self.links;
-        links.close_if_stalled(cx.env.stalled_ms);
+        links.close_if_stalled(cx.env.all_stalls_ms);
         match request {
             LinkRequest::Enable => self.uses_links = true,
             LinkRequest::EnableCalls => self.uses_link_calls = true,
@@ -109,7 +109,7 @@ impl DistroState {
     /// Queues changes and repairs on the peer links, and hands messages to the links' I/O tasks.
     pub(super) fn flush_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.distro_mut() else { return };
-        self.links.close_if_stalled(cx.env.stalled_ms);
+        self.links.close_if_stalled(cx.env.all_stalls_ms);
         if self.links.take_digest_request() {
             exchange.request_digest_comparison();
         }

@@ -1,21 +1,22 @@
+mod departures;
 mod moves;
 mod returns;
 
 use super::*;
 use crate::distro::link::SlotRange;
-use crate::distro::retention::{ClusterState, Reach};
-use crate::distro::{LiveNodes, PurgeScope, Reachability};
+use crate::distro::sweep::{Sweep, SweepReport};
+use crate::distro::{LiveNodes, Reachability};
 use crate::distro::{Request, Route};
 use crate::key::{CoreMap, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
 use crate::message::checked_call::InstanceAddr;
-use crate::message::event::Cause;
 use crate::message::{CoreRequest, SubscribeRequest};
 use crate::naming::host::{HeartbeatTimes, Host, IdGenerator, Publication};
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
 use crate::owner::retention::HANDOVERS_MAX;
-use crate::time::Now;
+use crate::presence::{ClusterState, Reach};
+use crate::time::{Lag, Now};
 use nacre_proto::naming::Instance;
 
 const CORES: CoreMap = CoreMap { cores: 1 };
@@ -56,7 +57,7 @@ fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
 
 fn withdraw_instance(owner: &mut OwnerState, n: u32, slot: u32) {
     let id = owner.services.find(&service(n)).unwrap();
-    context!(owner, now(0)).remove_publication(id, client_key(slot), Cause::Request);
+    owner.retention.on_withdrawn(&mut context!(owner, now(0)), id, client_key(slot), true);
 }
 
 fn take_changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::DigestSpan>) {
@@ -96,6 +97,17 @@ fn apply(
         Reply::Applied { mismatched: differ } => differ,
         other => panic!("{other:?}"),
     }
+}
+
+fn sweep(owner: &mut OwnerState, peer: PeerId, absent_ms: u64) -> SweepReport {
+    let outstanding = owner.services.retained.of_peer(peer) as u32;
+    let sweep = Sweep { peer, absent_ms, outstanding };
+    owner.retention.sweep(&mut context!(owner, now(absent_ms)), sweep)
+}
+
+fn purge(owner: &mut OwnerState, peer: PeerId, slots: Option<SlotRange>) -> Reply {
+    let Request::Purge { removal, .. } = Request::purge_previous_run(0) else { unreachable!() };
+    execute(owner, Request::Purge { peer, slots, from: 0, removal })
 }
 
 fn ports(owner: &OwnerState, n: u32) -> Vec<i32> {
@@ -149,39 +161,38 @@ fn purge_removes_only_clients_of_lost_node() {
     publish(&mut remote, 1, 1, 81);
     apply(&mut remote, take_changes(&mut local));
     assert_eq!(ports(&remote, 1), [81, 80]);
-    let purged =
-        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(purged, Reply::Purged { next: None, over_limit: 0, kept: 0 });
+    assert_eq!(purge(&mut remote, PEER, None), Reply::Purged { next: None });
     assert_eq!(ports(&remote, 1), [81]);
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
-/// The purge request arrives before this core is notified that the peer has departed.
 #[test]
-fn purge_of_moved_clients_keeps_instances_not_registered_elsewhere() {
+fn first_sweep_removes_moved_clients_and_keeps_instances_not_registered_elsewhere() {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 80);
     publish(&mut remote, 2, 7, 80);
     apply(&mut remote, take_changes(&mut local));
-    let moved = Request::Purge { peer: PEER, from: 0, scope: PurgeScope::Moved };
-    assert_eq!(execute(&mut remote, moved), Reply::Purged { next: None, over_limit: 0, kept: 1 });
+    remote.retention.set_departed(PEER, true);
+    assert_eq!(sweep(&mut remote, PEER, 0).left, 1);
     assert_eq!([1, 2].map(|n| ports(&remote, n)), [vec![80], vec![80]]);
     let publishers = |n| remote.service(&service(n)).map(|service| service.publishers.len());
     assert_eq!([1, 2].map(publishers), [Some(1), Some(1)]);
 }
 
 #[test]
-fn purge_counts_services_that_lose_over_half_their_instances() {
+fn services_that_lose_over_half_their_instances_keep_them_longer() {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     for number in [1, 2, 3] {
         publish(&mut local, number, number, 80);
     }
     publish(&mut remote, 3, 3, 81);
     apply(&mut remote, take_changes(&mut local));
-    let purged =
-        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
-    assert_eq!(purged, Reply::Purged { next: None, over_limit: 2, kept: 0 });
+    remote.retention.set_departed(PEER, true);
+
+    let reports = [14_999, 15_000, 29_999, 30_000].map(|ms| sweep(&mut remote, PEER, ms));
+    let counts = reports.map(|it| (it.left, it.deferred_losses, it.sudden_losses));
+    assert_eq!(counts, [(3, 0, 0), (2, 2, 0), (2, 0, 0), (0, 0, 2)]);
 }
 
 #[test]
@@ -248,6 +259,7 @@ fn call_is_forwarded_to_responsible_node() {
     };
     let answered = Request::CallResponse { call: forwarded.call, response: Some(response) };
     node1.handle_distro(now(0), Core(0), waiter, answered, &mut out);
+    node1.drain_distro(now(0), &mut out);
     let response = CoreReply::ApiReply { waiter, result: CallResult::UnknownInstance };
     assert_eq!(out, [Effect::CoreReply { to: Home(Core(0)), core_reply: response }]);
 }
@@ -267,7 +279,7 @@ fn registration_replaces_instance_saved_by_the_previous_server_run() {
     assert_eq!(ports(&restarted, 1), [80, 81]);
     publish(&mut restarted, 1, 7, 80);
     assert_eq!(ports(&restarted, 1), [81, 80], "the new registration replaces the old");
-    execute(&mut restarted, Request::Purge { peer: PREVIOUS_RUN, from: 0, scope: PurgeScope::All });
+    execute(&mut restarted, Request::purge_previous_run(0));
     assert_eq!(ports(&restarted, 1), [80]);
 }
 
@@ -294,7 +306,7 @@ fn heartbeat_is_accepted_after_failover() {
     assert!(matches!(remote.execute(now(1), heartbeat(80)), CallResult::Heartbeat { .. }));
     let unknown = remote.execute(now(1), heartbeat(81));
     assert_eq!(unknown, CallResult::UnknownInstance, "port 81 belongs to a gRPC client");
-    execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope: PurgeScope::All });
+    purge(&mut remote, PEER, None);
     assert_eq!(ports(&remote, 1), [80], "the heartbeat moved the client to this node");
     let own = remote.services.get(remote.services.find(&key).unwrap()).unwrap();
     assert!(own.hosts().all(|host| host.healthy()), "the last registration is kept");
@@ -309,35 +321,22 @@ fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
 }
 
 #[test]
-fn departed_nodes_idle_http_clients_expire_except_directly_connected_ones() {
-    let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
-    register_over_http(&mut local, 80, Route::DIRECT);
-    register_over_http(&mut local, 81, Route::via(7));
-    register_over_http(&mut local, 82, Route::MULTIPLE_NODES);
-    publish(&mut local, 1, 1, 83);
-    apply(&mut remote, take_changes(&mut local));
-    execute(&mut remote, Request::Departed { peer: PEER, is_departed: true });
-    for (idle_ms, expected) in [(14_999, vec![80, 81, 82, 83]), (15_000, vec![80, 83])] {
-        let scope = PurgeScope::Idle { idle_ms };
-        execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
-        assert_eq!(HashSet::<i32>::from_iter(ports(&remote, 1)), HashSet::from_iter(expected));
-    }
-}
-
-#[test]
 fn isolated_node_lists_idle_http_client_without_replicating_it() {
     for (visibility, is_excluded) in
         [(Reach::Isolated, false), (Reach::Fragmented, false), (Reach::Incomplete, true)]
     {
         let (mut local, mut quorum) = (new_cluster_node(), new_cluster_node());
-        let conditions =
-            ClusterState { visibility, retention_ms: 180_000, ..ClusterState::default() };
-        let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
+        let conditions = ClusterState {
+            visibility,
+            is_excluded,
+            retention_ms: 180_000,
+            ..ClusterState::default()
+        };
+        let reachability = Reachability { conditions, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
         register_over_http(&mut local, 80, Route::MULTIPLE_NODES);
         for ms in (1_000..60_000).step_by(1_000) {
             local.handle_timers(now(ms));
-            local.retention.expire_retained(&mut context!(local, now(ms)));
         }
         assert_eq!(ports(&local, 1), [80]);
         assert_eq!(
@@ -348,7 +347,7 @@ fn isolated_node_lists_idle_http_client_without_replicating_it() {
         apply(&mut quorum, take_changes(&mut local));
         assert_eq!(ports(&quorum, 1), [0; 0]);
         execute(&mut local, Request::Reachability(Reachability::default()));
-        local.retention.expire_retained(&mut context!(local, now(63_000)));
+        local.handle_timers(now(63_000));
         assert_eq!(ports(&local, 1), [0; 0]);
     }
 }
@@ -361,8 +360,7 @@ fn slot_purge_removes_only_the_peers_instances_and_triggers_repair() {
     publish(&mut remote, 1, 1, 82);
     apply(&mut remote, take_changes(&mut local));
     let slot = service(1).slot() as u16;
-    let scope = PurgeScope::Slots(SlotRange { first: slot, end: slot + 1 });
-    execute(&mut remote, Request::Purge { peer: PEER, from: 0, scope });
+    purge(&mut remote, PEER, Some(SlotRange { first: slot, end: slot + 1 }));
     assert_eq!([ports(&remote, 1), ports(&remote, 2)], [[82], [81]]);
     assert_eq!(apply(&mut remote, take_changes(&mut local)), [slot]);
 }
@@ -395,7 +393,7 @@ fn client_handover_waits_for_heartbeat_timeout_while_a_member_is_unreachable() {
         let reachability = Reachability { conditions, ..Reachability::default() };
         execute(&mut owner, Request::Reachability(reachability));
         let removed_ms = (0..60_000).step_by(500).find(|ms| {
-            owner.tick(now(*ms));
+            owner.handle_timers(now(*ms));
             ports(&owner, 1).is_empty()
         });
         assert_eq!(removed_ms, Some(expected_ms));
@@ -413,7 +411,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
         let (mut stalled, mut quorum) = (new_cluster_node(), new_cluster_node());
         register_over_http(&mut stalled, 80, Route::MULTIPLE_NODES);
         register_over_http(&mut stalled, 81, Route::DIRECT);
-        stalled.on_process_stall(now(gap_ms), gap_ms);
+        stalled.on_lag(now(gap_ms), Lag::stall(gap_ms));
         apply(&mut quorum, take_changes(&mut stalled));
         assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
         assert_eq!(ports(&stalled, 1).len(), 2);
@@ -424,7 +422,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
 fn process_stall_restarts_the_cleanup_grace_period() {
     let mut leader = new_cluster_node();
     execute(&mut leader, Request::Reachability(Reachability::default()));
-    leader.on_process_stall(now(9_000), 2_000);
+    leader.on_lag(now(9_000), Lag::stall(2_000));
     assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
 }
 
@@ -626,9 +624,7 @@ fn redirect_grace_period_is_extended_when_many_clients_are_redirected() {
                 crate::message::RetainReason::Disconnected,
             );
         }
-        (100..=ms)
-            .step_by(100)
-            .for_each(|ms| owner.retention.expire_retained(&mut context!(owner, now(ms))));
+        (100..=ms).step_by(100).for_each(|ms| _ = owner.handle_timers(now(ms)));
         owner.service_counts().instances
     };
     assert_eq!(listed_after(10, 100), 0);

@@ -5,7 +5,6 @@
 //! A repeated registration, on any node, keeps that status until a check passes.
 
 use crate::key::{ClientKey, ConnKey, ServiceKey};
-use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::event::Cause;
 use crate::message::inspection::diagnosis::FailedCheck;
 use crate::naming::host::{CheckStatus, Host, Publication};
@@ -39,15 +38,21 @@ fn is_local(publisher: ClientKey) -> bool {
 
 fn is_address_opted_in(service: &Service, ip: &str, port: i32) -> bool {
     let is_match = |host: &Host| host.opts_in_to_checks() && host.has_addr(ip, port);
-    let mut all = service.publishers.iter_from(0);
-    all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
+    let mut all = service.publishers.at_address(ip, port);
+    all.any(|it| is_local(it.client) && it.publication.hosts().iter().any(is_match))
 }
 
-fn failing_instances(service: &Service) -> impl Iterator<Item = &Host> {
-    let publications = service.publishers.iter_from(0).take(REPLACEMENT_SCAN_MAX);
-    publications
-        .flat_map(|(.., publication)| publication.hosts())
-        .filter(|host| host.check_status() != CheckStatus::Healthy)
+/// The instances that fail their check at the addresses of a publication.
+fn failing_instances<'a>(service: &'a Service, publication: &Publication) -> Vec<&'a Host> {
+    let mut failing = Vec::new();
+    for new in publication.hosts() {
+        let listings = service.publishers.at_address(new.ip(), new.port());
+        let hosts = listings.flat_map(|it| it.publication.hosts());
+        failing.extend(hosts.filter(|old| {
+            old.has_addr(new.ip(), new.port()) && old.check_status() != CheckStatus::Healthy
+        }));
+    }
+    failing
 }
 
 impl HealthChecks {
@@ -59,7 +64,7 @@ impl HealthChecks {
         service: &Service,
         publication: &mut Publication,
     ) {
-        for old in failing_instances(service) {
+        for old in failing_instances(service, publication) {
             let is_same = |new: &Host| {
                 new.has_addr(old.ip(), old.port()) && new.requested_check() == old.requested_check()
             };

@@ -6,9 +6,14 @@ use std::collections::BTreeMap;
 
 const DEFAULT: Timeouts = Timeouts { interval: 5_000, timeout: 15_000, delete: 30_000 };
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TimeoutAction {
+    Unhealthy,
+    Remove,
+}
+
 struct Fixture {
     heartbeats: HeartbeatTable,
-    wheel: Wheel,
     services: Services,
 }
 
@@ -16,7 +21,7 @@ impl Fixture {
     fn new() -> Self {
         let hasher = RandomState::with_seeds(1, 2, 3, 4);
         let services = Services::new(hasher.clone());
-        Self { heartbeats: HeartbeatTable::new(hasher), wheel: Wheel::default(), services }
+        Self { heartbeats: HeartbeatTable::new(hasher), services }
     }
 
     fn create_service(&mut self, name: &str) -> ServiceId {
@@ -26,17 +31,21 @@ impl Fixture {
     fn insert(&mut self, service: ServiceId, port: i32, times: Timeouts, now_ms: u64) -> u32 {
         let address = (service, "10.0.0.1", port);
         let registered = Registration::new(now_ms, "10.0.0.1", port, 0);
-        self.heartbeats.insert(address, registered, true, times, now_ms, &mut self.wheel).unwrap()
+        self.heartbeats.insert(address, registered, true, times, now_ms).unwrap()
     }
 
     /// Advances the clock to `end_ms`. Returns each timeout: time, publisher key, action.
     fn advance_to(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
         let mut all = Vec::new();
-        while let Some(next) = self.wheel.next_due_ms().filter(|next| *next <= end_ms) {
-            while let Some((timer, tick)) = self.wheel.pop_due(next) {
-                let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
-                let missed = self.heartbeats.on_timer(at, tick, next, &mut self.wheel);
-                all.extend(missed.map(|missed| (next, missed.publisher, missed.action)));
+        while let Some(next) = self.heartbeats.next_due_ms().filter(|next| *next <= end_ms) {
+            let Some(at) = self.heartbeats.pop_due(next).flatten() else { continue };
+            let silence = self.heartbeats.silence(at).unwrap();
+            if next - silence.since_ms > u64::from(silence.times.delete) {
+                self.heartbeats.remove(at);
+                all.push((next, silence.publisher, TimeoutAction::Remove));
+            } else {
+                self.heartbeats.mark_unhealthy(at);
+                all.push((next, silence.publisher, TimeoutAction::Unhealthy));
             }
         }
         all
@@ -79,12 +88,12 @@ fn heartbeats_prevent_expiry_and_make_an_unhealthy_instance_healthy() {
     let at = fixture.insert(service, 80, DEFAULT, 0);
     for now in (5_000..100_000).step_by(5_000) {
         assert_eq!(fixture.advance_to(now), []);
-        assert!(!fixture.heartbeats.record_heartbeat(at, now, &mut fixture.wheel));
+        assert!(!fixture.heartbeats.record_heartbeat(at, now));
     }
     let seen = fixture.advance_to(115_000);
     assert_eq!(seen.last().map(|seen| seen.2), Some(TimeoutAction::Unhealthy));
-    assert!(fixture.heartbeats.record_heartbeat(at, 115_000, &mut fixture.wheel), "was unhealthy");
-    assert!(!fixture.heartbeats.record_heartbeat(at, 115_001, &mut fixture.wheel));
+    assert!(fixture.heartbeats.record_heartbeat(at, 115_000), "was unhealthy");
+    assert!(!fixture.heartbeats.record_heartbeat(at, 115_001));
     assert_eq!(fixture.advance_to(130_000), []);
     let actions: Vec<_> = fixture.advance_to(200_000).into_iter().map(|seen| seen.2).collect();
     assert_eq!(actions, [TimeoutAction::Unhealthy, TimeoutAction::Remove]);
@@ -96,7 +105,7 @@ fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
     let service = fixture.create_service("s");
     let first = fixture.insert(service, 80, DEFAULT, 0);
     let short = Timeouts { interval: 100, timeout: 500, delete: 1_000 };
-    fixture.heartbeats.update_timeouts(first, short, &mut fixture.wheel);
+    fixture.heartbeats.update_timeouts(first, short);
     assert_eq!(fixture.advance_to(900).len(), 1);
     fixture.heartbeats.renew_registration(
         first,
@@ -104,7 +113,6 @@ fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
         true,
         DEFAULT,
         900,
-        &mut fixture.wheel,
     );
     assert_eq!(fixture.advance_to(15_000), []);
     fixture.heartbeats.remove(first);

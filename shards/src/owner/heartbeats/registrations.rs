@@ -1,38 +1,32 @@
 //! Conflict resolution for HTTP clients: if several nodes have a registration of one address, the
 //! latest wins everywhere. A node can therefore take over a client without any coordination.
 
+use crate::distro::Route;
 use crate::distro::registration::Registration;
-use crate::distro::{Route, address_hash};
 use crate::key::{ClientKey, PeerId, ServiceKey};
-use crate::limits::REPLACEMENT_SCAN_MAX;
 use crate::message::checked_call::InstanceAddr;
-use crate::message::event::Cause;
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
+use crate::naming::publishers::Listing;
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::context::Context;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::heartbeats::Heartbeats;
+use crate::owner::retention::Retention;
+use crate::presence::{Arrival, Evidence, judge, supersedes};
+use crate::settings::PlantedBug;
 
-/// The registrations of HTTP clients at an address. Very large services are not searched.
+/// The registrations of HTTP clients at an address. An instance of the previous run has no id.
 fn registrations_at<'a>(
+    env: &OwnerEnv,
     service: &'a Service,
-    ip: &'a str,
-    port: i32,
-) -> impl Iterator<Item = (Option<Registration>, ClientKey, &'a Host)> {
-    let address = address_hash(ip, port);
-    let is_small = service.publishers.len() <= REPLACEMENT_SCAN_MAX;
-    let all = service.publishers.iter_from(0).take_while(move |_| is_small);
-    all.filter(|(_, client, _)| client.uses_heartbeats()).filter_map(
-        move |(_, client, publication)| {
-            let registration = Registration::from_client(client);
-            let host = registration
-                .is_none_or(|registration| registration.may_match_address(address))
-                .then(|| publication.hosts().first());
-            host.flatten()
-                .filter(|host| host.has_addr(ip, port))
-                .map(|host| (registration, client, host))
-        },
-    )
+    (ip, port): (&'a str, i32),
+) -> impl Iterator<Item = (Option<Registration>, Listing<'a>)> + use<'a> {
+    let is_searched =
+        !env.has_bug(PlantedBug::LargeServiceIsNotSearched) || service.publishers.len() <= 16;
+    let listings = service.publishers.at_address(ip, port);
+    let of_heartbeats = listings.filter(move |it| is_searched && it.client.uses_heartbeats());
+    of_heartbeats.map(|it| (Registration::from_client(it.client), it))
 }
 
 impl Heartbeats {
@@ -48,7 +42,8 @@ impl Heartbeats {
             return self.unique_registration(cx, cx.now.unix_ms, key, ip, port);
         };
         let service = cx.services.service(key);
-        let existing = service.into_iter().flat_map(|service| registrations_at(service, ip, port));
+        let existing =
+            service.into_iter().flat_map(|service| registrations_at(cx.env, service, (ip, port)));
         let existing = existing
             .filter_map(|(registration, ..)| registration)
             .chain(self.tombstones.lookup(key, ip, port));
@@ -94,20 +89,20 @@ impl Heartbeats {
         all.find(is_free).expect("more times than instances")
     }
 
-    /// Finds a heartbeat instance last owned by another node, and creates a registration to take it
-    /// over. Asking the client to re-register would be wrong: old Java clients resend their initial
-    /// data, losing later updates.
+    /// Finds a heartbeat instance of another node or of the previous run, and creates a registration
+    /// to take it over. Asking the client to re-register would be wrong: old Java clients resend
+    /// their initial data, losing later updates.
     pub(super) fn find_remote_instance(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
         address: &InstanceAddr,
     ) -> Option<(Host, HeartbeatTimes, Registration)> {
-        cx.services.distro()?;
         let service = cx.services.get_ref(cx.services.find(key)?)?;
-        let remote = registrations_at(service, &address.ip, address.port);
-        let remote = remote.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
-        let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
+        let remote = registrations_at(cx.env, service, (&address.ip, address.port));
+        let remote = remote.filter(|(_, it)| matches!(it.client, ClientKey::Remote { .. }));
+        let (latest, listing) = remote.max_by_key(|(latest, _)| *latest)?;
+        let host = listing.publication.hosts().first()?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
             // Timestamp the takeover just after the copy, so the client's next registration wins.
@@ -132,6 +127,7 @@ impl Heartbeats {
     pub fn is_latest_registration(
         &mut self,
         cx: &mut Context<'_>,
+        retention: &Retention,
         key: &ServiceKey,
         client: ClientKey,
         publication: &Publication,
@@ -160,70 +156,85 @@ impl Heartbeats {
             return true;
         }
         // A copy that no node owns will expire, so it must not block an identical registration.
-        let is_copy = |other: ClientKey, other_host: &Host| {
-            other.is_from(PeerId::MOVING) && other_host == host
+        let is_copy = |other: Listing<'_>| {
+            other.client.is_from(PeerId::MOVING) && other.publication.hosts() == publication.hosts()
         };
-        let mut existing = registrations_at(service, ip, port);
-        existing
-            .all(|(at, other, other_host)| at <= Some(registration) || is_copy(other, other_host))
+        let (claim, cluster) = (retention.claim(client, 0, Arrival::Now), cx.env.cluster());
+        registrations_at(cx.env, service, (ip, port)).all(|(_, other)| {
+            is_copy(other) || !supersedes(retention.claim_of(other), claim, &cluster)
+        })
     }
 
     /// Removes the earlier registrations of a newly registered client's address.
-    pub fn remove_superseded(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(service) = cx.services.get_ref(id).filter(|_| cx.services.distro().is_some())
-        else {
-            return;
-        };
-        let Some([host]) = service.publishers.get(client).map(Publication::hosts) else { return };
-        let (ip, port) = (host.ip().to_owned(), host.port());
-        if let Some(registration) = Registration::from_client(client) {
-            self.remove_registrations_before(cx, id, (&ip, port), registration);
-        }
-    }
-
-    pub(super) fn remove_registrations_before(
+    pub fn remove_superseded(
         &mut self,
         cx: &mut Context<'_>,
+        retention: &Retention,
         id: ServiceId,
-        (ip, port): (&str, i32),
-        cutoff: Registration,
+        client: ClientKey,
     ) {
-        match self.table.find(id, ip, port) {
-            Some(at) if self.table.latest_registration(at) < cutoff => {
-                self.remove_local(cx, id, ip, port);
-            }
-            Some(_) if self.hides_repeats => {}
-            // Peers do not know of a repeated registration, and would reject the first one forever.
-            Some(at) if self.table.replicated_registration(at) < cutoff => {
-                self.rekey_client(cx, id, at);
-            }
-            _ => {}
+        let Some(registration) = Registration::from_client(client) else { return };
+        let service = cx.services.get_ref(id).filter(|_| cx.services.distro().is_some());
+        let hosts = service.and_then(|it| it.publishers.get(client)).map(Publication::hosts);
+        let Some([host]) = hosts else { return };
+
+        let (ip, port) = (host.ip().to_owned(), host.port());
+        self.remove_registrations_before(cx, retention, (id, &ip, port), registration, false);
+    }
+
+    fn remove_registrations_before(
+        &mut self,
+        cx: &mut Context<'_>,
+        retention: &Retention,
+        (id, ip, port): (ServiceId, &str, i32),
+        cutoff: Registration,
+        is_local_request: bool,
+    ) {
+        let by = retention.claim(cutoff.client_key(), 0, Arrival::Now);
+        let evidence = Evidence::Contested { by, is_local_request };
+        // Peers do not know of a repeated registration, and would reject the first one forever.
+        if let Some(at) = self.table.find(id, ip, port)
+            && !self.remove_on(cx, retention, (id, at), evidence)
+            && self.table.replicated_registration(at) < cutoff
+            && !cx.env.has_bug(PlantedBug::RepeatIsNotReplicated)
+        {
+            self.rekey_client(cx, id, at);
         }
 
-        let Some(service) = cx.services.get_ref(id) else { return };
-        let others = registrations_at(service, ip, port).filter(|(registration, client, _)| {
-            matches!(client, ClientKey::Remote { .. })
-                && registration.is_some_and(|registration| registration < cutoff)
-        });
-        for client in others.map(|(_, client, _)| client).collect::<Vec<_>>() {
-            cx.remove_publication(id, client, Cause::Node);
-        }
+        let may_have_copies =
+            |it: &&Service| cx.services.distro().is_some() || retention.may_have_retained(it);
+        let Some(service) = cx.services.get_ref(id).filter(may_have_copies) else { return };
+        let copies = registrations_at(cx.env, service, (ip, port)).map(|(_, it)| it);
+        let copies = copies.filter(|it| matches!(it.client, ClientKey::Remote { .. }));
+
+        let cluster = cx.env.cluster();
+        let removal = |it| judge(retention.claim_of(it), evidence, &cluster).removal();
+        let removals: Vec<_> = copies.filter_map(|it| Some((it.client, removal(it)?))).collect();
+        removals.into_iter().for_each(|(client, it)| cx.remove_publication(id, client, it));
     }
 
     /// Removes an address's registrations made up to time `end`, and records a tombstone.
     pub fn apply_tombstone(
         &mut self,
         cx: &mut Context<'_>,
-        key: &ServiceKey,
-        (ip, port): (&str, i32),
+        retention: &Retention,
+        (key, ip, port): (&ServiceKey, &str, i32),
         end: Registration,
+        is_local_request: bool,
     ) {
         if let Some(distro) = cx.services.distro_mut() {
             distro.observe_peer_timestamp(cx.now, end.time_ms());
             self.tombstones.insert(cx.now.tick_ms, (key, ip, port), end);
         }
         if let Some(id) = cx.services.find(key) {
-            self.remove_registrations_before(cx, id, (ip, port), end.successor());
+            let address = (id, ip, port);
+            self.remove_registrations_before(
+                cx,
+                retention,
+                address,
+                end.successor(),
+                is_local_request,
+            );
         }
     }
 
@@ -245,14 +256,6 @@ impl Heartbeats {
 
     pub fn expire_tombstones(&mut self, now_ms: u64) {
         self.tombstones.expire(now_ms);
-    }
-
-    /// Removes a local instance that another node has taken over.
-    fn remove_local(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
-        let Some(at) = self.table.find(id, ip, port) else { return };
-        let publisher = self.table.publisher_key(at);
-        self.table.remove(at);
-        cx.remove_publication(id, publisher, Cause::Node);
     }
 
     /// Derives a client's key from its latest registration, and replicates the new key.

@@ -7,10 +7,10 @@ use crate::naming::version::Flags;
 /// Subtract a publication before it changes, and add it afterwards.
 #[derive(Debug, Default)]
 pub struct RetainedCounts {
-    /// The instances with [`Flags::RETAINED`].
-    flagged: usize,
-    /// The other instances of each peer, by its ID. They are retained once it has departed.
-    by_peer: Vec<usize>,
+    /// The instances of this node's clients that have [`Flags::RETAINED`].
+    local: usize,
+    /// For each peer's ID, its instances without and with that flag.
+    by_peer: Vec<[usize; 2]>,
 }
 
 impl RetainedCounts {
@@ -26,9 +26,17 @@ impl RetainedCounts {
         }
     }
 
-    pub fn total(&self, departed: impl Iterator<Item = PeerId>) -> usize {
-        let of_peers = departed.filter_map(|peer| self.by_peer.get(usize::from(peer.0)));
-        self.flagged + of_peers.sum::<usize>()
+    /// All instances of a peer. They are retained once it has departed.
+    pub fn of_peer(&self, peer: PeerId) -> usize {
+        self.by_peer.get(usize::from(peer.0)).map_or(0, |counts| counts.iter().sum())
+    }
+
+    pub fn total(&self, has_departed: impl Fn(PeerId) -> bool) -> usize {
+        let peers = self.by_peer.iter().zip((0..=u8::MAX).map(PeerId));
+        let retained = peers.map(|(&[plain, flagged], peer)| {
+            flagged + if plain > 0 && has_departed(peer) { plain } else { 0 }
+        });
+        self.local + retained.sum::<usize>()
     }
 
     /// Returns the count that includes a client's publication, and its number of instances.
@@ -41,14 +49,12 @@ impl RetainedCounts {
 
         let (version, publication) = publishers.get_with_version(client)?;
         let instances = publication.hosts().len();
-        if Flags::RETAINED.are_set_in(version) {
-            return Some((&mut self.flagged, instances));
-        }
+        let is_flagged = Flags::RETAINED.are_set_in(version);
+        let Some(peer) = peer else { return is_flagged.then_some((&mut self.local, instances)) };
 
-        let peer = peer?;
         if peer >= self.by_peer.len() {
-            self.by_peer.resize(peer + 1, 0);
+            self.by_peer.resize(peer + 1, [0; 2]);
         }
-        Some((&mut self.by_peer[peer], instances))
+        Some((&mut self.by_peer[peer][usize::from(is_flagged)], instances))
     }
 }

@@ -2,14 +2,12 @@
 
 use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
-use crate::distro::retention::Reach;
 use crate::key::ClientKey;
-use crate::limits::{
-    CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_GAP_MS, REPLACEMENT_SCAN_MAX,
-};
+use crate::limits::{CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_GAP_MS};
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::environment::OwnerEnv;
+use crate::presence::Reach;
 use crate::time::Now;
 use std::collections::BTreeMap;
 
@@ -39,7 +37,7 @@ fn is_isolated(env: &OwnerEnv) -> bool {
 
 /// Returns true if another client publishes identical instances, so that adding or removing this
 /// publication needs no new revision. Checked only for HTTP clients and on isolated nodes, because
-/// the scan is costly. A node that loses its peers takes over HTTP clients and redirects providers;
+/// it needs an index. A node that loses its peers takes over HTTP clients and redirects providers;
 /// neither may make it push an unchanged list over a subscriber's newer one.
 pub(super) fn is_redundant_publication(
     env: &OwnerEnv,
@@ -47,12 +45,11 @@ pub(super) fn is_redundant_publication(
     publisher: ClientKey,
     publication: &Publication,
 ) -> bool {
-    (is_isolated(env) || publisher.uses_heartbeats() && env.members.is_some())
-        && service.publishers.len() <= REPLACEMENT_SCAN_MAX
-        && service
-            .publishers
-            .versioned()
-            .any(|(client, _, other)| client != publisher && other.hosts() == publication.hosts())
+    let is_checked = is_isolated(env) || publisher.uses_heartbeats() && env.members.is_some();
+    let Some(host) = publication.hosts().first().filter(|_| is_checked) else { return false };
+
+    let mut others = service.publishers.at_address(host.ip(), host.port());
+    others.any(|it| it.client != publisher && it.publication.hosts() == publication.hosts())
 }
 
 /// The monotonic time of the last change to a service or to the linked sources that it includes.
@@ -83,7 +80,7 @@ impl ServiceTable {
         self.advance_revision_floor(now);
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
         self.set_revision_floor(revision);
-        if is_leap && !env.reachability.has_started {
+        if is_leap && !env.reachability.conditions.has_started {
             for id in self.services.ids() {
                 if let Some(service) = self.services.get_mut(id) {
                     self.changes.record_change(now, id, service);

@@ -31,6 +31,9 @@ impl World {
                 }),
                 pace: match peer {
                     _ if ignores_peer_lag => Pace::NotLate,
+                    Some(peer) if peer.lateness().is_overloaded() && peer.is_serving() => {
+                        Pace::Overloaded
+                    }
                     Some(peer) if peer.is_late() && peer.is_serving() => Pace::Late,
                     None if other_host.node.is_some() || is_cut => Pace::Unknown,
                     _ => Pace::NotLate,

@@ -3,8 +3,8 @@
 use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, RunId};
 use crate::distro::peers::Peers;
-use crate::distro::retention::PurgeTimer;
-use crate::distro::{PurgeScope, Reply, Request};
+use crate::distro::sweep::{Sweep, SweepReport};
+use crate::distro::{Reply, Request};
 use crate::key::{Core, CoreMap, PeerId};
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::message::call::Call;
@@ -17,7 +17,7 @@ use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::server::{Input, SimulatedCore};
 use crate::sim::world::EPOCH_MS;
-use crate::time::{Lag, Now};
+use crate::time::{Lag, Lateness, Now};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -70,8 +70,9 @@ pub struct InstancesFileTask {
     /// The pages of publications that were read from the cores for the `instances` file.
     pub pages: Vec<Items>,
     pub writes: bool,
-    /// Number of publications of the node's previous run that survived the purge.
-    kept: u32,
+    /// The request that continues with each page, and the sum of the replies to a sweep.
+    request: Option<Request>,
+    report: SweepReport,
 }
 
 pub struct Node {
@@ -87,11 +88,9 @@ pub struct Node {
     /// How long the input of this node currently waits in the queue of its host.
     pub backlog_ms: u64,
     pub phase: NodePhase,
-    /// The expiry state of the instances from the node's last run, while any are still listed.
-    pub last_run: Option<PurgeTimer>,
+    /// While instances of the node's last run may be listed, their number at the last sweep.
+    pub last_run: Option<u32>,
     pub serving_since_ms: u64,
-    /// The scope of the current or latest purge of the last run's instances.
-    purge_scope: PurgeScope,
     pub requesters: BTreeMap<u32, RequestSender>,
     last_ticket: u32,
     pub file_task: Option<InstancesFileTask>,
@@ -132,7 +131,6 @@ impl Node {
             phase: NodePhase::Loading,
             last_run: None,
             serving_since_ms: 0,
-            purge_scope: PurgeScope::All,
             requesters: BTreeMap::new(),
             last_ticket: 0,
             file_task: None,
@@ -153,7 +151,11 @@ impl Node {
     }
 
     pub fn is_late(&self) -> bool {
-        self.servers[usize::from(self.map.raft_core().0.0)].shard.lateness().is_late()
+        self.lateness().is_late()
+    }
+
+    pub fn lateness(&self) -> Lateness {
+        self.servers[usize::from(self.map.raft_core().0.0)].shard.lateness()
     }
 
     pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
@@ -179,7 +181,7 @@ impl Node {
         let mut task = InstancesFileTask::default();
         let peer = PeerId::PREVIOUS_RUN;
         if pages.iter().any(|items| !items.is_empty()) {
-            self.last_run = Some(PurgeTimer::LAST_RUN);
+            self.last_run = Some(0);
             for core in (0..self.map.cores).map(Core) {
                 task.steps.push_back((core, Request::Departed { peer, is_departed: true }));
             }
@@ -202,21 +204,21 @@ impl Node {
     }
 
     pub fn expire_last_run(&mut self, now_ms: u64) {
-        let (elapsed_ms, conditions) =
-            (now_ms - self.serving_since_ms, self.peers.retention_conditions());
-        if let Some(scope) =
-            self.last_run.as_mut().and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
-        {
-            self.purge_last_run(scope, now_ms);
-        }
+        let Some(outstanding) = self.last_run else { return };
+        let absent_ms = now_ms - self.serving_since_ms;
+        let sweep = Sweep { peer: PeerId::PREVIOUS_RUN, absent_ms, outstanding };
+        self.send_to_all_cores(Request::Sweep(sweep), now_ms);
     }
 
-    pub fn purge_last_run(&mut self, scope: PurgeScope, now_ms: u64) {
-        self.purge_scope = scope;
-        let purge = Request::Purge { peer: PeerId::PREVIOUS_RUN, from: 0, scope };
-        let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
-        self.file_task = Some(InstancesFileTask { steps, ..InstancesFileTask::default() });
-        self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
+    pub fn purge_last_run(&mut self, now_ms: u64) {
+        self.last_run = None;
+        self.send_to_all_cores(Request::purge_previous_run(0), now_ms);
+    }
+
+    fn send_to_all_cores(&mut self, request: Request, now_ms: u64) {
+        let steps = (0..self.map.cores).map(|core| (Core(core), request.clone())).collect();
+        self.file_task =
+            Some(InstancesFileTask { steps, request: Some(request), ..Default::default() });
         self.advance_file_task(now_ms);
     }
 
@@ -250,22 +252,20 @@ impl Node {
                 let rest = next.map(|from| (core, Request::Published { from }));
                 rest.into_iter().for_each(|step| task.steps.push_front(step));
             }
-            Reply::Purged { next, kept, .. } => {
-                task.kept += kept;
-                let purge = |from| Request::Purge {
-                    peer: PeerId::PREVIOUS_RUN,
-                    from,
-                    scope: self.purge_scope,
-                };
-                let rest = next.map(|from| (core, purge(from)));
-                rest.into_iter().for_each(|step| task.steps.push_front(step));
-                if let Some(last_run) = self.last_run.as_mut().filter(|_| task.steps.is_empty()) {
-                    last_run.on_swept(
-                        now_ms - self.serving_since_ms,
-                        self.purge_scope,
-                        0,
-                        task.kept,
-                    );
+            Reply::Purged { next: Some(from) } => {
+                task.steps.push_front((core, Request::purge_previous_run(from)));
+            }
+            Reply::Swept(page) => {
+                task.report.add(page);
+                if let Some(request) = task.request.clone().filter(|_| page.has_more) {
+                    task.steps.push_front((core, request));
+                }
+                if task.steps.is_empty() {
+                    self.last_run = Some(task.report.left);
+                    if task.report.left == 0 {
+                        self.purge_last_run(now_ms);
+                        return None;
+                    }
                 }
             }
             _ => {}

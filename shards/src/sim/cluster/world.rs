@@ -1,7 +1,7 @@
 //! The event loop of a cluster simulation: runs the nodes' cores and applies their effects.
 
+use crate::distro::Reply;
 use crate::distro::peers::{PeerAction, SyncStatus};
-use crate::distro::{PurgeScope, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::call::Call;
 use crate::message::effect::Effect;
@@ -486,7 +486,7 @@ impl World {
         {
             if instances == SyncStatus::Complete && node.last_run.is_some() {
                 node.phase = NodePhase::Clearing;
-                node.purge_last_run(PurgeScope::All, now_ms);
+                node.purge_last_run(now_ms);
             } else {
                 self.start_serving(at.host, instances);
             }

@@ -1,13 +1,14 @@
 //! The periodic work of the lock service, while any lock has a holder or a waiter.
 
 use super::LockService;
-use super::timers::LeaseTimers;
+use super::timers::{Leadership, LeaseTimers};
 use crate::telemetry::counter::Counter;
 use nacre_runtime::executor::{lateness, sleep};
 use nacre_shards::durable::locks::Locks;
 use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
 use nacre_shards::durable::locks::claim::{LockKey, LockSession};
 use nacre_shards::message::lock::LockReply;
+use nacre_storage::raft::group::State;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -27,18 +28,13 @@ pub(super) struct LockOffer {
 impl LockService {
     /// Resends lock offers and, on the leader, expires leases. Returns once no locks are left.
     pub(super) async fn run_maintenance(self: Rc<Self>) {
-        let now = || Duration::from_millis(lateness().observed_on_time_ms());
-        let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
+        let mut timers = LeaseTimers::default();
         loop {
             sleep(TICK).await;
-            let previous = std::mem::replace(&mut last_tick, now());
             if self.read_locks(|locks| locks.table().claim_count()) == Ok(0) {
                 break;
             }
-            let leader_term = self.leader_term();
-            if std::mem::replace(&mut term, leader_term) != leader_term {
-                timers = LeaseTimers::default();
-            }
+            timers.advance(&lateness(), self.peer_delay.get(), self.leadership());
             let expired = self.read_locks(|locks| {
                 // Resend lock offers with exponential backoff, because the Java client drops a
                 // notification that arrives before it starts waiting.
@@ -46,10 +42,9 @@ impl LockService {
                     offer.age += 1;
                     !offer.age.is_power_of_two() || self.push_offer(offer, locks)
                 });
-                let elapsed = timers.exclude_pause(last_tick - previous, self.has_late_peer.get());
-                term.map(|_| timers.advance(elapsed, locks.table()))
+                timers.take_expired(locks.table())
             });
-            for version in expired.ok().flatten().unwrap_or_default() {
+            for version in expired.unwrap_or_default() {
                 let metrics = self.metrics.clone();
                 self.propose_then(LockOperation::Expire { version }, move |result| {
                     if result == Ok(LockOutcome::Removed) {
@@ -62,10 +57,24 @@ impl LockService {
         self.has_maintenance_task.set(false);
     }
 
+    fn leadership(&self) -> Leadership {
+        let follows = || {
+            let status = self.replica.raft_group().map(|group| group.status());
+            status.is_some_and(|it| {
+                it.state == State::Ok && it.leader.is_some_and(|id| id != it.node)
+            })
+        };
+        match self.leader_term() {
+            Some(term) => Leadership::Local { term },
+            None if follows() => Leadership::Remote,
+            None => Leadership::None,
+        }
+    }
+
     /// The Raft term, if this node is the leader, has a quorum and accepts renewals.
     pub(super) fn leader_term(&self) -> Option<u64> {
         let status = self.replica.raft_group()?.status();
-        let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
+        let accepts_writes = status.state == State::Ok;
         let is_serving = accepts_writes && self.replica.tables.is_ready();
         (is_serving && status.leader == Some(status.node)).then_some(status.term)
     }

@@ -51,6 +51,10 @@ fn only_the_goodbye_of_its_own_sdk_shows_that_a_client_has_left() {
         assert_eq!(classify(&core, conn, trigger), expected, "{sdk} {trigger:?}");
 
         run(&mut core, 2_000, 600);
+        let after_short_delays = if expected.has_timed_out() { expected } else { LATE };
+        assert_eq!(classify(&core, conn, trigger), after_short_delays, "{sdk} {trigger:?}");
+
+        run(&mut core, 2_000, 3_000);
         assert_eq!(classify(&core, conn, trigger), LATE, "{sdk} {trigger:?}");
     }
 }
@@ -123,7 +127,7 @@ fn lateness_keeps_the_instances_and_locks_that_a_crash_gives_up() {
         let (mut core, conn) = connect(JAVA, "naming");
         core.register(conn, &service(0), "registerInstance");
         let is_retained = match requests(&close((core, conn)))[..] {
-            [CoreRequest::Retain { reason: RetainReason::Disconnected, .. }] => true,
+            [CoreRequest::Retain { reason: RetainReason::Abandoned { .. }, .. }] => true,
             [CoreRequest::Deregister { .. }] => false,
             ref other => panic!("{other:?}"),
         };
@@ -139,11 +143,11 @@ fn lateness_keeps_the_instances_and_locks_that_a_crash_gives_up() {
 }
 
 #[test]
-fn a_late_node_ejects_no_silent_client() {
+fn an_overloaded_node_ejects_no_silent_client() {
     let (mut core, conn) = connect(JAVA, "naming");
     let close = Effect::Close { conn, reason: CloseReason::Ejected };
 
-    run(&mut core, 2_000, 600);
+    run(&mut core, 2_000, 3_000);
     assert!(!core.advance(60_000).contains(&close));
 
     run(&mut core, 1_000, 0);

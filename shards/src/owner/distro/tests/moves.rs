@@ -48,14 +48,14 @@ impl Cluster {
         replicate(&mut self.old, OLD_PEER, &mut self.third);
 
         let third = &mut self.third;
-        third.retention.expire_retained(&mut context!(third, now(20_000)));
+        third.handle_timers(now(20_000));
         ports(third, 1)
     }
 }
 
 fn set_visibility(owner: &mut OwnerState, visibility: Reach) {
-    let conditions = ClusterState { visibility, ..ClusterState::default() };
-    let reachability = Reachability { has_started: true, conditions, ..Reachability::default() };
+    let conditions = ClusterState { has_started: true, visibility, ..ClusterState::default() };
+    let reachability = Reachability { conditions, ..Reachability::default() };
     execute(owner, Request::Reachability(reachability));
 }
 
@@ -103,7 +103,7 @@ fn a_departure_does_not_defer_to_the_old_publication() {
 
     let third = &mut cluster.third;
     third.retention.set_departed(NEW_PEER, true);
-    third.retention.purge_lost(&mut context!(third, now(0)), NEW_PEER, 0, PurgeScope::Moved);
+    sweep(third, NEW_PEER, 0);
 
     assert_eq!(cluster.ports_after_repair(), [80]);
 }
@@ -148,9 +148,12 @@ fn a_disconnect_during_a_repair_does_not_defer_to_a_peer() {
 #[test]
 fn a_second_reconnect_that_has_ended_retains_nothing() {
     let Cluster { mut old, mut new, .. } = Cluster::during_a_move();
+    retain(&mut old, RetainReason::Disconnected);
+    publish(&mut old, 1, 2, 80);
     replicate(&mut new, NEW_PEER, &mut old);
 
-    retain(&mut old, RetainReason::Reconnecting);
+    let id = old.services.find(&service(1)).unwrap();
+    old.retention.on_withdrawn(&mut context!(old, now(0)), id, client_key(2), false);
 
     let counts = old.service_counts();
     assert_eq!((counts.instances, counts.retained), (1, 0));
@@ -169,4 +172,24 @@ fn a_deregistration_ends_a_retention_that_its_registration_has_overtaken() {
     execute(&mut third, Request::Apply { peer: NEW_PEER, items, digests });
 
     assert_eq!(third.service_counts().instances, 0);
+}
+
+#[test]
+fn a_thawed_node_drops_a_provider_that_has_stopped_on_its_new_node() {
+    for has_stopped in [true, false] {
+        let Cluster { mut old, mut new, .. } = Cluster::during_a_move();
+        set_visibility(&mut new, Reach::MemberUnreachable);
+        withdraw_instance(&mut new, 1, 1);
+        if !has_stopped {
+            // The other node has never seen the provider, which may be moving to it.
+            new = new_cluster_node();
+            set_visibility(&mut new, Reach::MemberUnreachable);
+        }
+
+        retain(&mut old, RetainReason::Disconnected);
+        replicate(&mut old, OLD_PEER, &mut new);
+        apply(&mut old, take_changes(&mut new));
+
+        assert_eq!((ports(&old, 1).is_empty(), ports(&new, 1).is_empty()), (has_stopped, true));
+    }
 }

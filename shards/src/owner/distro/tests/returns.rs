@@ -28,18 +28,26 @@ fn register_again(owner: &mut OwnerState, number: u32, now_ms: u64) {
 }
 
 /// Registers all services but the last, one every 8 s, and expects the last to outlast that.
-fn expect_slow_return(owner: &mut OwnerState, mut at_second: impl FnMut(&mut OwnerState, u32)) {
+fn expect_slow_return(
+    owner: &mut OwnerState,
+    retention_s: u32,
+    mut at_second: impl FnMut(&mut OwnerState, u32),
+) {
     for second in 1..=90 {
         let now_ms = u64::from(second) * 1_000;
         if second % 8 == 0 && second / 8 < SERVICES {
             register_again(owner, second / 8 - 1, now_ms);
         }
         at_second(owner, second);
-        owner.retention.expire_retained(&mut context!(owner, now(now_ms)));
+        owner.handle_timers(now(now_ms));
 
         let is_listed = |number| ports(owner, number).contains(&80);
         assert!(second > 80 || (0..SERVICES).all(is_listed), "after {second} s");
-        assert_eq!(ports(owner, 0).contains(&81), second < 30, "the dead one after {second} s");
+        assert_eq!(
+            ports(owner, 0).contains(&81),
+            second < retention_s,
+            "the dead one after {second} s"
+        );
     }
 
     let counts = owner.service_counts();
@@ -53,7 +61,7 @@ fn a_provider_that_is_still_registering_keeps_the_rest() {
     disconnect(&mut owner, 0, 2);
     assert_eq!(owner.service_counts().retained, SERVICES as usize + 1);
 
-    expect_slow_return(&mut owner, |_, _| {});
+    expect_slow_return(&mut owner, 30, |_, _| {});
 }
 
 #[test]
@@ -65,11 +73,8 @@ fn a_provider_of_a_departed_node_that_is_still_registering_keeps_the_rest() {
     owner.retention.set_departed(PEER, true);
     assert_eq!(owner.service_counts().retained, SERVICES as usize + 1);
 
-    expect_slow_return(&mut owner, |owner, second| {
-        if second == 30 {
-            let cx = &mut context!(owner, now(30_000));
-            owner.retention.purge_lost(cx, PEER, 0, PurgeScope::All);
-        }
+    expect_slow_return(&mut owner, 15, |owner, second| {
+        _ = sweep(owner, PEER, u64::from(second) * 1_000)
     });
 }
 
@@ -144,7 +149,8 @@ fn two_late_nodes_do_not_each_defer_to_the_other() {
     let [first, second] = owners.each_mut().map(take_changes);
 
     for (mut owner, changes) in owners.into_iter().zip([second, first]) {
-        let reachability = Reachability { has_late_peer: true, ..Reachability::default() };
+        let mut reachability = Reachability::default();
+        reachability.conditions.has_late_peer = true;
         execute(&mut owner, Request::Reachability(reachability));
         apply(&mut owner, changes);
 

@@ -211,7 +211,7 @@ impl Fixture {
     fn move_here(&mut self, host: Host) {
         self.publish(client(1), &[host]);
         let id = self.owner.services.find(&key()).expect("a service");
-        context!(self.owner, self.now).remove_publication(id, REMOTE, Cause::Node);
+        self.owner.retention.on_peer_removal(&mut context!(self.owner, self.now), id, REMOTE);
     }
 }
 

@@ -1,6 +1,5 @@
 use super::*;
 use crate::distro::item::{self, Items};
-use crate::distro::limits::HANDOVER_MS;
 use crate::distro::{LiveNodes, Reply, Request};
 use crate::key::{Core, CoreMap, Home};
 use crate::message::CoreReply;
@@ -11,6 +10,7 @@ use crate::message::waiter::Waiter;
 use crate::naming::host::IdGenerator;
 use crate::naming::rules::NamingSettings;
 use crate::owner::OwnerState;
+use crate::presence::limits::HANDOVER_MS;
 use crate::time::{Lag, Now};
 use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
@@ -216,14 +216,14 @@ fn instance_stays_listed_while_moving_between_nodes() {
     assert_eq!(instance_labels(&nodes[2]), ["first"]);
     let mut unreported = three_nodes();
     apply_peer_changes(&mut nodes[2], 1_003, 2, &moved);
-    nodes[2].tick(now(1_003 + HANDOVER_MS));
+    nodes[2].handle_timers(now(1_100 + HANDOVER_MS));
     assert_eq!(instance_labels(&nodes[2]), ["first"], "the second node owns the instance");
 
     let nothing = (service().slot() as u16, item::encode_full_slot(0).into());
     apply_peer_changes(&mut unreported[2], 1_002, 1, &vec![nothing]);
-    unreported[2].tick(now(1_001 + HANDOVER_MS));
+    unreported[2].handle_timers(now(1_001 + HANDOVER_MS));
     assert_eq!(instance_labels(&unreported[2]), ["first"]);
-    unreported[2].tick(now(1_002 + HANDOVER_MS));
+    unreported[2].handle_timers(now(1_100 + HANDOVER_MS));
     assert!(instance_labels(&unreported[2]).is_empty(), "no node has reported the instance");
 }
 
@@ -264,17 +264,19 @@ fn client_that_was_told_to_wait_outlives_its_short_timeouts_once() {
 }
 
 #[test]
-fn late_time_does_not_count_towards_a_heartbeat_timeout() {
-    let mut node = new_node(1);
-    register(&mut node, 0, "first");
+fn an_overload_suspends_a_heartbeat_timeout_but_short_delays_only_extend_it() {
+    for (lag_ms, expected_ms) in [(3_000, 329_000..332_000), (600, 38_000..39_000)] {
+        let mut node = new_node(1);
+        register(&mut node, 0, "first");
 
-    let removed_ms = (0..400_000).step_by(100).find(|at_ms| {
-        let is_behind = (10_000..310_000).contains(at_ms);
-        node.on_lag(now(*at_ms), if is_behind { Lag::behind(600) } else { Lag::NONE });
-        node.handle_timers(now(*at_ms));
-        instance_labels(&node).is_empty()
-    });
-    assert!(matches!(removed_ms, Some(329_000..332_000)), "{removed_ms:?}");
+        let removed_ms = (0..400_000).step_by(100).find(|at_ms| {
+            let is_behind = (10_000..310_000).contains(at_ms);
+            node.on_lag(now(*at_ms), if is_behind { Lag::behind(lag_ms) } else { Lag::NONE });
+            node.handle_timers(now(*at_ms));
+            instance_labels(&node).is_empty()
+        });
+        assert!(removed_ms.is_some_and(|ms| expected_ms.contains(&ms)), "{removed_ms:?}");
+    }
 }
 
 #[test]

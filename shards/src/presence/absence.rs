@@ -1,0 +1,165 @@
+//! How long a client that is out of contact stays listed.
+
+use super::clock::Elapsed;
+use super::cluster::{ClusterState, Reach};
+use super::limits::{
+    EXTENSION_MS_MAX, HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RETENTION_MS_MAX, SHORT_DELAYS_MS_MAX,
+};
+use super::{Claim, ClientKind, Reason, Verdict};
+use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS};
+use nacre_types::absence::{BLOCKED_CALL_MS, GIVE_UP_MS, RECONNECT_MS, SLOW_REDO_MS};
+
+/// Why a client is out of contact.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Absence {
+    /// Its connection has ended. `pause_ms` is its SDK's longest pause, if it has ended the
+    /// connection itself, and so needs no time to notice that.
+    Disconnected { grace_ms: u64, pause_ms: Option<u64> },
+    /// Its node has departed. `is_sudden`: its service would exceed `nacre.naming.sudden-loss`.
+    NodeDeparted { is_sudden: bool },
+    /// A repair has shown that the gRPC client has left its node, possibly for another one.
+    Dropped,
+    /// Its heartbeats have stopped. `is_cut_off`: it has used only a node that is now out of reach.
+    Silent { is_cut_off: bool },
+    /// The HTTP client was dropped by its node, so another node may have taken it over.
+    Handover,
+    /// This node has stopped checking the HTTP client, which may have reached no other node.
+    Unchecked,
+}
+
+/// The signs that a client is on its way back.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Returns {
+    /// The instances whose clients compete with it for the same nodes.
+    pub outstanding: u32,
+    /// The time since a client of a large fleet that has lost its node last returned.
+    pub fleet: Option<Elapsed>,
+    /// The time since it last registered another instance again. SDKs do that one at a time.
+    pub client: Option<Elapsed>,
+    /// The longest pause between two such registrations.
+    pub pause_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wait {
+    pub absence: Absence,
+    /// The time since the last contact with the client or its node.
+    pub elapsed: Elapsed,
+    /// For an HTTP client, the silence after which it is unhealthy; `None` if it already is.
+    pub unhealthy_ms: Option<u64>,
+    /// For an HTTP client, the silence after which it is removed.
+    pub removal_ms: u64,
+    pub returns: Returns,
+}
+
+impl Returns {
+    /// For how much longer the fleet counts as returning, `elapsed` after it has lost its node.
+    pub fn fleet_remaining_ms(&self, elapsed: Elapsed) -> u64 {
+        let needed_ms = u64::from(self.outstanding) * RECONNECT_MS_PER_CLIENT;
+        let for_progress_ms = self.fleet.map_or(0, |since| remaining_ms(DISTRO_EXPIRY_MS, since));
+        remaining_ms(needed_ms, elapsed).max(for_progress_ms)
+    }
+
+    fn client_remaining_ms(&self) -> u64 {
+        self.client.map_or(0, |since| remaining_ms(self.pause_ms, since))
+    }
+}
+
+fn remaining_ms(wait_ms: u64, elapsed: Elapsed) -> u64 {
+    wait_ms.saturating_sub(elapsed.counted_ms(SHORT_DELAYS_MS_MAX))
+}
+
+impl Wait {
+    pub fn new(absence: Absence, elapsed: Elapsed) -> Self {
+        Self { absence, elapsed, unhealthy_ms: None, removal_ms: 0, returns: Returns::default() }
+    }
+
+    pub(super) fn verdict(&self, claim: Claim, cluster: &ClusterState) -> Verdict {
+        let is_silent = matches!(self.absence, Absence::Silent { .. });
+        let is_checked_here = is_silent && claim.peer.is_none();
+        let for_client_ms = self.client_remaining_ms(claim);
+        if is_checked_here && cluster.may_miss_heartbeats() {
+            return match for_client_ms {
+                0 => Verdict::Retain(Absence::Unchecked),
+                remaining_ms => Verdict::Wait { remaining_ms },
+            };
+        }
+
+        let for_others_ms = self.cluster_remaining_ms(cluster).max(self.returns_remaining_ms());
+        let until_ceiling_ms = match cluster.visibility {
+            Reach::Isolated => u64::MAX,
+            _ => RETENTION_MS_MAX.max(self.removal_ms).saturating_sub(self.elapsed.real_ms),
+        };
+        let is_removal_due = !is_silent || remaining_ms(self.removal_ms, self.elapsed) == 0;
+
+        match for_client_ms.max(for_others_ms).min(until_ceiling_ms) {
+            0 if !is_removal_due && until_ceiling_ms > 0 => Verdict::MarkUnhealthy,
+            0 if is_checked_here => Verdict::remove(Reason::TimedOut),
+            0 if claim.peer.is_none() => Verdict::remove(Reason::Disconnected),
+            0 => Verdict::remove(Reason::Expired),
+            remaining_ms => Verdict::Wait { remaining_ms },
+        }
+    }
+
+    /// The silence after which an HTTP client's instance next changes.
+    fn timeout_ms(&self) -> u64 {
+        self.unhealthy_ms.map_or(self.removal_ms, |ms| ms.min(self.removal_ms))
+    }
+
+    /// The time that the client needs if the cluster is healthy.
+    fn client_remaining_ms(&self, claim: Claim) -> u64 {
+        let is_slow_sdk = claim.kind == ClientKind::Connected { is_slow_sdk: true };
+        let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
+
+        // These waits are for one message of a peer, not for a reconnect.
+        let for_message = |ms: u64| ms.saturating_sub(self.elapsed.counted_ms(GIVE_UP_MS));
+        let wait_ms = match self.absence {
+            Absence::Dropped => return for_message(DISTRO_COMPARE_MS),
+            Absence::Handover | Absence::Unchecked => return for_message(HANDOVER_MS),
+            Absence::Disconnected { grace_ms, pause_ms: Some(pause_ms) } => grace_ms + pause_ms,
+            Absence::Disconnected { grace_ms, pause_ms: None } => grace_ms.max(for_sdk_ms),
+            Absence::NodeDeparted { is_sudden: false } => DISTRO_EXPIRY_MS.max(for_sdk_ms),
+            Absence::NodeDeparted { is_sudden: true } => (2 * DISTRO_EXPIRY_MS).max(for_sdk_ms),
+            Absence::Silent { is_cut_off: true } => DISTRO_EXPIRY_MS.max(self.timeout_ms()),
+            Absence::Silent { is_cut_off: false } => self.timeout_ms(),
+        };
+        remaining_ms(wait_ms, self.elapsed)
+    }
+
+    /// The time for which the client may be on, or waiting for, a node that is out of sight.
+    fn cluster_remaining_ms(&self, cluster: &ClusterState) -> u64 {
+        let real = |ms: u64| ms.saturating_sub(self.elapsed.real_ms);
+        let for_view_ms = match (cluster.visibility, self.absence) {
+            // The client has left its node, and no other node has taken it over.
+            (_, Absence::Handover | Absence::Dropped) if cluster.is_synced => 0,
+            (Reach::Complete, _) => 0,
+            // An isolated node rejects heartbeats, so its HTTP clients fail over to the quorum.
+            (Reach::MemberUnreachable, Absence::Silent { is_cut_off: false }) => 0,
+            (Reach::MemberUnreachable, Absence::Handover) => real(self.timeout_ms()),
+            (Reach::MemberUnreachable, _) => real(cluster.retention_ms),
+            (Reach::Incomplete | Reach::Fragmented, _) => {
+                remaining_ms(cluster.retention_ms, self.elapsed)
+            }
+            (Reach::Isolated, _) => u64::MAX,
+        };
+
+        let uses_heartbeats =
+            matches!(self.absence, Absence::Silent { .. } | Absence::Handover | Absence::Unchecked);
+        if !uses_heartbeats || cluster.silent_members == 0 {
+            return for_view_ms;
+        }
+        // A heartbeat may wait for each silent member in turn, and its successor once more.
+        let blocked_ms = (u64::from(cluster.silent_members) + 1) * BLOCKED_CALL_MS + RECONNECT_MS;
+        for_view_ms.max(real(blocked_ms.min(EXTENSION_MS_MAX)))
+    }
+
+    fn returns_remaining_ms(&self) -> u64 {
+        match self.absence {
+            Absence::Silent { is_cut_off: false } | Absence::Handover => 0,
+            _ => {
+                let for_fleet_ms = self.returns.fleet_remaining_ms(self.elapsed);
+                for_fleet_ms.max(self.returns.client_remaining_ms())
+            }
+        }
+    }
+}
