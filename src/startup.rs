@@ -28,6 +28,7 @@ mod join;
 pub mod kubernetes;
 pub mod late_dns;
 pub mod listen;
+mod long_retentions;
 mod monitor;
 mod old_cluster;
 mod overload;

@@ -11,7 +11,9 @@ use crate::startup::kubernetes::Kubernetes;
 use crate::startup::retention;
 use crate::startup::saved_instances::SavedInstances;
 use crate::startup::shared::NodeContext;
-use crate::startup::{ai, first_admin, listen, overload, passwords, rescue, shortages};
+use crate::startup::{
+    ai, first_admin, listen, long_retentions, overload, passwords, rescue, shortages,
+};
 use futures_lite::future;
 use nacre_admin::commands::handler::{self, AdminHandler};
 use nacre_admin::commands::{remote, socket};
@@ -317,6 +319,8 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     let members = shared.info.members.clone();
     executor::spawn(shortages::monitor_shortages(shared.metrics.handle(0), members)).detach();
     executor::spawn(overload::monitor_overload(shared.info.members.clone())).detach();
+    let (metrics, members) = (Arc::clone(&shared.metrics), shared.info.members.clone());
+    executor::spawn(long_retentions::monitor_retentions(metrics, members)).detach();
     executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
         .detach();
     hooks::watch_rate_limit_rules(

@@ -181,6 +181,9 @@ checks! {
     ReloadSigningKey = "reload-signing-key", Fault,
         "The token signing key cannot be reloaded. The node keeps the previous content.",
         "Correct the file before the next restart.";
+    RetainedTooLong = "retained-too-long", Fault,
+        "Instances have been listed for over 3 min without contact to their clients.",
+        "[Find what extends the wait](monitoring.md#nacreinstancesretainedtoolong).";
     RollingChange = "rolling-change", Fault,
         "A setting that must agree has recently changed on some nodes. A node's own status only \
          warns, and exits with 0.",

@@ -436,6 +436,22 @@ tests:
               runbook: docs/monitoring.md#nacreoverloaded
       - {alertname: NacreReplicationLinkFailing, eval_time: 25m, exp_alerts: []}
       - {alertname: NacreDiskSlow, eval_time: 25m, exp_alerts: []}
+  - name: "NacreInstancesRetainedTooLong: an ordinary retention does not fire"
+    interval: 1m
+    input_series:
+      - series: 'nacre_instances_retained{job="nacre",instance="a"}'
+        values: 7x10
+      - series: 'nacre_instances_retained_too_long{job="nacre",instance="a"}'
+        values: 0x3 7x6
+    alert_rule_test:
+      - {alertname: NacreInstancesRetainedTooLong, eval_time: 3m, exp_alerts: []}
+      - alertname: NacreInstancesRetainedTooLong
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a}
+            exp_annotations:
+              summary: "a has listed 7 instances for over 3 minutes without contact to their clients."
+              runbook: docs/monitoring.md#nacreinstancesretainedtoolong
   - name: "NacreLongTurns: one long turn does not fire"
     interval: 1m
     input_series:

@@ -202,6 +202,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is overloaded, and responds late."
           runbook: docs/monitoring.md#nacreoverloaded
+      - alert: NacreInstancesRetainedTooLong
+        expr: nacre_instances_retained_too_long > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has listed {{ $value }} instances for over 3 minutes without contact to their clients."
+          runbook: docs/monitoring.md#nacreinstancesretainedtoolong
       - alert: NacreLongTurns
         expr: max without (core) (nacre_core_longest_turn_seconds) > 0.05
         for: 10m

@@ -44,6 +44,7 @@ export const CHECK_NAMES = [
   "reload-rules",
   "reload-settings",
   "reload-signing-key",
+  "retained-too-long",
   "rolling-change",
   "secret-overridden",
   "server",

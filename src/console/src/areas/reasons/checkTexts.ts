@@ -50,6 +50,7 @@ export const CHECKS = defineTexts<Record<string, string>>({}, {
   "reload-rules": reloadFailed("限流规则"),
   "reload-settings": reloadFailed("设置文件"),
   "reload-signing-key": reloadFailed("令牌签名密钥"),
+  "retained-too-long": "有实例在与客户端失去联系后已保留超过 3 分钟，可能已经停止。",
   "rolling-change": "有设置正在逐个节点变更，目前尚不一致。",
   "secret-overridden": "设置文件中修改的密钥或密码被其他来源覆盖，因此没有生效。",
   server: "命令指定的服务器地址未就绪。",
