@@ -333,9 +333,7 @@ impl OwnerState {
                 return Some(CoreReply::ApiReply { waiter, result: CallResult::Rejected(error) });
             }
             Request::CallResponse { call, response } => {
-                if let Some(distro) = &mut self.distro {
-                    distro.on_call_response(call, response, out);
-                }
+                self.distro.as_mut()?.on_call_response(call, response, out);
                 Reply::Done
             }
             Request::Slots { slots, after } => {

@@ -318,10 +318,12 @@ keys! {
          listed for another 15 s.";
     REDIRECT_GRACE = "nacre.naming.redirect-grace-ms", [], ms(0, DAY_MS),
         naming().redirect_grace_ms,
-        "How long the instances of a redirected client stay listed unless it registers again.";
+        "How long the instances of a redirected client stay listed unless it registers again, \
+         at most 15 min.";
     UNREACHABLE_RETENTION = "nacre.naming.unreachable-retention-ms", [], ms(0, DAY_MS),
         UNREACHABLE_RETENTION_MS,
-        "How long the instances of an unreachable member stay listed; without a quorum, forever.";
+        "How long the instances of an unreachable member stay listed, at most 15 min; without a \
+         quorum, forever.";
     PROBE_TARGETS = "nacre.health.allow-targets", [],
         ValueType::Text("networks like 127.0.0.0/8, separated by commas"), "",
         "Loopback networks that health checks may probe. All if the server listens on loopback.";

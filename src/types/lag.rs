@@ -13,8 +13,8 @@ pub const TOLERATED_LAG_MS: u64 = 250;
 /// a third of the SDKs' request timeout.
 const LATE_AFTER_MS: u64 = 750;
 
-/// A late node stays overloaded for this long after a wait that made SDKs give up. It is their usual
-/// pause before the next attempt.
+/// A late node stays overloaded for this long after a wait that made SDKs give up. It is their
+/// usual pause before the next attempt.
 const OVERLOAD_HOLD_MS: u64 = 5_000;
 
 /// The measurement that a core takes at the start of a turn.

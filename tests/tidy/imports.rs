@@ -28,6 +28,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "config",
             "settings",
             "durable",
+            "presence",
             "distro",
             "counts",
             "message",

@@ -28,7 +28,7 @@ pub struct Publishers {
     store: HostStore,
 }
 
-/// Maps clients and addresses to entry positions. Boxed in [`Publishers`], because most services need no index.
+/// Maps clients and addresses to entry positions. Boxed, because most services need no index.
 #[derive(Debug)]
 struct ClientIndex(HashMap<ClientKey, u32, RandomState>, AddressIndex);
 

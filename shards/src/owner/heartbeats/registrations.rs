@@ -89,9 +89,9 @@ impl Heartbeats {
         all.find(is_free).expect("more times than instances")
     }
 
-    /// Finds a heartbeat instance of another node or of the previous run, and creates a registration
-    /// to take it over. Asking the client to re-register would be wrong: old Java clients resend
-    /// their initial data, losing later updates.
+    /// Finds a heartbeat instance of another node or of the previous run, and creates a
+    /// registration to take it over. Asking the client to re-register would be wrong: old Java
+    /// clients resend their initial data, losing later updates.
     pub(super) fn find_remote_instance(
         &self,
         cx: &Context<'_>,

@@ -13,7 +13,7 @@ use crate::settings::PlantedBug;
 use nacre_types::absence::RECONNECT_MS;
 use std::collections::BTreeMap;
 
-/// Limits the repeated checks of extended waits, so that a large number does not add to an overload.
+/// Limits the repeated checks of extended waits, so that they do not add to an overload.
 const RECHECKS_PER_MS: u64 = 20;
 
 /// Due times are rounded up to this, so that a core wakes up rarely for them.
