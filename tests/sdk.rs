@@ -23,6 +23,7 @@ mod properties_tls;
 mod proxies;
 mod redirects;
 mod rollouts;
+mod secure_cluster;
 
 /// Runs the same properties for every SDK: `cargo test --test interop sdk::java_3_1_1` tests one
 /// SDK, and `cargo test --test interop reregisters` one property.

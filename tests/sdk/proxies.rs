@@ -5,13 +5,14 @@ mod rotation;
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
 use crate::sdk::properties_large::check_large_messages;
+use crate::sdk::secure_cluster::{PASSWORD, SecureCluster};
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{self, Client};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, tool_command};
 use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::testbed::assert_throughout;
-use nacre_testkit::tool::{data_dir, run_ok, run_tool_with};
+use nacre_testkit::tool::run_ok;
 use nacre_testkit::wait::{StopOnDrop, until};
 use proxy::{PROXY_SOURCE, Proxy};
 use rustix::net::sockopt::set_socket_linger;
@@ -20,7 +21,6 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -28,7 +28,6 @@ const JAVA: &str = "java-2.5.1";
 const GO: &str = "go-2.3.2";
 
 const PROVIDERS: u8 = 30;
-const PASSWORD: &str = "first-secret";
 
 /// The default and maximum of `maxContent`.
 const LARGEST_CONFIG_BYTES: usize = 10 << 20;
@@ -114,60 +113,11 @@ fn largest_config_passes_each_http2_proxy() {
     }
 }
 
-/// A cluster with authentication and TLS, as `docs/tls.md` and `docs/load-balancers.md` set it up.
-struct SecureCluster {
-    nodes: Nodes,
-    certificates: Certificates,
-    token: String,
+fn start_secure_cluster() -> SecureCluster {
+    SecureCluster::start(&[&trust_proxy()])
 }
 
 impl SecureCluster {
-    fn start() -> Self {
-        let certificates = Certificates::generate();
-        let arguments = [certificates.grpc_arguments(), certificates.http_arguments()].concat();
-        let mut settings: Vec<String> = arguments.into_iter().filter(|it| it != "-D").collect();
-        settings.push(trust_proxy());
-        settings.push("nacos.core.auth.enabled=true".to_owned());
-        // The testkit disables the delay, so its default is repeated here.
-        settings.push("nacre.stop.delay-ms=7000".to_owned());
-
-        let nodes = Nodes::spawn_with(3, settings);
-        let mut cluster = Self { nodes, certificates, token: String::new() };
-        (0..3).for_each(|node| cluster.wait_healthy(node));
-
-        let first = &cluster.nodes.nodes[0];
-        run_tool_with(&data_dir(first), &["user", "admin"], &format!("{PASSWORD}\n")).expect_ok();
-        let login = cluster.https(first).request("POST", "/nacos/v1/auth/login");
-        let grant = login.form(&[("username", "nacos"), ("password", PASSWORD)]).send_ok().json();
-        cluster.token = grant["accessToken"].as_str().expect("a token").to_owned();
-        cluster
-    }
-
-    fn https(&self, node: &Server) -> Client {
-        Client::with_tls(node, Path::new(&self.certificates.path("authority")))
-    }
-
-    fn wait_healthy(&self, node: usize) {
-        until("the node is healthy", || self.nodes.nodes[node].run_command(&["status"]).exit == 0);
-    }
-
-    /// Starts a Java process with the properties that `docs/tls.md` lists.
-    fn start_java(&self, sdk: &str) -> SdkDriver {
-        let page = include_str!("../../docs/tls.md");
-        let section = page.split("\n## ").find(|it| it.starts_with("Java clients"));
-        let lines = section.expect("the section").lines().map(str::trim);
-        let options = Vec::from_iter(lines.filter(|line| line.starts_with("-D"))).join(" ");
-        let ca_file = self.certificates.path("authority");
-        let store = format!("{ca_file}.{sdk}.truststore");
-        let mut keytool = Command::new("keytool");
-        keytool.args(["-importcert", "-noprompt", "-file", &ca_file, "-keystore", &store]);
-        run_ok(keytool.args(["-storepass", "changeit"]));
-
-        let options = options.replace("/etc/nacre/tls/authority.pem", &ca_file);
-        let options = options.replace("/etc/nacre/tls/truststore", &store);
-        SdkDriver::start_with(sdk, &[("JAVA_TOOL_OPTIONS".to_owned(), options)])
-    }
-
     fn connection_ids(&self) -> Vec<String> {
         let target = "/nacos/v3/console/nacre/clients?pageSize=100";
         let request = self.https(&self.nodes.nodes[0]).request("GET", target);
@@ -232,7 +182,7 @@ fn assert_no_instance_is_lost(
     sdk: &str,
     disturb: impl FnOnce(&mut SecureCluster, &mut Proxy),
 ) {
-    let mut cluster = SecureCluster::start();
+    let mut cluster = start_secure_cluster();
     let mut proxy =
         Proxy::start(file, &cluster.nodes, Some(&cluster.certificates.path("authority")));
     let mut java = cluster.start_java(sdk);

@@ -1,7 +1,7 @@
 //! Follows `docs/rotation.md` on three nodes behind HAProxy, while five SDKs keep calling.
 
 use super::proxy::Proxy;
-use super::{PASSWORD, SecureCluster};
+use super::{PASSWORD, SecureCluster, start_secure_cluster};
 use crate::sdk::driver::{Instance, Instances, SdkDriver};
 use crate::sdk::properties_tls::tls_environment;
 use nacre_testkit::prepared::{can_run_sdk_driver, has_tool};
@@ -48,7 +48,7 @@ fn connect(driver: &mut SdkDriver, sdk: &str, port: u16) {
 
 impl Fleet {
     fn start() -> Self {
-        let mut cluster = SecureCluster::start();
+        let mut cluster = start_secure_cluster();
         let ttl =
             format!("-Dnacos.core.auth.plugin.nacos.token.expire.seconds={}", TOKEN_TTL.as_secs());
         for node in &mut cluster.nodes.nodes {
