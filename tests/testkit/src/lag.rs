@@ -1,7 +1,48 @@
-//! Slows a node down with the failpoint `NACRE_FAILPOINT_LAG`.
+//! Slows a node down with the failpoint `NACRE_FAILPOINT_LAG`, or with signals.
 
-use crate::server::Directory;
+use crate::agent::send_signal;
+use crate::background::Background;
+use crate::server::{Directory, Server};
+use rustix::process::Signal;
 use std::fs;
+use std::time::Duration;
+
+/// The length of each stall of [`stall_periodically`]: half of the SDKs' request timeout.
+pub const STALL: Duration = Duration::from_millis(1_500);
+
+/// Stops the whole process for [`STALL`] in every `period`, until the result is dropped.
+#[must_use]
+pub fn stall_periodically(node: &Server, period: Duration) -> Background {
+    let (mut stalls, pid) = (Background::default(), node.pid());
+    stalls.spawn(move |timer| {
+        while timer.sleep(period - STALL) {
+            let _frozen = Frozen::from_pid(pid);
+            timer.sleep(STALL);
+        }
+    });
+    stalls
+}
+
+/// Keeps a process stopped until it is dropped. The kernel still accepts its connections.
+#[must_use]
+pub struct Frozen(u32);
+
+impl Frozen {
+    pub fn new(node: &Server) -> Self {
+        Self::from_pid(node.pid())
+    }
+
+    fn from_pid(pid: u32) -> Self {
+        send_signal(pid, Signal::STOP);
+        Self(pid)
+    }
+}
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        send_signal(self.0, Signal::CONT);
+    }
+}
 
 /// The switch of one node's failpoint. Start the node with [`Slowdown::environment`].
 pub struct Slowdown {

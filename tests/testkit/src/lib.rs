@@ -5,6 +5,7 @@
 
 pub mod agent;
 pub mod auth_checks;
+pub mod background;
 pub mod backups;
 pub mod catalog;
 pub mod certificates;

@@ -1,8 +1,9 @@
 //! The nodes of one test's cluster.
 
 use crate::grpc;
-use crate::http::{get_text, request};
+use crate::http::{get_text, metric, request};
 use crate::server::{Directory, Server, binary, free_port};
+use crate::wait::until_some;
 use nacre_client::Client;
 use std::fs;
 use std::path::PathBuf;
@@ -101,6 +102,13 @@ impl Nodes {
 
     pub fn set_secret(&self, text: &str) {
         write_secret(&self.home, text);
+    }
+
+    /// Waits for a leader among three nodes. Returns its index, and then those of its followers.
+    pub fn leader_first(&self) -> [usize; 3] {
+        let leads = |node: &Server| metric(node, "nacre_raft_leader") == Some(1.0);
+        let leader = until_some("a leader", || self.nodes.iter().position(leads));
+        [0, 1, 2].map(|offset| (leader + offset) % 3)
     }
 
     pub fn client(&self, node: usize) -> Client {

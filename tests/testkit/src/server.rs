@@ -117,6 +117,11 @@ impl Server {
         self.start_again();
     }
 
+    pub fn terminate_and_restart(&mut self) {
+        assert!(self.terminate().success(), "the server shuts down cleanly");
+        self.start_again();
+    }
+
     pub fn add_env_var(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
