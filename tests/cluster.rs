@@ -34,6 +34,7 @@ mod names;
 mod outages;
 mod partial_faults;
 mod partitions;
+mod presence;
 mod proxy_restarts;
 mod retention;
 mod revocation;

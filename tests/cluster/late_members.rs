@@ -29,12 +29,12 @@ fn start_with_slowdown(settings: &[&str]) -> (Nodes, Slowdown) {
     (nodes, slowdown)
 }
 
-fn healthy_count(node: &Server, service: &str) -> usize {
+pub(super) fn healthy_count(node: &Server, service: &str) -> usize {
     let list = get_json(node, &format!("{INSTANCE}/list?serviceName={service}&healthyOnly=true"));
     list["hosts"].as_array().unwrap_or_else(|| panic!("no list: {list}")).len()
 }
 
-fn wait_listed(nodes: &[Server], service: &str, count: usize) {
+pub(super) fn wait_listed(nodes: &[Server], service: &str, count: usize) {
     until("the nodes agree", || nodes.iter().all(|node| healthy_count(node, service) == count));
 }
 

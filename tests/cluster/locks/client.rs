@@ -1,7 +1,7 @@
 //! Test clients for the Nacos lock API and the typed gRPC lock API.
 
 use nacre_client::messages::GrpcStream;
-use nacre_client::{Client, Profile};
+use nacre_client::{Client, ClientError, Profile};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
     AcquireLockRequest, AcquireLockResponse, GetLockRequest, GetLockResponse, Key, LockType,
@@ -138,6 +138,16 @@ impl NacosClient {
 
     /// Sends a lock operation. The fields of `overrides` replace those of `lockInstance`.
     pub fn call(&self, operation: &str, name: &str, overrides: &Value) -> Value {
+        self.try_call(operation, name, overrides).expect("a response")
+    }
+
+    /// Like [`Self::call`], but returns an error if the connection is lost.
+    pub fn try_call(
+        &self,
+        operation: &str,
+        name: &str,
+        overrides: &Value,
+    ) -> Result<Value, ClientError> {
         let mut instance = json!({
             "key": name, "lockType": "REENTRANT", "owner": self.owner, "expiredTime": LONG_MS,
         });
@@ -146,10 +156,9 @@ impl NacosClient {
         }
         let body = json!({"lockInstance": instance, "lockOperationEnum": operation}).to_string();
         let headers = [("accessToken", &*self.token)];
-        let response = self.client.call_raw("LockOperationRequest", body.as_bytes(), &headers);
-        let response = response.expect("a response");
+        let response = self.client.call_raw("LockOperationRequest", body.as_bytes(), &headers)?;
         assert_eq!(response.kind, "LockOperationResponse");
-        response.json().expect("JSON")
+        response.json()
     }
 
     /// Runs `operation` and returns the reentrant hold count; `None` if it is rejected.
