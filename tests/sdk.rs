@@ -9,6 +9,7 @@ mod driver;
 mod encryption;
 mod locks;
 mod maintainer;
+mod presence;
 mod projects;
 mod properties;
 mod properties_auth;
