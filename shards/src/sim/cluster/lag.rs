@@ -12,6 +12,8 @@ pub enum Slowness {
     Backlog { ms: u64 },
     /// The process runs for only `run_ms` after each pause, as on a host that swaps.
     Stutter { pause_ms: u64, run_ms: u64 },
+    /// Once in each period, work for `ms` arrives together, and other input waits behind it.
+    Bursts { ms: u64, period_ms: u64 },
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -29,6 +31,9 @@ impl HostLoad {
         let backlog_ms = match self.slowness {
             Some(Slowness::Backlog { ms }) if now_ms < self.until_ms => {
                 ms.min((now_ms - self.since_ms) / 2)
+            }
+            Some(Slowness::Bursts { ms, period_ms }) if now_ms < self.until_ms => {
+                ms.saturating_sub((now_ms - self.since_ms) % period_ms)
             }
             _ => 0,
         };
