@@ -26,6 +26,8 @@ pub struct Client {
     /// The client no longer uses its connection, and closes it once it has another one.
     pub has_given_up: bool,
     pub holds_lock: bool,
+    /// The attempts to connect that have failed since the last connection.
+    failed_connects: u32,
     /// True while the client opens a connection that will replace the current one.
     pub is_switching: bool,
     /// The client does not register again before this time.
@@ -183,7 +185,10 @@ impl World {
         let serving = self.connectable_hosts(client);
         let now_ms = self.clock.now_ms;
         if serving.is_empty() {
-            return self.clock.push(now_ms + 200, Event::Connect(client));
+            let state = &mut self.clients[client];
+            let pause_ms = state.sdk.retry_pause_ms(state.failed_connects);
+            state.failed_connects += 1;
+            return self.clock.push(now_ms + pause_ms, Event::Connect(client));
         }
         let host = self.random.pick(&serving);
         let Some(node) = &mut self.hosts[host].node else { return };
@@ -196,7 +201,7 @@ impl World {
         let mut online = Session::new(conn, core, now_ms);
         online.set_up = true;
         state.online = Some(online);
-        (state.timeouts, state.has_given_up) = (0, false);
+        (state.timeouts, state.has_given_up, state.failed_connects) = (0, false, 0);
         if !state.confirmed.is_empty() && state.sdk != Sdk::FastReconnect {
             state.redo_ms = state.sdk.reregistration_time_ms(client, now_ms);
             self.clock.push(state.redo_ms, Event::Redo(client));

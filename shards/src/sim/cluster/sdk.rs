@@ -13,6 +13,15 @@ const JAVA_CONNECT_MS: (u64, u64) = (20, 600);
 /// Interval of the Python SDK's health check, by which it notices a closed connection, ms.
 const PYTHON_HEALTH_MS: u64 = 5_000;
 
+/// The interval of the Python SDK's attempts to register again.
+const PYTHON_REDO_MS: u64 = 30_000;
+
+/// The first and the longest pause of the Rust SDK between attempts to connect.
+const RUST_RETRY_MS: (u64, u64) = (1_000, 64_000);
+
+/// The pause of the other SDKs between attempts to connect.
+const RETRY_MS: u64 = 200;
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Sdk {
     /// An SDK that disconnects when redirected, and re-registers as soon as it has reconnected.
@@ -24,14 +33,38 @@ pub enum Sdk {
     /// The Python SDK: ignores redirects, re-registers on a 30 s timer, and may replace its
     /// connection just after that.
     Python,
+    /// The Rust SDK: doubles its pause after each failed attempt to connect, and re-registers on a
+    /// 3 s timer.
+    Rust,
 }
 
 impl Sdk {
+    pub const ALL: [Self; 4] = [Self::FastReconnect, Self::Java, Self::Python, Self::Rust];
+
     pub fn client_version(self) -> &'static str {
         match self {
             Self::FastReconnect => "Simulated:v1",
             Self::Java => "Nacos-Java-Client:v2.5.1",
             Self::Python => "Nacos-Python-Client:v3.2.0",
+            Self::Rust => "Nacos-Rust-Client:0.8.0",
+        }
+    }
+
+    /// The pause after a failed attempt to connect, given the number of failures before it.
+    pub fn retry_pause_ms(self, failures: u32) -> u64 {
+        let (first_ms, longest_ms) = RUST_RETRY_MS;
+        match self {
+            Self::Rust => first_ms.saturating_mul(2_u64.saturating_pow(failures)).min(longest_ms),
+            Self::FastReconnect | Self::Java | Self::Python => RETRY_MS,
+        }
+    }
+
+    /// The longest pause of an SDK that retries slowly, and 0 for the others.
+    pub fn longest_pause_ms(self) -> u64 {
+        match self {
+            Self::FastReconnect | Self::Java => 0,
+            Self::Python => PYTHON_REDO_MS,
+            Self::Rust => RUST_RETRY_MS.1,
         }
     }
 
@@ -43,8 +76,8 @@ impl Sdk {
     pub fn reregistration_time_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
             Self::FastReconnect => return now_ms,
-            Self::Java => 3_000,
-            Self::Python => 30_000,
+            Self::Java | Self::Rust => 3_000,
+            Self::Python => PYTHON_REDO_MS,
         };
         let phase_ms = client as u64 * 7_919 % period_ms;
         (now_ms + phase_ms).next_multiple_of(period_ms) - phase_ms
@@ -54,7 +87,7 @@ impl Sdk {
 impl World {
     pub(super) fn on_redirect(&mut self, client: usize) {
         match self.clients[client].sdk {
-            Sdk::FastReconnect => self.disconnect_client(client),
+            Sdk::FastReconnect | Sdk::Rust => self.disconnect_client(client),
             Sdk::Java => self.schedule_connection_switch(client),
             Sdk::Python => {}
         }
