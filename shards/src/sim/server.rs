@@ -27,6 +27,11 @@ pub enum Input {
         conn: ConnKey,
         id_ms: u64,
     },
+    /// A trusted proxy reports the client of a new connection.
+    Proxied {
+        conn: ConnKey,
+        client: SocketAddr,
+    },
     Setup {
         conn: ConnKey,
         abilities: bool,
@@ -83,6 +88,7 @@ impl Input {
             | Input::Applied { .. }
             | Input::ProposalDone { .. } => None,
             Input::Connected { conn, .. }
+            | Input::Proxied { conn, .. }
             | Input::Setup { conn, .. }
             | Input::LockSetup { conn }
             | Input::Acquire { conn }
@@ -104,6 +110,7 @@ impl Input {
                 let peer = SocketAddr::from(([10, 1, 0, 1], 5_000));
                 Message::Connected { conn: *conn, peer, id_ms: *id_ms }
             }
+            Input::Proxied { conn, client } => Message::Proxied { conn: *conn, client: *client },
             Input::Setup { conn, abilities, client_version } => {
                 setup_message(*conn, "naming", client_version, *abilities)
             }

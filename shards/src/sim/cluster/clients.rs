@@ -9,6 +9,7 @@ use crate::sim::reading::List;
 use crate::sim::server::Input;
 use crate::sim::world::EPOCH_MS;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 const HEALTH_INTERVAL_MS: u64 = 5_000;
 
@@ -26,6 +27,10 @@ pub struct Client {
     /// The client no longer uses its connection, and closes it once it has another one.
     pub has_given_up: bool,
     pub holds_lock: bool,
+    /// Whether the client connects through the trusted proxy.
+    pub is_proxied: bool,
+    /// No attempt to connect succeeds before this time.
+    pub unreachable_until_ms: u64,
     /// The attempts to connect that have failed since the last connection.
     failed_connects: u32,
     /// True while the client opens a connection that will replace the current one.
@@ -171,6 +176,7 @@ impl World {
         let state = &self.clients[client];
         let is_connectable = |host: &usize| {
             state.watched_host.or(state.pinned_host).is_none_or(|chosen| chosen == *host)
+                && self.clock.now_ms >= state.unreachable_until_ms
                 && !(state.has_timeouts && self.wait_ms(*host) >= REQUEST_TIMEOUT_MS)
                 && self.hosts[*host].node.as_ref().is_some_and(|node| node.is_serving())
         };
@@ -210,6 +216,10 @@ impl World {
         let id_ms = EPOCH_MS + self.sessions;
         self.log(|_| format!("client {client} connects to node {host}"));
         self.clock.push(now_ms, Event::Input { at, core, input: Input::Connected { conn, id_ms } });
+        if self.clients[client].is_proxied {
+            let address = SocketAddr::from(([10, 1, 1, client as u8], 5_000));
+            self.send_input(client, Input::Proxied { conn, client: address });
+        }
         if self.clients[client].holds_lock {
             self.send_input(client, Input::LockSetup { conn });
             self.send_input(client, Input::Acquire { conn });
