@@ -55,6 +55,12 @@ fn cluster_invariants_hold_for_odd_seeds() {
     run_half_of_seeds(1);
 }
 
+/// A provider moves twice while a node is partitioned, and then connects to that node.
+#[test]
+fn provider_that_moves_twice_during_a_partition_stays_listed() {
+    run(459, None, false).unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 fn runs_are_deterministic() {
     for seed in 0..5 {
