@@ -18,6 +18,7 @@ pub mod moves;
 pub mod node;
 pub mod overload;
 pub mod phases;
+pub mod presence;
 pub mod rpc;
 pub mod sdk;
 pub mod truth;

@@ -4,6 +4,7 @@ mod clusters;
 mod moves;
 mod nodes;
 mod overload;
+mod presence;
 mod sharing;
 
 use nacre_shards::settings::PlantedBug;

@@ -33,6 +33,8 @@ pub struct Client {
     pub unreachable_until_ms: u64,
     /// The attempts to connect that have failed since the last connection.
     failed_connects: u32,
+    /// The process has ended, and never connects again.
+    pub is_dead: bool,
     /// True while the client opens a connection that will replace the current one.
     pub is_switching: bool,
     /// The client does not register again before this time.
@@ -185,7 +187,8 @@ impl World {
 
     /// Connects a disconnected client to a serving node, or retries later.
     pub(super) fn connect_client(&mut self, client: usize) {
-        if self.clients[client].online.is_some() || self.clients[client].is_switching {
+        let state = &self.clients[client];
+        if state.online.is_some() || state.is_switching || state.is_dead {
             return;
         }
         let serving = self.connectable_hosts(client);
@@ -310,6 +313,7 @@ impl World {
             self.on_request_confirmed(client, &op);
         }
         self.log(|_| format!("client {client} reads {}: {}", read.kind, read.json));
+        self.verify_presence(client)?;
         let is_reset = read.kind == "ConnectResetRequest";
         if let Reaction::Ack(request_id) | Reaction::AlwaysAck(request_id) = reaction
             && !(is_reset && self.clients[client].sdk == Sdk::Python)

@@ -5,6 +5,7 @@ use crate::message::call::{Call, RawAddress, RawName};
 use crate::message::result::CallResult;
 use crate::sim::client::Instance;
 use crate::sim::cluster::events::{Event, NodeRun};
+use crate::sim::cluster::presence::java_http::JavaHttp;
 use crate::sim::cluster::world::World;
 
 /// Intervals between heartbeats, and between retries of a failed call.
@@ -18,7 +19,7 @@ const HEARTBEAT_DELAY_MS_MAX: u64 = 4_000;
 const IN_FLIGHT_MS: u64 = 30_000;
 
 /// How long the Java SDK waits for a response. It sends no heartbeat meanwhile.
-const READ_TIMEOUT_MS: u64 = 50_000;
+pub(super) const READ_TIMEOUT_MS: u64 = 50_000;
 
 /// The cluster names that a client assigns to its instance in successive updates.
 const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7", "c8", "c9"];
@@ -47,6 +48,8 @@ pub struct HttpClient {
     next_change_ms: u64,
     /// The time by which the client's last registration has reached all nodes.
     pub replicated_ms: u64,
+    /// If set, the client follows the rules of the Java SDK 1.4 instead of those in this file.
+    pub java: Option<JavaHttp>,
 }
 
 impl HttpClient {
@@ -68,6 +71,7 @@ impl HttpClient {
             changes: 0,
             next_change_ms: 0,
             replicated_ms: 0,
+            java: None,
         }
     }
 
@@ -81,7 +85,7 @@ impl HttpClient {
     }
 
     /// The client's next call; `None` if it has nothing to send.
-    fn next_call(&self) -> Option<Call> {
+    pub(super) fn next_call(&self) -> Option<Call> {
         self.call_for(self.wants_registration, self.is_registered)
     }
 
@@ -107,6 +111,10 @@ impl HttpClient {
 
 impl World {
     pub(super) fn send_http_call(&mut self, client: usize) {
+        if self.http_clients[client].java.is_some() {
+            return self.on_java_timer(client);
+        }
+
         let now_ms = self.clock.now_ms;
         let is_clear = self.faults.clocks_agree || now_ms >= self.disrupted_until_ms;
         let state = &mut self.http_clients[client];
@@ -208,6 +216,10 @@ impl World {
 
     pub(super) fn on_http_result(&mut self, client: usize, number: u64, result: &CallResult) {
         self.log(|_| format!("beater {client} is told {result:?}"));
+        if self.http_clients[client].java.is_some() {
+            return self.on_java_result(client, number, result);
+        }
+
         let state = &mut self.http_clients[client];
         if state.call != number {
             return;

@@ -26,7 +26,7 @@ const FIRST_FAULT_MS: u64 = 4_000;
 const PROPAGATION_MS: u64 = 1_000;
 
 /// How long a stopping node waits for its clients to disconnect, in ms.
-const DRAIN_MS: u64 = 3_500;
+pub(super) const DRAIN_MS: u64 = 3_500;
 
 /// How long a client may take to notice that its server's machine has vanished, in ms.
 const DETECTION_MS_MAX: u64 = 6_000;

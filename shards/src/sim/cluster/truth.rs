@@ -1,6 +1,7 @@
 //! The cluster's oracle: tracks each instance's expected state and checks the served lists.
 
 use crate::key::{ConnKey, ServiceKey};
+use crate::sim::cluster::presence::expectations::Expectations;
 use crate::sim::reading::List;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +34,8 @@ impl InstanceHistory {
 pub struct Oracle {
     /// If set, a listed instance must stay listed and healthy while its client publishes it.
     pub is_strict: bool,
+    /// Empty except in the [presence](super::presence) scenarios.
+    pub expectations: Expectations,
     histories: BTreeMap<String, InstanceHistory>,
     served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
     /// The last instance list that each connection received for each service.
