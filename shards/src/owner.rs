@@ -319,7 +319,7 @@ impl OwnerState {
             }
             Request::Reachability(reachability) => {
                 self.log.set_cleanup_blocked(now, reachability.blocks_cleanup);
-                self.env.reachability = reachability;
+                self.env.set_reachability(now, reachability);
                 Reply::Done
             }
             Request::Execute { from, call } => {

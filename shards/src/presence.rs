@@ -11,7 +11,7 @@ mod departure;
 pub mod lease;
 pub mod limits;
 
-pub use absence::{Absence, Returns, Wait};
+pub use absence::{Absence, HeartbeatWait, Returns, Wait};
 pub use clock::{Delay, Elapsed, GraceClock};
 pub use cluster::{ClusterState, Reach};
 pub use departure::{Departure, LossCause, Symptom};

@@ -7,7 +7,7 @@ use crate::naming::host::HeartbeatTimes;
 use crate::naming::rules::NamingSettings;
 use crate::naming::services::ViewContext;
 use crate::owner::heartbeat::Timeouts;
-use crate::presence::{ClusterState, Elapsed, GraceClock};
+use crate::presence::{ClusterState, Elapsed, GraceClock, HeartbeatWait};
 use crate::settings::PlantedBug;
 use crate::time::{Lag, Lateness, Now};
 use ahash::RandomState;
@@ -29,6 +29,8 @@ pub struct OwnerEnv {
     pub all_stalls_ms: u64,
     pub lateness: Lateness,
     clock: GraceClock,
+    /// When the last member stopped being silent.
+    hang_ended_ms: Option<u64>,
     #[cfg(any(test, feature = "sim"))]
     pub planted: Option<PlantedBug>,
     /// The configured `cacheMillis` for instance lists. A runtime switch may override it.
@@ -56,6 +58,7 @@ impl OwnerEnv {
             all_stalls_ms: 0,
             lateness: Lateness::default(),
             clock: GraceClock::default(),
+            hang_ended_ms: None,
             #[cfg(any(test, feature = "sim"))]
             planted: None,
         }
@@ -109,6 +112,22 @@ impl OwnerEnv {
     #[cfg(not(any(test, feature = "sim")))]
     pub const fn has_bug(&self, _: PlantedBug) -> bool {
         false
+    }
+
+    pub fn set_reachability(&mut self, now: Now, reachability: Reachability) {
+        if self.cluster().silent_members > 0 {
+            self.hang_ended_ms = Some(now.tick_ms);
+        }
+        self.reachability = reachability;
+    }
+
+    pub fn heartbeat_wait(&self, now: Now, times: Timeouts, is_healthy: bool) -> HeartbeatWait {
+        HeartbeatWait {
+            interval_ms: self.heartbeat_interval(times.interval).into(),
+            unhealthy_ms: is_healthy.then_some(times.timeout.into()),
+            removal_ms: times.delete.into(),
+            since_hang_ms: self.hang_ended_ms.map(|at_ms| now.tick_ms.saturating_sub(at_ms)),
+        }
     }
 
     pub fn heartbeat_timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {

@@ -185,6 +185,10 @@ impl HeartbeatTable {
         self.records[at].registered
     }
 
+    pub fn set_latest_registration(&mut self, at: u32, registration: Registration) {
+        self.records[at].registered = registration;
+    }
+
     /// The registration that other nodes know. It is older than the latest one after a repeat.
     pub fn replicated_registration(&self, at: u32) -> Registration {
         self.records[at].identity

@@ -39,8 +39,7 @@ pub fn register_instances(
     let writable = cx.services.check_not_mirrored(key);
     match writable.and_then(|()| retention.store_local(cx, key, publisher, publication)) {
         Ok(id) => {
-            let has_moved = retention.has_just_moved(id, publisher)
-                || Retention::may_have_given_up(cx, id, publisher);
+            let has_moved = retention.has_just_moved(id, publisher);
             cx.services.on_connection_registered(cx.now, (id, publisher), age_ms.into(), has_moved);
             match replaced.filter(|_| waiter.response_stream().is_some()) {
                 Some(addresses) => CoreReply::Replaced { waiter, service: key.clone(), addresses },

@@ -124,17 +124,6 @@ impl Retention {
         self.resumed.contains_key(&(id, client))
     }
 
-    /// Whether a client may have come from a late node, which has not yet seen it leave.
-    pub(super) fn may_have_given_up(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
-        let service = cx.services.get_ref(id).filter(|it| it.replicated_entry().is_some());
-        let Some(service) = service.filter(|_| cx.env.cluster().is_late) else { return false };
-        let Some(own) = service.publishers.get(client) else { return false };
-
-        own.hosts().iter().any(|host| {
-            service.publishers.at_address(host.ip(), host.port()).any(|it| it.client != client)
-        })
-    }
-
     pub(super) fn is_reconnecting(
         &self,
         id: ServiceId,
@@ -159,7 +148,9 @@ impl Retention {
         publication: Box<Publication>,
     ) -> Result<ServiceId, String> {
         let id = cx.put_publication(key, publisher, publication, 0)?;
-        if self.on_registered(cx, id, publisher) && !publisher.uses_heartbeats() {
+        let has_superseded = self.on_registered(cx, id, publisher);
+        if !publisher.uses_heartbeats() && (has_superseded || may_have_given_up(cx, id, publisher))
+        {
             self.resumed.insert((id, publisher), cx.run_time_ms() + SECOND_RECONNECT_MS);
             send_ahead(cx, id, publisher);
         }
@@ -447,6 +438,16 @@ impl Retention {
             self.resumed.shrink_to_fit();
         }
     }
+}
+
+/// Whether a client may have come from a late node, which has not yet seen it leave.
+fn may_have_given_up(cx: &Context<'_>, id: ServiceId, client: ClientKey) -> bool {
+    let service = cx.env.cluster().is_late.then(|| cx.services.get_ref(id)).flatten();
+    let Some(publishers) = service.map(|it| &it.publishers) else { return false };
+
+    let hosts = publishers.get(client).map(Publication::hosts).unwrap_or_default();
+    let mut listings = hosts.iter().flat_map(|host| publishers.at_address(host.ip(), host.port()));
+    listings.any(|other| other.client != client)
 }
 
 fn add_flags(cx: &mut Context<'_>, id: ServiceId, client: ClientKey, added: Flags) {

@@ -7,7 +7,10 @@ use super::limits::{
 };
 use super::{Claim, ClientKind, Reason, Verdict};
 use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS};
-use nacre_types::absence::{BLOCKED_CALL_MS, GIVE_UP_MS, RECONNECT_MS, SLOW_REDO_MS};
+use nacre_types::absence::{BLOCKED_CALL_MS, GIVE_UP_MS, SLOW_REDO_MS};
+
+/// The time for a heartbeat to reach the responsible node, also after a failed attempt.
+const HEARTBEAT_MARGIN_MS: u64 = 5_000;
 
 /// Why a client is out of contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,11 +48,43 @@ pub struct Wait {
     pub absence: Absence,
     /// The time since the last contact with the client or its node.
     pub elapsed: Elapsed,
-    /// For an HTTP client, the silence after which it is unhealthy; `None` if it already is.
-    pub unhealthy_ms: Option<u64>,
-    /// For an HTTP client, the silence after which it is removed.
-    pub removal_ms: u64,
+    pub heartbeats: HeartbeatWait,
     pub returns: Returns,
+}
+
+/// What else matters in the wait for an HTTP client.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HeartbeatWait {
+    pub interval_ms: u64,
+    /// The silence after which it is unhealthy; `None` if it already is.
+    pub unhealthy_ms: Option<u64>,
+    /// The silence after which it is removed.
+    pub removal_ms: u64,
+    /// The time since the last member stopped being silent.
+    pub since_hang_ms: Option<u64>,
+}
+
+impl HeartbeatWait {
+    /// The silence after which the client's instance next changes.
+    fn timeout_ms(&self) -> u64 {
+        self.unhealthy_ms.map_or(self.removal_ms, |ms| ms.min(self.removal_ms))
+    }
+
+    /// The time for which the client's heartbeats may go to members that hang, after `silent_ms`.
+    fn blocked_remaining_ms(&self, silent_members: u8, silent_ms: u64) -> u64 {
+        let next_heartbeat_ms = self.interval_ms + HEARTBEAT_MARGIN_MS;
+        let remaining_ms = match (silent_members, self.since_hang_ms) {
+            (0, None) => 0,
+            // The member may have answered a heartbeat without passing it on.
+            (0, Some(since_ms)) => next_heartbeat_ms.saturating_sub(since_ms),
+            // A heartbeat may wait for each silent member in turn, and its successor once more.
+            (members, _) => {
+                let blocked_ms = (u64::from(members) + 1) * BLOCKED_CALL_MS;
+                (blocked_ms + next_heartbeat_ms).saturating_sub(silent_ms)
+            }
+        };
+        remaining_ms.min(EXTENSION_MS_MAX.saturating_sub(silent_ms))
+    }
 }
 
 impl Returns {
@@ -71,7 +106,7 @@ fn remaining_ms(wait_ms: u64, elapsed: Elapsed) -> u64 {
 
 impl Wait {
     pub fn new(absence: Absence, elapsed: Elapsed) -> Self {
-        Self { absence, elapsed, unhealthy_ms: None, removal_ms: 0, returns: Returns::default() }
+        Self { absence, elapsed, heartbeats: HeartbeatWait::default(), returns: Returns::default() }
     }
 
     pub(super) fn verdict(&self, claim: Claim, cluster: &ClusterState) -> Verdict {
@@ -85,12 +120,13 @@ impl Wait {
             };
         }
 
+        let removal_ms = self.heartbeats.removal_ms;
         let for_others_ms = self.cluster_remaining_ms(cluster).max(self.returns_remaining_ms());
         let until_ceiling_ms = match cluster.visibility {
             Reach::Isolated => u64::MAX,
-            _ => RETENTION_MS_MAX.max(self.removal_ms).saturating_sub(self.elapsed.real_ms),
+            _ => RETENTION_MS_MAX.max(removal_ms).saturating_sub(self.elapsed.real_ms),
         };
-        let is_removal_due = !is_silent || remaining_ms(self.removal_ms, self.elapsed) == 0;
+        let is_removal_due = !is_silent || remaining_ms(removal_ms, self.elapsed) == 0;
 
         match for_client_ms.max(for_others_ms).min(until_ceiling_ms) {
             0 if !is_removal_due && until_ceiling_ms > 0 => Verdict::MarkUnhealthy,
@@ -99,11 +135,6 @@ impl Wait {
             0 => Verdict::remove(Reason::Expired),
             remaining_ms => Verdict::Wait { remaining_ms },
         }
-    }
-
-    /// The silence after which an HTTP client's instance next changes.
-    fn timeout_ms(&self) -> u64 {
-        self.unhealthy_ms.map_or(self.removal_ms, |ms| ms.min(self.removal_ms))
     }
 
     /// The time that the client needs if the cluster is healthy.
@@ -120,8 +151,10 @@ impl Wait {
             Absence::Disconnected { grace_ms, pause_ms: None } => grace_ms.max(for_sdk_ms),
             Absence::NodeDeparted { is_sudden: false } => DISTRO_EXPIRY_MS.max(for_sdk_ms),
             Absence::NodeDeparted { is_sudden: true } => (2 * DISTRO_EXPIRY_MS).max(for_sdk_ms),
-            Absence::Silent { is_cut_off: true } => DISTRO_EXPIRY_MS.max(self.timeout_ms()),
-            Absence::Silent { is_cut_off: false } => self.timeout_ms(),
+            Absence::Silent { is_cut_off: true } => {
+                DISTRO_EXPIRY_MS.max(self.heartbeats.timeout_ms())
+            }
+            Absence::Silent { is_cut_off: false } => self.heartbeats.timeout_ms(),
         };
         remaining_ms(wait_ms, self.elapsed)
     }
@@ -135,7 +168,7 @@ impl Wait {
             (Reach::Complete, _) => 0,
             // An isolated node rejects heartbeats, so its HTTP clients fail over to the quorum.
             (Reach::MemberUnreachable, Absence::Silent { is_cut_off: false }) => 0,
-            (Reach::MemberUnreachable, Absence::Handover) => real(self.timeout_ms()),
+            (Reach::MemberUnreachable, Absence::Handover) => real(self.heartbeats.timeout_ms()),
             (Reach::MemberUnreachable, _) => real(cluster.retention_ms),
             (Reach::Incomplete | Reach::Fragmented, _) => {
                 remaining_ms(cluster.retention_ms, self.elapsed)
@@ -145,12 +178,9 @@ impl Wait {
 
         let uses_heartbeats =
             matches!(self.absence, Absence::Silent { .. } | Absence::Handover | Absence::Unchecked);
-        if !uses_heartbeats || cluster.silent_members == 0 {
-            return for_view_ms;
-        }
-        // A heartbeat may wait for each silent member in turn, and its successor once more.
-        let blocked_ms = (u64::from(cluster.silent_members) + 1) * BLOCKED_CALL_MS + RECONNECT_MS;
-        for_view_ms.max(real(blocked_ms.min(EXTENSION_MS_MAX)))
+        let for_hang_ms =
+            self.heartbeats.blocked_remaining_ms(cluster.silent_members, self.elapsed.real_ms);
+        for_view_ms.max(if uses_heartbeats { for_hang_ms } else { 0 })
     }
 
     fn returns_remaining_ms(&self) -> u64 {

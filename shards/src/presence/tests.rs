@@ -35,7 +35,8 @@ fn orphan() -> Claim {
 
 /// A wait with the default timeouts of an HTTP client that is already unhealthy.
 fn wait(absence: Absence, elapsed: Elapsed) -> Wait {
-    Wait { removal_ms: 30_000, ..Wait::new(absence, elapsed) }
+    let heartbeats = HeartbeatWait { interval_ms: 5_000, removal_ms: 30_000, ..Default::default() };
+    Wait { heartbeats, ..Wait::new(absence, elapsed) }
 }
 
 /// The first second in which the claim is removed. `wait_at` gets the real time in ms.
@@ -136,13 +137,21 @@ fn an_http_client_may_wait_for_each_silent_member() {
     });
 
     assert_eq!(seconds, [110, 160, 180]);
+
+    let after_a_hang_of_a_minute = |ms: u64| {
+        let mut wait = wait(SILENT, Elapsed::on_time(ms));
+        wait.heartbeats.since_hang_ms = Some(ms.saturating_sub(60_000));
+        wait
+    };
+    assert_eq!(removal_s(orphan(), cluster(Reach::Complete), after_a_hang_of_a_minute), 70);
 }
 
 #[test]
 fn a_silent_http_client_is_marked_unhealthy_unless_its_heartbeats_may_go_elsewhere() {
     let own = Claim { presence: Presence::Live, peer: None, ..orphan() };
     let verdict = |claim, visibility, ms| {
-        let wait = Wait { unhealthy_ms: Some(15_000), ..wait(SILENT, Elapsed::on_time(ms)) };
+        let mut wait = wait(SILENT, Elapsed::on_time(ms));
+        wait.heartbeats.unhealthy_ms = Some(15_000);
         judge(claim, Evidence::Waited(wait), &cluster(visibility))
     };
 

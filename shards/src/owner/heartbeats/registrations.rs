@@ -3,7 +3,7 @@
 
 use crate::distro::Route;
 use crate::distro::registration::Registration;
-use crate::key::{ClientKey, PeerId, ServiceKey};
+use crate::key::{ClientKey, ServiceKey};
 use crate::message::checked_call::InstanceAddr;
 use crate::naming::host::{HeartbeatTimes, Host, Publication};
 use crate::naming::publishers::Listing;
@@ -27,6 +27,13 @@ fn registrations_at<'a>(
     let listings = service.publishers.at_address(ip, port);
     let of_heartbeats = listings.filter(move |it| is_searched && it.client.uses_heartbeats());
     of_heartbeats.map(|it| (Registration::from_client(it.client), it))
+}
+
+/// Ignores the health, which each node judges itself for a copy without an owner.
+fn has_same_data(publication: &Publication, host: &Host) -> bool {
+    let mut copy = publication.clone();
+    copy.set_healthy(host.healthy());
+    copy.hosts() == std::slice::from_ref(host)
 }
 
 impl Heartbeats {
@@ -145,8 +152,14 @@ impl Heartbeats {
         }
         let Some(id) = cx.services.find(key) else { return true };
         if let Some(at) = self.table.find(id, ip, port)
-            && self.table.latest_registration(at) > registration
+            && self.table.latest_registration(at) >= registration
         {
+            // Two nodes that take a client over together rarely choose the same id. Choose again.
+            if self.table.latest_registration(at) == registration {
+                let next = self.unique_registration(cx, registration.time_ms() + 1, key, ip, port);
+                self.table.set_latest_registration(at, next);
+            }
+
             // The local registration wins. If it is a repeat, peers lack it, so replicate it.
             self.rekey_client(cx, id, at);
             return false;
@@ -157,7 +170,7 @@ impl Heartbeats {
         }
         // A copy that no node owns will expire, so it must not block an identical registration.
         let is_copy = |other: Listing<'_>| {
-            other.client.is_from(PeerId::MOVING) && other.publication.hosts() == publication.hosts()
+            !retention.claim_of(other).is_live() && has_same_data(other.publication, host)
         };
         let (claim, cluster) = (retention.claim(client, 0, Arrival::Now), cx.env.cluster());
         registrations_at(cx.env, service, (ip, port)).all(|(_, other)| {

@@ -11,14 +11,14 @@ use crate::presence::{
 };
 
 fn judge_silence(
+    cx: &Context<'_>,
     retention: &Retention,
     silence: Silence,
     (is_cut_off, elapsed): (bool, Elapsed),
     cluster: &ClusterState,
 ) -> Verdict {
     let wait = Wait {
-        unhealthy_ms: silence.healthy.then_some(silence.times.timeout.into()),
-        removal_ms: silence.times.delete.into(),
+        heartbeats: cx.env.heartbeat_wait(cx.now, silence.times, silence.healthy),
         ..Wait::new(Absence::Silent { is_cut_off }, elapsed)
     };
     let claim = retention.claim(silence.publisher, 0, Arrival::Unlisted);
@@ -56,7 +56,7 @@ impl Heartbeats {
         let is_cut_off = cx.env.reachability.unreachable.contains(&silence.route);
         let elapsed = cx.elapsed(silence.since_ms);
         let Silence { service: id, publisher, .. } = silence;
-        match judge_silence(retention, silence, (is_cut_off, elapsed), &cx.env.cluster()) {
+        match judge_silence(cx, retention, silence, (is_cut_off, elapsed), &cx.env.cluster()) {
             Verdict::Keep => self.table.postpone_timer(at, now_ms, u64::MAX, elapsed.real_ms),
             Verdict::Wait { remaining_ms } => {
                 self.table.postpone_timer(at, now_ms, remaining_ms, elapsed.real_ms);
@@ -90,6 +90,7 @@ impl Heartbeats {
         for at in 0..self.table.index_bound() {
             if let Some(silence) = self.table.silence(at).filter(|it| it.route != Route::DIRECT)
                 && let Verdict::Retain(absence) = judge_silence(
+                    cx,
                     retention,
                     Silence { healthy: true, ..silence },
                     on_peers,

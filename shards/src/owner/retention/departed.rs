@@ -279,15 +279,13 @@ fn silence(cx: &Context<'_>, service: &Service, listing: Listing<'_>, page: &Pag
     let is_cut_off = Flags::DIRECT.are_set_in(listing.version)
         || page.peer == PeerId::PREVIOUS_RUN
         || !cx.env.is_health_check_enabled();
-    let wait = new_wait(cx, service, listing, Absence::Silent { is_cut_off }, page.elapsed);
+    let mut wait = new_wait(cx, service, listing, Absence::Silent { is_cut_off }, page.elapsed);
 
     // Its heartbeats could not succeed until the departure was noticed.
-    Wait {
-        unhealthy_ms: wait.unhealthy_ms.map(|ms| ms + MEMBER_TIMEOUT_MS),
-        removal_ms: wait.removal_ms + MEMBER_TIMEOUT_MS,
-        returns: page.returns,
-        ..wait
-    }
+    let heartbeats = &mut wait.heartbeats;
+    heartbeats.unhealthy_ms = heartbeats.unhealthy_ms.map(|ms| ms + MEMBER_TIMEOUT_MS);
+    heartbeats.removal_ms += MEMBER_TIMEOUT_MS;
+    Wait { returns: page.returns, ..wait }
 }
 
 /// Returns the services of the page that starts at `from`, and the number of their publications.

@@ -143,8 +143,7 @@ pub(super) fn new_wait(
 
     let times = cx.env.heartbeat_timeouts(service.apply_override(host).heartbeat_times());
     let can_fail = host.healthy() && cx.env.is_health_check_enabled();
-    let unhealthy_ms = can_fail.then_some(times.timeout.into());
-    Wait { unhealthy_ms, removal_ms: times.delete.into(), ..wait }
+    Wait { heartbeats: cx.env.heartbeat_wait(cx.now, times, can_fail), ..wait }
 }
 
 /// The address by which a gRPC provider is recognized across its connections.

@@ -51,13 +51,13 @@ impl World {
 
         let ms = self.random.in_range(20_000, 80_000);
         self.inject_fault(host, Fault::Stall { ms });
-        self.oracle.expectations.record_freeze(host, self.clock.now_ms + ms);
+        let thaw_ms = self.clock.now_ms + ms;
+        self.oracle.expectations.record_freeze(host, thaw_ms);
         self.kill_http_victims(HANG_BOUND_MS)?;
 
-        // A heartbeat that has waited in the socket looks new to the thawed node.
+        // The freeze does not count for the node's own clients, whose heartbeats may have waited.
         for client in 0..VICTIMS {
-            let read_ms = self.java(client).read_ms;
-            self.restart_timeout(client, read_ms);
+            self.restart_timeout(client, thaw_ms);
         }
         Ok(())
     }

@@ -62,8 +62,6 @@ pub struct JavaHttp {
     request: u64,
     /// When a node last accepted a heartbeat or a registration.
     pub heartbeat_ms: u64,
-    /// When the last request that was sent is read, which is later if its node hangs.
-    pub read_ms: u64,
     /// When the client was first told that its instance is unknown.
     unknown_ms: Option<u64>,
 }
@@ -79,7 +77,6 @@ impl World {
             timer_ms: until_ms,
             request: 0,
             heartbeat_ms: 0,
-            read_ms: 0,
             unknown_ms: None,
         });
 
@@ -200,10 +197,8 @@ impl World {
         self.log(|_| format!("beater {client} asks node {}: {call:?}", at.host));
         self.summary.heartbeats += 1;
 
-        let read_ms = now_ms + self.wait_ms(at.host);
         let java = self.java(client);
         java.request += 1;
-        java.read_ms = java.read_ms.max(read_ms);
         let number = java.request;
         self.clock.push(now_ms + 1, Event::Call { at, client, number, call });
 

@@ -1,5 +1,6 @@
 //! Providers that die while a node stutters, is overloaded or is frozen.
 
+use crate::limits::MEMBER_TIMEOUT_MS;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::faults::Fault;
 use crate::sim::cluster::lag::Slowness;
@@ -86,7 +87,12 @@ impl World {
         self.watch_randomly(10_000, 20_000)?;
 
         // The close waits in the backlog once, and the removal for two round trips of its link.
-        self.kill_provider(victim, Death::Close, 3 * ms + CEILING_MS + CEILING_MARGIN_MS);
+        // If all nodes are that slow, none has a quorum, so the ceiling applies only afterwards.
+        let bound_ms = match is_everywhere {
+            true => until_ms + RECOVERY_MS - self.clock.now_ms,
+            false => 3 * ms + CEILING_MS + CEILING_MARGIN_MS,
+        };
+        self.kill_provider(victim, Death::Close, bound_ms);
         self.watch_until(until_ms + RECOVERY_MS)
     }
 
@@ -101,6 +107,9 @@ impl World {
         let thaw_ms = self.clock.now_ms + ms;
         self.inject_fault(frozen, Fault::Stall { ms });
         self.oracle.expectations.record_freeze(frozen, thaw_ms);
+
+        // Until the peers notice the freeze, the old publication counts as that of a live client.
+        self.watch(MEMBER_TIMEOUT_MS + CHECK_INTERVAL_MS)?;
 
         let mut endings = Vec::new();
         while self.clock.now_ms + ENDING_BOUND_MS < thaw_ms {
