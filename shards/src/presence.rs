@@ -62,7 +62,7 @@ pub struct Claim {
 }
 
 /// What this node has learned about a claim. `has_successor` means that for each of its addresses,
-/// another claim [`supersedes`] it.
+/// a live claim [`supersedes`] it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Evidence {
     /// The client has deregistered on this node.

@@ -80,7 +80,7 @@ impl Retention {
         !self.departed.is_empty() || service.publishers.retained_count() > 0
     }
 
-    /// Whether other clients' claims supersede `claim` at all of its addresses.
+    /// Whether the claims of other, live clients supersede `claim` at all of its addresses.
     fn has_successor(
         &self,
         service: &Service,
@@ -89,10 +89,9 @@ impl Retention {
         cluster: &ClusterState,
     ) -> bool {
         publication.hosts().iter().all(|host| {
-            let mut others = service.publishers.at_address(host.ip(), host.port());
-            others.any(|other| {
-                other.client != client && presence::supersedes(self.claim_of(other), claim, cluster)
-            })
+            let listings = service.publishers.at_address(host.ip(), host.port());
+            let mut others = listings.filter(|it| it.client != client).map(|it| self.claim_of(it));
+            others.any(|other| other.is_live() && presence::supersedes(other, claim, cluster))
         })
     }
 
