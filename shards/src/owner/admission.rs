@@ -8,9 +8,6 @@ use crate::naming::host::{Publication, estimate_list_bytes};
 use crate::naming::publishers::{Publishers, footprint};
 use crate::owner::context::Context;
 
-/// Maximum publications scanned to find the one that an over-limit registration would replace.
-const REPLACEMENT_SEARCH_MAX: usize = 32_768;
-
 /// Checks a local client's registration against the memory budget and quotas. `publisher` is `None`
 /// for a new HTTP client. A reconnecting client is still listed under its old connection, so a
 /// registration is admitted as a replacement if exactly one existing one has the same addresses.
@@ -72,7 +69,8 @@ fn only_publication_at_addresses<'a>(
     publication: &Publication,
 ) -> Option<&'a Publication> {
     let hosts = publication.hosts();
-    let others = publishers.versioned().take(REPLACEMENT_SEARCH_MAX).map(|(.., it)| it);
+    let first = hosts.first()?;
+    let others = publishers.at_address(first.ip(), first.port()).map(|it| it.publication);
     let mut same = others.filter(|other| {
         let mut pairs = other.hosts().iter().zip(hosts);
         other.hosts().len() >= hosts.len()

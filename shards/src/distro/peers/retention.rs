@@ -30,11 +30,6 @@ impl Peers {
         })
     }
 
-    /// The retention conditions that were last sent to the cores.
-    pub fn retention_conditions(&self) -> ClusterState {
-        self.reachability.conditions
-    }
-
     /// The addresses of connected members whose links have been down or failing for a while.
     pub fn down_peers(&self) -> Vec<String> {
         let down = self.senders.values().filter(|peer| peer.has_links_down(self.last_tick_ms));

@@ -150,7 +150,7 @@ impl Node {
         let absence = Absence::NodeDeparted { is_sudden: false };
         let evidence = Evidence::Waited(Wait::new(absence, Elapsed::on_time(sweep.absent_ms)));
         let verdict =
-            judge(Claim::of_departed(sweep.peer), evidence, &self.peers.retention_conditions());
+            judge(Claim::of_departed(sweep.peer), evidence, &self.peers.reachability.conditions);
 
         let has_expired = verdict.removal().is_some();
         SweepReport { left: u32::from(!has_expired), has_expired, ..SweepReport::default() }
@@ -345,13 +345,13 @@ fn view_for_retention_is_incomplete_until_a_long_repair_has_ended() {
     node.compared_slots = 3_000;
     node.run_for(6 * SYNC_MS_MAX);
 
-    let conditions = node.peers.retention_conditions();
+    let conditions = node.peers.reachability.conditions;
     assert_eq!((conditions.visibility, conditions.is_synced), (Reach::Incomplete, false));
     assert_eq!(node.assessment.visibility, Reach::Complete);
 
     node.compared_slots = SLOTS as usize;
     node.run_for(TICK_MS);
 
-    let conditions = node.peers.retention_conditions();
+    let conditions = node.peers.reachability.conditions;
     assert_eq!((conditions.visibility, conditions.is_synced), (Reach::Complete, true));
 }
