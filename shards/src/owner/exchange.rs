@@ -122,6 +122,14 @@ impl DistroExchange {
         }
     }
 
+    /// Sends the change that has just been recorded for a client ahead of the others, as `item`.
+    pub fn promote_last_change(&mut self, service: &ServiceKey, client: ClientKey, item: Vec<u8>) {
+        if self.encoded.len() < DISTRO_CHANGES_MAX {
+            self.dirty.pop_back_if(|last| last.client == client && last.service == *service);
+            self.send_with_priority(service, item);
+        }
+    }
+
     pub fn mismatched_slots(&mut self, peer: PeerId, digests: &DigestSpan) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.peers.entry(peer).or_insert_with(fresh).mismatched_slots(digests)

@@ -462,7 +462,7 @@ fn send_ahead(cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
     let origin = Origin::from_client(client, cx.env.core);
     if let Some((origin, own)) = origin.zip(service.publishers.listing(client)) {
         let item = item::encode_put(&service.key, origin, own.version, own.publication);
-        distro.send_with_priority(&service.key, item);
+        distro.promote_last_change(&service.key, client, item);
     }
 }
 

@@ -193,3 +193,15 @@ fn a_thawed_node_drops_a_provider_that_has_stopped_on_its_new_node() {
         assert_eq!((ports(&old, 1).is_empty(), ports(&new, 1).is_empty()), (has_stopped, true));
     }
 }
+
+#[test]
+fn a_moved_instance_is_replicated_once() {
+    let [mut old, mut new] = [(); 2].map(|()| new_cluster_node());
+    publish(&mut old, 1, 1, 80);
+    replicate(&mut old, OLD_PEER, &mut new);
+    new.retention.set_departed(OLD_PEER, true);
+
+    publish(&mut new, 1, 1, 80);
+
+    assert_eq!(take_changes(&mut new).0.len(), 1);
+}
