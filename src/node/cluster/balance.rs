@@ -21,7 +21,7 @@ pub const ROUND_SECONDS: u64 = 2;
 /// Rounds for which an imbalance must last, and after which the effect of redirects is checked.
 const WINDOW_ROUNDS: usize = 5;
 
-/// Redirects have an effect if the excess falls by at least this percentage of their number.
+/// Redirects have an effect if the clients fall by at least this percentage of their number.
 const EFFECTIVE_PERCENT: u64 = 25;
 
 /// The first and the longest pause after redirects without effect: 1 and 32 minutes.
@@ -51,6 +51,7 @@ pub struct Rebalancer {
 /// The redirects of one window.
 #[derive(Debug)]
 struct Attempt {
+    clients_before: u64,
     excess_before: u64,
     redirected: u64,
     rounds: usize,
@@ -66,7 +67,7 @@ impl Rebalancer {
             false => self.overloaded_counts.clear(),
         }
 
-        if self.conclude_attempt(excess) {
+        if self.conclude_attempt(local, excess) {
             return RebalanceStep::BackOff;
         }
         if self.paused_rounds > 0 {
@@ -81,7 +82,12 @@ impl Rebalancer {
             return RebalanceStep::Wait;
         }
 
-        self.attempt.get_or_insert(Attempt { excess_before: excess, redirected: 0, rounds: 0 });
+        self.attempt.get_or_insert(Attempt {
+            clients_before: local,
+            excess_before: excess,
+            redirected: 0,
+            rounds: 0,
+        });
         let limit = (local * PERCENT_PER_SECOND * ROUND_SECONDS).div_ceil(100);
         RebalanceStep::Redirect(limit.min(PER_SECOND_MAX * ROUND_SECONDS).min(lasting_excess))
     }
@@ -93,13 +99,15 @@ impl Rebalancer {
     }
 
     /// At the end of a window, pauses if its redirects had no effect. True for the first pause.
-    fn conclude_attempt(&mut self, excess: u64) -> bool {
+    fn conclude_attempt(&mut self, clients: u64, excess: u64) -> bool {
         self.attempt.iter_mut().for_each(|attempt| attempt.rounds += 1);
         let Some(attempt) = self.attempt.take_if(|it| it.rounds == WINDOW_ROUNDS) else {
             return false;
         };
 
-        let moved = attempt.excess_before.saturating_sub(excess);
+        // The excess also grows when an empty node joins, and the count when the whole fleet grows.
+        let by_count = attempt.clients_before.saturating_sub(clients);
+        let moved = attempt.excess_before.saturating_sub(excess).max(by_count);
         if moved * 100 >= attempt.redirected * EFFECTIVE_PERCENT {
             self.backoff_rounds = 0;
             return false;
@@ -225,6 +233,21 @@ mod tests {
 
         let gaps = steps.windows(2).map(|pair| pair[1].0 - pair[0].0 - 1).filter(|gap| *gap > 0);
         assert_eq!(Vec::from_iter(gaps.take(7)), [30, 60, 120, 240, 480, 960, 960]);
+    }
+
+    #[test]
+    fn rebalancing_continues_when_an_empty_node_returns() {
+        let (mut rebalancer, mut moved) = (Rebalancer::default(), 0);
+        for round in 0..20 {
+            let others = if round < 7 { &[moved][..] } else { &[moved, 0] };
+            match rebalancer.next_step(600 - moved, others) {
+                RebalanceStep::Redirect(count) => {
+                    rebalancer.record_redirects(count);
+                    moved += count;
+                }
+                step => assert!(round < 4, "{step:?} in round {round}"),
+            }
+        }
     }
 
     #[test]
