@@ -127,10 +127,15 @@ pub(super) async fn run_core(
         task.await;
     }
     reactor.await;
-    if let Some(replica) = &replica {
-        durable::stop_raft_group(replica, &shared.settings).await;
-    }
-    future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
+
+    // The shard no longer responds, so a further request on an open connection would hang.
+    let close_http = future::or(server.close(), wait_for_forced_stop(&shared.stop));
+    let stop_raft = async {
+        if let Some(replica) = &replica {
+            durable::stop_raft_group(replica, &shared.settings).await;
+        }
+    };
+    future::zip(close_http, stop_raft).await;
     Ok(())
 }
 
