@@ -31,7 +31,9 @@ pub use connect::{connect, with_timeout};
 pub use deadline::{resolve, resolve_blocking};
 pub use descriptors::{EventFlags, EventListener, Pollable, WatchGuard, watch_descriptor};
 pub use fallback::{FALLBACK_DELAY, connect_any};
-pub use late::{lateness, pause_thread_if_late, set_lateness, yield_to_clients};
+pub use late::{
+    lateness, pause_thread_if_late, set_lateness, with_timeout_on_time, yield_to_clients,
+};
 pub use slices::{for_each, yield_if_slice_ended};
 pub use task_local::with_task_local;
 pub use threads::{Thread, spawn_thread, spawn_thread_on};

@@ -9,7 +9,7 @@ use super::stream::PeerStream;
 use super::wire::{MessageReader, Outbox};
 use bytes::{BufMut, Bytes};
 use futures_lite::future;
-use nacre_runtime::executor::{now, sleep, with_timeout};
+use nacre_runtime::executor::{now, sleep, with_timeout, with_timeout_on_time};
 use nacre_storage::raft::network::{CallError, PeerChannel, ResponseFuture, Transport};
 use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel, spawn};
 use std::cell::{Cell, RefCell};
@@ -213,7 +213,11 @@ impl Link {
             self.calls.borrow_mut().remove(&number);
             return Err(CallError::NotSent("the send queue to this peer is full".to_owned()));
         }
-        if let Some(result) = with_timeout(timeout, outcome).await {
+        let result = match service {
+            Service::Hello => with_timeout_on_time(timeout, outcome).await,
+            _ => with_timeout(timeout, outcome).await,
+        };
+        if let Some(result) = result {
             let closed = || CallError::NoResponse("the connection was closed".to_owned());
             return result.unwrap_or_else(|_| Err(closed()));
         }
