@@ -5,7 +5,7 @@
 
 use nacre_shards::durable::locks::table::LockTable;
 use nacre_shards::presence::lease::{self, LeaseAge};
-use nacre_shards::presence::{Delay, GraceClock};
+use nacre_shards::presence::{Delay, Elapsed, GraceClock};
 use nacre_types::lag::Lateness;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -99,7 +99,10 @@ impl LeaseTimers {
     fn remaining_ms(&self, timer: Timer) -> u64 {
         let age = LeaseAge {
             in_term: self.clock.elapsed(timer.started_ms.max(self.term_start_ms), self.now_ms),
-            with_leader_ms: self.with_leader_ms - timer.with_leader_ms,
+            in_total: Elapsed {
+                real_ms: self.with_leader_ms - timer.with_leader_ms,
+                ..self.clock.elapsed(timer.started_ms, self.now_ms)
+            },
         };
         lease::remaining_ms(timer.timeout_ms.into(), age)
     }
@@ -177,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_restarts_a_lease_unless_that_extends_it_by_three_minutes() {
+    fn a_new_leader_restarts_a_lease_unless_the_previous_one_has_extended_it() {
         for (before, expected) in [(Leadership::None, 20), (Leadership::Remote, 0)] {
             let mut node = Node::with_lease();
             assert_eq!(node.run(2_000, Delay::None, before), None);
