@@ -459,7 +459,7 @@ impl HomeState {
             session.end(env, departure, turn);
         }
 
-        let retention = conns.retain_reason(conn, departure, trigger);
+        let retention = conns.retain_reason(env, conn, (departure, trigger), turn.now.tick_ms);
         self.release_connection(conn, retention, turn);
         true
     }

@@ -339,7 +339,7 @@ pub enum RetainReason {
     /// The client was lost through this node or its proxy: the grace period begins.
     Disconnected,
     /// The client may have given up on this node, and needs up to `pause_ms` to register again.
-    Abandoned { pause_ms: u32 },
+    Abandoned { pause_ms: u32, was_overloaded: bool },
 }
 
 /// Encodes the response to a gRPC request, on the connection's home core.

@@ -70,7 +70,7 @@ pub enum Evidence {
     /// The client's connection has ended, and [`Departure`] shows an exit.
     Exited { has_just_moved: bool, has_successor: bool, grace_ms: u64 },
     /// The client's connection has ended, and it is expected on another one.
-    Lost { has_successor: bool, grace_ms: u64, pause_ms: Option<u64> },
+    Lost { has_successor: bool, absence: Absence },
     /// Another client has registered the same addresses. A tombstone is such a claim too.
     Contested { by: Claim, is_local_request: bool },
     /// A client has deregistered the address, on a connection that had not registered it.
@@ -179,11 +179,9 @@ pub fn judge(claim: Claim, evidence: Evidence, cluster: &ClusterState) -> Verdic
         // An SDK that loses its old connection while it reconnects does so a second time.
         Evidence::Exited { grace_ms, .. } => {
             let grace_ms = grace_ms.min(RECONNECT_MS);
-            Verdict::Retain(Absence::Disconnected { grace_ms, pause_ms: None })
+            Verdict::Retain(Absence::Disconnected { grace_ms })
         }
-        Evidence::Lost { grace_ms, pause_ms, .. } => {
-            Verdict::Retain(Absence::Disconnected { grace_ms, pause_ms })
-        }
+        Evidence::Lost { absence, .. } => Verdict::Retain(absence),
         Evidence::Contested { by, is_local_request } => {
             let reason = released_or(is_local_request, Reason::Superseded);
             remove_if(supersedes(by, claim, cluster), reason)

@@ -211,16 +211,18 @@ impl Retention {
         reason: RetainReason,
     ) {
         let Some(id) = cx.services.find(key) else { return };
-        let pause_ms = match reason {
+        let grace_ms = cx.env.rules.redirect_grace_ms;
+        let absence = match reason {
             RetainReason::SlowRedo => return add_flags(cx, id, client, Flags::SLOW_REDO),
             RetainReason::Redirected => return add_flags(cx, id, client, Flags::RETAINED),
-            RetainReason::Disconnected => None,
-            RetainReason::Abandoned { pause_ms } => Some(u64::from(pause_ms)),
+            RetainReason::Disconnected => Absence::Disconnected { grace_ms },
+            RetainReason::Abandoned { pause_ms, was_overloaded } => {
+                Absence::Abandoned { grace_ms: grace_ms + u64::from(pause_ms), was_overloaded }
+            }
         };
 
         let has_successor = self.has_moved(cx, id, client, Presence::Retained);
-        let grace_ms = cx.env.rules.redirect_grace_ms;
-        self.apply(cx, id, client, Evidence::Lost { has_successor, grace_ms, pause_ms });
+        self.apply(cx, id, client, Evidence::Lost { has_successor, absence });
     }
 
     /// Handles the deregistration of an address that a local client had not registered again.

@@ -15,9 +15,11 @@ const HEARTBEAT_MARGIN_MS: u64 = 5_000;
 /// Why a client is out of contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Absence {
-    /// Its connection has ended. `pause_ms` is its SDK's longest pause, if it has ended the
-    /// connection itself, and so needs no time to notice that.
-    Disconnected { grace_ms: u64, pause_ms: Option<u64> },
+    /// This node or its proxy has ended its connection, or has told it to move.
+    Disconnected { grace_ms: u64 },
+    /// It has closed its connection to a late node. `grace_ms` includes its SDK's longest pause.
+    /// Unless the node `was_overloaded`, no SDK had a reason to give up, so it has probably exited.
+    Abandoned { grace_ms: u64, was_overloaded: bool },
     /// Its node has departed. `is_sudden`: its service would exceed `nacre.naming.sudden-loss`.
     NodeDeparted { is_sudden: bool },
     /// A repair has shown that the gRPC client has left its node, possibly for another one.
@@ -27,7 +29,7 @@ pub enum Absence {
     /// The HTTP client was dropped by its node, so another node may have taken it over.
     Handover,
     /// This node has stopped checking the HTTP client, which may have reached no other node.
-    Unchecked,
+    Unchecked { is_cut_off: bool },
 }
 
 /// The signs that a client is on its way back.
@@ -111,11 +113,12 @@ impl Wait {
 
     pub(super) fn verdict(&self, claim: Claim, cluster: &ClusterState) -> Verdict {
         let is_silent = matches!(self.absence, Absence::Silent { .. });
+        let is_cut_off = self.absence == Absence::Silent { is_cut_off: true };
         let is_checked_here = is_silent && claim.peer.is_none();
         let for_client_ms = self.client_remaining_ms(claim);
         if is_checked_here && cluster.may_miss_heartbeats() {
             return match for_client_ms {
-                0 => Verdict::Retain(Absence::Unchecked),
+                0 => Verdict::Retain(Absence::Unchecked { is_cut_off }),
                 remaining_ms => Verdict::Wait { remaining_ms },
             };
         }
@@ -146,9 +149,9 @@ impl Wait {
         let for_message = |ms: u64| ms.saturating_sub(self.elapsed.counted_ms(GIVE_UP_MS));
         let wait_ms = match self.absence {
             Absence::Dropped => return for_message(DISTRO_COMPARE_MS),
-            Absence::Handover | Absence::Unchecked => return for_message(HANDOVER_MS),
-            Absence::Disconnected { grace_ms, pause_ms: Some(pause_ms) } => grace_ms + pause_ms,
-            Absence::Disconnected { grace_ms, pause_ms: None } => grace_ms.max(for_sdk_ms),
+            Absence::Handover | Absence::Unchecked { .. } => return for_message(HANDOVER_MS),
+            Absence::Abandoned { grace_ms, .. } => grace_ms,
+            Absence::Disconnected { grace_ms } => grace_ms.max(for_sdk_ms),
             Absence::NodeDeparted { is_sudden: false } => DISTRO_EXPIRY_MS.max(for_sdk_ms),
             Absence::NodeDeparted { is_sudden: true } => (2 * DISTRO_EXPIRY_MS).max(for_sdk_ms),
             Absence::Silent { is_cut_off: true } => {
@@ -165,19 +168,24 @@ impl Wait {
         let for_view_ms = match (cluster.visibility, self.absence) {
             // The client has left its node, and no other node has taken it over.
             (_, Absence::Handover | Absence::Dropped) if cluster.is_synced => 0,
-            (Reach::Complete, _) => 0,
+            (Reach::Isolated, _) => u64::MAX,
+            (Reach::Complete, _) | (_, Absence::Abandoned { was_overloaded: false, .. }) => 0,
             // An isolated node rejects heartbeats, so its HTTP clients fail over to the quorum.
-            (Reach::MemberUnreachable, Absence::Silent { is_cut_off: false }) => 0,
+            (
+                Reach::MemberUnreachable,
+                Absence::Silent { is_cut_off: false } | Absence::Unchecked { is_cut_off: false },
+            ) => 0,
             (Reach::MemberUnreachable, Absence::Handover) => real(self.heartbeats.timeout_ms()),
             (Reach::MemberUnreachable, _) => real(cluster.retention_ms),
             (Reach::Incomplete | Reach::Fragmented, _) => {
                 remaining_ms(cluster.retention_ms, self.elapsed)
             }
-            (Reach::Isolated, _) => u64::MAX,
         };
 
-        let uses_heartbeats =
-            matches!(self.absence, Absence::Silent { .. } | Absence::Handover | Absence::Unchecked);
+        let uses_heartbeats = matches!(
+            self.absence,
+            Absence::Silent { .. } | Absence::Handover | Absence::Unchecked { .. }
+        );
         let for_hang_ms =
             self.heartbeats.blocked_remaining_ms(cluster.silent_members, self.elapsed.real_ms);
         for_view_ms.max(if uses_heartbeats { for_hang_ms } else { 0 })

@@ -11,9 +11,11 @@ const VISIBILITIES: [Reach; 5] = [
     Reach::Isolated,
 ];
 
-const REDIRECTED: Absence = Absence::Disconnected { grace_ms: 30_000, pause_ms: None };
+const REDIRECTED: Absence = Absence::Disconnected { grace_ms: 30_000 };
 const DEPARTED: Absence = Absence::NodeDeparted { is_sudden: false };
 const SILENT: Absence = Absence::Silent { is_cut_off: false };
+
+const UNCHECKED: Absence = Absence::Unchecked { is_cut_off: false };
 
 const ALL_ABSENCES: [Absence; 7] = [
     REDIRECTED,
@@ -22,11 +24,16 @@ const ALL_ABSENCES: [Absence; 7] = [
     SILENT,
     Absence::Silent { is_cut_off: true },
     Absence::Handover,
-    Absence::Unchecked,
+    UNCHECKED,
 ];
 
 fn cluster(visibility: Reach) -> ClusterState {
     ClusterState { has_started: true, visibility, retention_ms: 180_000, ..Default::default() }
+}
+
+/// The absence of a client of the Python SDK.
+fn abandoned(was_overloaded: bool) -> Absence {
+    Absence::Abandoned { grace_ms: 60_000, was_overloaded }
 }
 
 fn orphan() -> Claim {
@@ -60,7 +67,10 @@ fn retention_depends_on_the_absence_and_the_view() {
         (SILENT, false, [30, 30, 180, 180, NEVER_S]),
         (Absence::Silent { is_cut_off: true }, false, [30, 180, 180, 180, NEVER_S]),
         (Absence::Handover, false, [8, 30, 180, 180, NEVER_S]),
-        (Absence::Unchecked, false, [8, 180, 180, 180, NEVER_S]),
+        (UNCHECKED, false, [8, 8, 180, 180, NEVER_S]),
+        (Absence::Unchecked { is_cut_off: true }, false, [8, 180, 180, 180, NEVER_S]),
+        (abandoned(false), true, [60, 60, 60, 60, NEVER_S]),
+        (abandoned(true), true, [60, 180, 180, 180, NEVER_S]),
     ] {
         let claim = Claim { kind: ClientKind::Connected { is_slow_sdk }, ..orphan() };
         let wait_at = |ms| wait(absence, Elapsed::on_time(ms));
@@ -85,7 +95,7 @@ fn short_delays_add_at_most_eight_seconds_and_an_sdk_its_longest_pause() {
         |absence| removal_s(orphan(), cluster(Reach::Complete), |ms| wait(absence, stutter(ms)));
 
     assert_eq!(ALL_ABSENCES.map(seconds), [38, 23, 6, 38, 38, 11, 11]);
-    assert_eq!(seconds(Absence::Disconnected { grace_ms: 30_000, pause_ms: Some(64_000) }), 102);
+    assert_eq!(seconds(abandoned(false)), 68);
 }
 
 #[test]
@@ -159,7 +169,7 @@ fn a_silent_http_client_is_marked_unhealthy_unless_its_heartbeats_may_go_elsewhe
         assert_eq!(verdict(claim, Reach::Complete, 14_999), Verdict::Wait { remaining_ms: 1 });
         assert_eq!(verdict(claim, Reach::Complete, 15_000), Verdict::MarkUnhealthy);
     }
-    assert_eq!(verdict(own, Reach::Isolated, 15_000), Verdict::Retain(Absence::Unchecked));
+    assert_eq!(verdict(own, Reach::Isolated, 15_000), Verdict::Retain(UNCHECKED));
 }
 
 #[test]

@@ -63,6 +63,12 @@ impl Connection {
         self.last_use = LastUse::new(in_use_ms, was_served_late);
     }
 
+    /// The latest time at which the client cannot have given up.
+    fn in_use_ms(&self, sdk: &str, tick_ms: u64) -> u64 {
+        let margin_ms = if reconnects_concurrently(sdk) { RECONNECT_MS } else { 0 };
+        self.last_use.time_ms(tick_ms).saturating_sub(margin_ms)
+    }
+
     /// Whether the client has recently deregistered its last instance.
     pub(crate) fn is_shutting_down(&self, tick_ms: u64) -> bool {
         let Some(resources) = &self.resources else { return false };
@@ -89,8 +95,7 @@ impl Connections {
             _ => false,
         };
 
-        let margin_ms = if reconnects_concurrently(sdk) { RECONNECT_MS } else { 0 };
-        let in_use_ms = connection.last_use.time_ms(tick_ms).saturating_sub(margin_ms);
+        let in_use_ms = connection.in_use_ms(sdk, tick_ms);
         let may_have_given_up = connection.stage == Stage::Registered
             && match trigger {
                 Trigger::Shard(CloseReason::Revoked) => false,
@@ -121,9 +126,10 @@ impl Connections {
     /// Why the instances of a departing connection are retained; `None` if they are not.
     pub(crate) fn retain_reason(
         &self,
+        env: &Env,
         conn: ConnKey,
-        departure: Departure,
-        trigger: Trigger,
+        (departure, trigger): (Departure, Trigger),
+        tick_ms: u64,
     ) -> Option<RetainReason> {
         let connection = self.get(conn).filter(|_| departure.retains_instances())?;
         if connection.is_being_redirected() || matches!(trigger, Trigger::Shard(_)) {
@@ -131,7 +137,8 @@ impl Connections {
         }
 
         let sdk = self.try_profile(connection).map_or("", |it| &it.client_version);
-        Some(RetainReason::Abandoned { pause_ms: longest_pause_ms(sdk) as u32 })
+        let was_overloaded = env.lateness.was_overloaded_since(connection.in_use_ms(sdk, tick_ms));
+        Some(RetainReason::Abandoned { pause_ms: longest_pause_ms(sdk) as u32, was_overloaded })
     }
 }
 
