@@ -6,6 +6,7 @@
 use crate::key::{ConfigName, PeerId};
 use ahash::RandomState;
 use std::hash::Hash;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 const SLOTS: usize = 1 << 14;
@@ -24,6 +25,27 @@ impl LatestTimes {
     fn slot(&self, key: impl Hash) -> &AtomicU64 {
         let hash = RandomState::with_seeds(1, 2, 3, 4).hash_one(key);
         &self.0[hash as usize % SLOTS]
+    }
+}
+
+/// The latest time of each key, unless another key has displaced it. Allocated when first used.
+#[derive(Debug, Default)]
+struct ExactTimes(OnceLock<Box<[AtomicU64]>>);
+
+impl ExactTimes {
+    const SLOTS: usize = 1 << 16;
+    /// The low bits of a slot hold the time, and the others a part of the key's hash.
+    const TIME_MASK: u64 = (1 << 40) - 1;
+
+    fn record(&self, hash: u64, tick_ms: u64) {
+        let slots = self.0.get_or_init(|| (0..Self::SLOTS).map(|_| AtomicU64::new(0)).collect());
+        let entry = hash & !Self::TIME_MASK | tick_ms & Self::TIME_MASK;
+        slots[hash as usize % Self::SLOTS].store(entry, Ordering::Relaxed);
+    }
+
+    fn get(&self, hash: u64) -> Option<u64> {
+        let entry = self.0.get()?[hash as usize % Self::SLOTS].load(Ordering::Relaxed);
+        ((entry ^ hash) & !Self::TIME_MASK == 0).then_some(entry & Self::TIME_MASK)
     }
 }
 
@@ -52,6 +74,8 @@ pub struct Absences {
     providers: LatestTimes,
     /// When a client of each departed peer last did so.
     peers: PeerTimes,
+    /// While a member hangs, when each address last sent a heartbeat for any service.
+    heartbeats: ExactTimes,
     /// By when the clients that had to leave this node have subscribed again.
     resubscribed_ms: AtomicU64,
     /// When a client that may have given up on this node last closed its connection.
@@ -94,6 +118,14 @@ impl Absences {
 
     pub(crate) fn last_reregistration_ms(&self, provider: impl Hash) -> u64 {
         self.providers.slot(provider).load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_heartbeat(&self, address_hash: u64, tick_ms: u64) {
+        self.heartbeats.record(address_hash, tick_ms);
+    }
+
+    pub(crate) fn last_heartbeat_ms(&self, address_hash: u64) -> Option<u64> {
+        self.heartbeats.get(address_hash)
     }
 
     pub(crate) fn record_return_from(&self, peer: PeerId, tick_ms: u64) {

@@ -397,6 +397,9 @@ impl OwnerState {
         waiter: Waiter,
         call: &CheckedCall,
     ) -> bool {
+        if let CheckedCall::Heartbeat { address, .. } = call {
+            self.env.record_heartbeat(now, (&address.ip, address.port));
+        }
         self.distro
             .as_mut()
             .is_some_and(|distro| distro.try_forward(now.tick_ms, &self.env, from, waiter, call))

@@ -1,7 +1,7 @@
 //! The owner core's settings, shared tables and cluster state. Only `OwnerState` modifies them.
 
 use crate::config::table::Tables;
-use crate::distro::{LiveNodes, Reachability};
+use crate::distro::{LiveNodes, Reachability, address_hash};
 use crate::key::{Core, CoreMap};
 use crate::naming::host::HeartbeatTimes;
 use crate::naming::rules::NamingSettings;
@@ -121,12 +121,32 @@ impl OwnerEnv {
         self.reachability = reachability;
     }
 
-    pub fn heartbeat_wait(&self, now: Now, times: Timeouts, is_healthy: bool) -> HeartbeatWait {
+    /// Notes a sign of life of the HTTP client at an address, if it may be waiting for a member.
+    pub fn record_heartbeat(&self, now: Now, (ip, port): (&str, i32)) {
+        if self.reachability.conditions.silent_members > 0 {
+            self.tables.local().absences().record_heartbeat(address_hash(ip, port), now.tick_ms);
+        }
+    }
+
+    pub fn heartbeat_wait(
+        &self,
+        now: Now,
+        address_hash: u64,
+        times: Timeouts,
+        is_healthy: bool,
+    ) -> HeartbeatWait {
+        let since = |at_ms| now.tick_ms.saturating_sub(at_ms);
         HeartbeatWait {
             interval_ms: self.heartbeat_interval(times.interval).into(),
             unhealthy_ms: is_healthy.then_some(times.timeout.into()),
             removal_ms: times.delete.into(),
-            since_hang_ms: self.hang_ended_ms.map(|at_ms| now.tick_ms.saturating_sub(at_ms)),
+            since_hang_ms: self.hang_ended_ms.map(since),
+            since_other_ms: self
+                .tables
+                .local()
+                .absences()
+                .last_heartbeat_ms(address_hash)
+                .map(since),
         }
     }
 

@@ -7,8 +7,8 @@
 
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
-use crate::distro::Route;
 use crate::distro::registration::Registration;
+use crate::distro::{Route, address_hash};
 use crate::key::ClientKey;
 use crate::limits::HEARTBEATS_PER_CORE_MAX;
 use crate::naming::host::HeartbeatTimes;
@@ -58,6 +58,7 @@ impl Timeouts {
 pub struct Silence {
     pub service: ServiceId,
     pub publisher: ClientKey,
+    pub address_hash: u64,
     pub since_ms: u64,
     pub times: Timeouts,
     pub route: Route,
@@ -301,10 +302,10 @@ impl HeartbeatTable {
     }
 
     pub fn silence(&self, at: u32) -> Option<Silence> {
-        let Record { service, identity, last_ms, times, route, healthy, .. } =
+        let Record { service, ref ip, port, identity, last_ms, times, route, healthy, .. } =
             *self.records.get(at)?;
-        let publisher = identity.client_key();
-        Some(Silence { service, publisher, since_ms: last_ms, times, route, healthy })
+        let (publisher, address_hash) = (identity.client_key(), address_hash(ip, port));
+        Some(Silence { service, publisher, address_hash, since_ms: last_ms, times, route, healthy })
     }
 
     pub fn mark_unhealthy(&mut self, at: u32) {

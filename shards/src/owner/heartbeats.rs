@@ -153,6 +153,7 @@ impl Heartbeats {
         register: Option<(Host, HeartbeatTimes)>,
         via: Route,
     ) -> CallOutcome {
+        cx.env.record_heartbeat(cx.now, (&address.ip, address.port));
         let result = self.apply_heartbeat(cx, retention, key, address, register, via)?;
         if result == CallResult::UnknownInstance {
             let due_ms = cx.now.tick_ms + u64::from(cx.env.default_heartbeat_interval());

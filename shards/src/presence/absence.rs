@@ -64,6 +64,9 @@ pub struct HeartbeatWait {
     pub removal_ms: u64,
     /// The time since the last member stopped being silent.
     pub since_hang_ms: Option<u64>,
+    /// The time since a heartbeat of its address for any service. The Java SDK sends all from a few
+    /// threads, so their waits for a silent member add up.
+    pub since_other_ms: Option<u64>,
 }
 
 impl HeartbeatWait {
@@ -74,6 +77,7 @@ impl HeartbeatWait {
 
     /// The time for which the client's heartbeats may go to members that hang, after `silent_ms`.
     fn blocked_remaining_ms(&self, silent_members: u8, silent_ms: u64) -> u64 {
+        let silent_ms = self.since_other_ms.map_or(silent_ms, |ms| ms.min(silent_ms));
         let next_heartbeat_ms = self.interval_ms + HEARTBEAT_MARGIN_MS;
         let remaining_ms = match (silent_members, self.since_hang_ms) {
             (0, None) => 0,

@@ -142,6 +142,7 @@ impl Heartbeats {
         let Some(registration) = Registration::from_client(client) else { return true };
         let [host] = publication.hosts() else { return true };
         let (ip, port) = (host.ip(), host.port());
+        cx.env.record_heartbeat(cx.now, (ip, port));
         if let Some(distro) = cx.services.distro_mut() {
             distro.observe_peer_timestamp(cx.now, registration.time_ms());
             let last = self.tombstones.lookup(key, ip, port);

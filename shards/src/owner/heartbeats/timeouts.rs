@@ -18,7 +18,12 @@ fn judge_silence(
     cluster: &ClusterState,
 ) -> Verdict {
     let wait = Wait {
-        heartbeats: cx.env.heartbeat_wait(cx.now, silence.times, silence.healthy),
+        heartbeats: cx.env.heartbeat_wait(
+            cx.now,
+            silence.address_hash,
+            silence.times,
+            silence.healthy,
+        ),
         ..Wait::new(Absence::Silent { is_cut_off }, elapsed)
     };
     let claim = retention.claim(silence.publisher, 0, Arrival::Unlisted);

@@ -1,6 +1,7 @@
 //! The waits for single clients: those that have left this node, and copies without a node.
 
 use super::Retention;
+use crate::distro::address_hash;
 use crate::key::{ClientKey, PeerId};
 use crate::limits::{DISTRO_COMPARE_MS, TIMERS_PER_TURN_MAX};
 use crate::naming::publishers::Listing;
@@ -143,7 +144,8 @@ pub(super) fn new_wait(
 
     let times = cx.env.heartbeat_timeouts(service.apply_override(host).heartbeat_times());
     let can_fail = host.healthy() && cx.env.is_health_check_enabled();
-    Wait { heartbeats: cx.env.heartbeat_wait(cx.now, times, can_fail), ..wait }
+    let address = address_hash(host.ip(), host.port());
+    Wait { heartbeats: cx.env.heartbeat_wait(cx.now, address, times, can_fail), ..wait }
 }
 
 /// The address by which a gRPC provider is recognized across its connections.

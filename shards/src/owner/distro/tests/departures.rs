@@ -184,3 +184,20 @@ fn every_kind_of_wait_is_reported_after_three_minutes_and_ends_after_fifteen() {
         }
     }
 }
+
+#[test]
+fn while_a_member_hangs_a_heartbeat_of_any_service_keeps_the_others_of_its_address() {
+    let mut owner = new_cluster_node();
+    [80, 81].into_iter().for_each(|port| register_over_http(&mut owner, port, Route::DIRECT));
+    owner.env.reachability.conditions.silent_members = 1;
+
+    for ms in (1_000..=400_000).step_by(1_000) {
+        if ms % 50_000 == 0 {
+            let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "".into() };
+            let call = CheckedCall::Heartbeat { service: service(2), address, register: None };
+            owner.execute(now(ms), call);
+        }
+        owner.handle_timers(now(ms));
+    }
+    assert_eq!(health(&owner), [(80, true)]);
+}
