@@ -44,13 +44,12 @@ pub(super) struct DepartedNode {
     awaits_clients: bool,
     /// The real time since the node's last message.
     age_ms: u64,
+    /// The instances that have waited for too long, in the last pass and in the current one.
+    pub overdue: usize,
+    overdue_so_far: usize,
 }
 
 impl DepartedNode {
-    pub fn is_overdue(&self) -> bool {
-        self.age_ms >= RETENTION_REPORT_MS
-    }
-
     /// The time since a client of the node last returned, if it had a large fleet.
     fn fleet_progress(&self, cx: &Context<'_>, peer: PeerId) -> Option<Elapsed> {
         let returned_ms = cx.env.tables.local().absences().last_return_from_ms(peer);
@@ -80,6 +79,7 @@ struct Page {
 struct ServiceVerdicts {
     changes: Vec<(ClientKey, Verdict)>,
     remaining_ms: Option<u64>,
+    overdue: usize,
     /// Whether the service exceeds the sudden-loss limit, once that has mattered.
     is_sudden: OnceCell<bool>,
 }
@@ -139,11 +139,12 @@ impl Retention {
 
     fn sweep_page(&mut self, cx: &mut Context<'_>, page: &Page, from: u32, out: &mut SweepReport) {
         let (slots, visited) = page_of_services(cx, from);
-        let (mut remaining_ms, mut deferred) = (u64::MAX, 0);
+        let (mut remaining_ms, mut deferred, mut overdue) = (u64::MAX, 0, 0);
         for slot in slots.clone() {
             let Some(service) = cx.services.at_slot(slot) else { continue };
             let verdicts = self.judge_service(cx, service, page);
             remaining_ms = remaining_ms.min(verdicts.remaining_ms.unwrap_or(u64::MAX));
+            overdue += verdicts.overdue;
 
             let is_expiry = |verdict: Verdict| {
                 verdict.removal().is_some_and(|it| it.reason() == Reason::Expired)
@@ -173,9 +174,11 @@ impl Retention {
         out.has_more = slots.end < cx.services.slot_count();
         node.due_age_ms = node.due_age_ms.min(node.age_ms.saturating_add(remaining_ms));
         node.visited += visited as u64;
+        node.overdue_so_far += overdue;
         node.is_deferring |= deferred > 0;
         node.cursor = out.has_more.then_some(slots.end);
         if !out.has_more {
+            node.overdue = std::mem::take(&mut node.overdue_so_far);
             node.pause_end_ms = cx.now.tick_ms + node.visited / VISITS_PER_PAUSE_MS;
             (node.is_reviewed, node.has_deferred) = (true, node.is_deferring);
         }
@@ -185,7 +188,12 @@ impl Retention {
         let mut verdicts = ServiceVerdicts::default();
         for listing in service.publishers.listings().filter(|it| it.client.is_from(page.peer)) {
             let remaining_ms = match self.judge_listing(cx, (service, listing), page, &verdicts) {
-                Verdict::Wait { remaining_ms } => remaining_ms,
+                Verdict::Wait { remaining_ms } => {
+                    let report_in_ms = ms_until_report(cx, service, listing, page);
+                    let instances = listing.publication.hosts().len();
+                    verdicts.overdue += if report_in_ms == 0 { instances } else { 0 };
+                    remaining_ms.min(report_in_ms.max(MEMBER_TIMEOUT_MS))
+                }
                 Verdict::MarkUnhealthy => {
                     verdicts.changes.push((listing.client, Verdict::MarkUnhealthy));
                     0
@@ -272,6 +280,15 @@ impl Retention {
         }
         next
     }
+}
+
+/// An HTTP client that is within its own timeouts is not waited for.
+fn ms_until_report(cx: &Context<'_>, service: &Service, listing: Listing<'_>, page: &Page) -> u64 {
+    let own_ms = match listing.client.uses_heartbeats() {
+        true => silence(cx, service, listing, page).heartbeats.removal_ms,
+        false => 0,
+    };
+    RETENTION_REPORT_MS.max(own_ms + MEMBER_TIMEOUT_MS).saturating_sub(page.elapsed.real_ms)
 }
 
 /// The evidence about an HTTP client. A heartbeat on any other node would have replaced its copy.

@@ -1,6 +1,6 @@
 //! The waits for single clients: those that have left this node, and copies without a node.
 
-use super::Retention;
+use super::{DepartedNode, Retention};
 use crate::distro::address_hash;
 use crate::key::{ClientKey, PeerId};
 use crate::limits::{DISTRO_COMPARE_MS, TIMERS_PER_TURN_MAX};
@@ -124,8 +124,10 @@ impl Retention {
     /// The number of retained instances, and how many of them have been so for too long.
     pub fn counts(&self, services: &ServiceTable) -> (usize, usize) {
         let retained = services.retained.total(|peer| self.is_without_node(peer));
-        let overdue = self.departed.iter().filter(|(_, node)| node.is_overdue());
-        let of_nodes: usize = overdue.map(|(peer, _)| services.retained.of_peer(*peer)).sum();
+        let overdue = |(peer, node): (&PeerId, &DepartedNode)| {
+            node.overdue.min(services.retained.of_peer(*peer))
+        };
+        let of_nodes: usize = self.departed.iter().map(overdue).sum();
         (retained, retained.min(self.waits.overdue + of_nodes))
     }
 }

@@ -201,3 +201,21 @@ fn while_a_member_hangs_a_heartbeat_of_any_service_keeps_the_others_of_its_addre
     }
     assert_eq!(health(&owner), [(80, true)]);
 }
+
+#[test]
+fn an_http_client_within_its_own_timeouts_is_not_reported() {
+    let rules = NamingSettings {
+        client_expired_ms: 600_000,
+        expire_instance: false,
+        ..NamingSettings::default()
+    };
+    let (mut peer, mut owner) = (new_cluster_node(), OwnerState::new(Core(0), CORES, 7, rules));
+    owner.enable_replication();
+    register_over_http(&mut peer, 80, Route::MULTIPLE_NODES);
+    copy_all(&mut peer, &mut owner);
+    owner.retention.set_departed(PEER, true);
+
+    (0..600_000).step_by(1_000).for_each(|ms| _ = sweep(&mut owner, PEER, ms));
+    let counts = owner.service_counts();
+    assert_eq!((counts.retained, counts.retained_too_long), (1, 0));
+}
