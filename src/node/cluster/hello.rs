@@ -523,7 +523,7 @@ pub(super) mod tests {
         hello.view.report = Some(report);
         hello.view.delay = Delay::Short;
         let bytes = hello.encode(PeerChannel::Control);
-        assert_eq!(bytes, [&older[..], b"\0\0\0\0\0\0\0", b"\0\0\0\0\x01"].concat());
+        assert_eq!(bytes, [&older[..], b"\0\0\0\0\0\0\0", b"\0\0\0\0\x02"].concat());
 
         let (decoded, _) = Hello::decode(bytes.clone()).unwrap();
         assert_eq!(decoded.view.delay, Delay::Short);

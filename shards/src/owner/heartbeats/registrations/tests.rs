@@ -84,7 +84,8 @@ fn take_changes(owner: &mut OwnerState, at_ms: u64) -> Items {
 }
 
 fn apply_peer_changes(owner: &mut OwnerState, at_ms: u64, from: u8, items: &Items) {
-    let request = Request::Apply { peer: PeerId(from), items: items.clone(), digests: None };
+    let request =
+        Request::Apply { peer: crate::key::PeerId(from), items: items.clone(), digests: None };
     send_distro_request(owner, at_ms, request).expect("a reply");
 }
 
