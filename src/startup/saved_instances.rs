@@ -147,13 +147,14 @@ impl SavedInstances {
         let started_at = now();
         // The first round counts the restored instances before most clients can reconnect.
         let mut report = self.sweep_restored(0, 0).await;
-        let mut has_logged = false;
+        let (restored, mut has_logged) = (report.left, false);
         while report.left > 0 {
             let absent_ms = (now() - started_at).as_millis() as u64;
             report = self.sweep_restored(absent_ms, report.left).await;
 
+            let are_returning = report.awaits_clients || (1..restored).contains(&report.left);
             let is_extended =
-                report.awaits_clients && Duration::from_millis(report.counted_ms) >= REDO_WINDOW;
+                are_returning && Duration::from_millis(report.counted_ms) >= REDO_WINDOW;
             if is_extended && !std::mem::replace(&mut has_logged, true) {
                 tracing::info!(
                     target: "nacre::boot::remembered",
