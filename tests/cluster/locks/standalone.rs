@@ -1,6 +1,7 @@
 //! Locks on one node: invalid input, limits, stalls, restarts and restores.
 
 use super::client::{LONG_MS, NacosClient, TypedClient};
+use nacre_client::ClientError;
 use nacre_testkit::http::metric;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::testbed::{assert_throughout, wait_for, wait_until};
@@ -8,6 +9,9 @@ use nacre_testkit::tool::{ToolOutput, data_dir, run_tool};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
+
+/// The gRPC status of a request for whose body the node has no memory.
+const RESOURCE_EXHAUSTED: i32 = 8;
 
 fn unblock_locks(server: &Server) -> String {
     let output = server.run_command(&["cluster", "unblock-locks"]);
@@ -48,7 +52,10 @@ fn nearly_exhaust_memory(server: &Server, client: &NacosClient) {
         let config = json!({"dataId": data_id, "group": "g", "content": "x".repeat(1 << 19)});
         let body = config.to_string();
         // A rejection is acceptable: it also shows that the memory budget is nearly exhausted.
-        client.client.call_raw("ConfigPublishRequest", body.as_bytes(), &[]).expect("a response");
+        match client.client.call_raw("ConfigPublishRequest", body.as_bytes(), &[]) {
+            Ok(_) | Err(ClientError::Grpc { status: RESOURCE_EXHAUSTED, .. }) => {}
+            Err(error) => panic!("{error}"),
+        }
     }
 }
 
