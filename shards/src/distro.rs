@@ -9,6 +9,7 @@
 //! version 3, through [`peers`].
 
 pub mod assessment;
+pub mod changes;
 pub mod control;
 pub mod core_links;
 pub mod digests;

@@ -1,15 +1,17 @@
 //! The state of one core's [links](super::link): the queue and repair of each outgoing link, and
 //! the incoming links whose messages may be applied.
 
+use super::ForwardedCall;
+use super::changes::{ChangeQueue, Encoder};
+use super::digests::SlotDigests;
 use super::item::{self, Items};
-use super::limits::{LINK_QUEUE_BYTES_MIN, STALE_QUEUE_MS};
-use super::link::{LinkReply, LinkReport, SlotRange};
+use super::limits::{LINK_CHANGES_MIN, PEER_CHANGES_MAX, STALE_QUEUE_MS};
+use super::link::{LinkPeer, LinkReply, LinkReport, SlotRange};
 use super::link_calls::{CallOutcome, CallQueue};
 use super::message::{EncodedDigests, SyncResponse};
 use super::queue::{DigestSlots, PeerQueue, QueueEntry, RepairLimiter};
-use super::{DigestSpan, ForwardedCall, SlotItem};
 use crate::key::{Core, PeerId, SLOTS};
-use crate::limits::FEED_BYTES_MAX;
+use crate::naming::services::Services;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,7 +29,6 @@ pub struct CoreLinks<W> {
     orphaned_waiters: Vec<W>,
     /// True if a reply may be ready for a waiting task, so [`Self::take_replies`] should run.
     is_ready: bool,
-    wants_digests: bool,
     is_stopping: bool,
     /// The core's total stall time at the last check.
     stalled_ms: u64,
@@ -50,8 +51,12 @@ struct IncomingLink {
 
 #[derive(Debug)]
 struct OutgoingLink<W> {
-    node: u64,
+    peer: LinkPeer,
     slots: SlotRange,
+    changes: ChangeQueue,
+    /// Whether the digests follow the last of `changes`.
+    is_comparison_due: bool,
+    /// What is already encoded: at most one batch of changes, and one page of a repair.
     queue: PeerQueue,
     calls: CallQueue,
     /// Whether the last message was a batch of calls.
@@ -62,7 +67,15 @@ struct OutgoingLink<W> {
     /// The slots that are being sent again, and the position of the next page.
     repair: Option<(Vec<u16>, u32)>,
     repair_rate: RepairLimiter,
-    is_synced: bool,
+}
+
+/// The state of a core from which its links encode their changes.
+#[derive(Debug)]
+pub struct LocalState<'a> {
+    pub services: &'a Services,
+    pub digests: &'a SlotDigests,
+    pub served_revision: u64,
+    pub clock_ms: u64,
 }
 
 impl<W> OutgoingLink<W> {
@@ -82,19 +95,33 @@ impl<W> OutgoingLink<W> {
 
     /// A link that is being repaired takes no calls, because they would wait behind large pages.
     fn can_carry(&self, call: &ForwardedCall) -> bool {
-        self.node == call.to
+        self.peer.node == call.to
             && self.slots.contains(call.slot)
             && self.calls.is_responsive()
             && self.repair.is_none()
     }
 
-    /// Returns true if the queue exceeds this link's share of the per-peer budget. Repair pages do
-    /// not count, since only one is queued at a time.
+    /// Whether more changes wait than this link's share of the limit for its peer.
     fn is_full(&self) -> bool {
-        let share = FEED_BYTES_MAX / SLOTS as usize * self.slots.count();
-        let limit = share.max(LINK_QUEUE_BYTES_MIN);
-        self.queue.queued_bytes() > limit
-            && self.queue.queued_bytes() - self.queue.queued_page_bytes() > limit
+        let share = PEER_CHANGES_MAX / SLOTS as usize * self.slots.count();
+        self.changes.len() > share.max(LINK_CHANGES_MIN)
+    }
+
+    /// Encodes the next batch of changes, and the digests if they are due and no change is left.
+    fn encode_batch(&mut self, core: Core, state: &LocalState<'_>) {
+        let sends_flags_alone = self.peer.accepts_flags;
+        let encoder = Encoder { core, services: state.services, sends_flags_alone };
+        let mut items = self.changes.take_batch(encoder);
+        let has_digests = self.changes.is_empty() && std::mem::take(&mut self.is_comparison_due);
+        if items.is_empty() && !has_digests {
+            return;
+        }
+
+        let first = self.slots.first;
+        items.splice(0..0, item::encode_preamble(first, state.served_revision, state.clock_ms));
+        let digests = has_digests.then(|| state.digests.of_slots(self.slots)).flatten();
+        let digests = digests.as_ref().map(EncodedDigests::new);
+        self.queue.push(QueueEntry::Changes { core, items: item::pack(&items).into(), digests });
     }
 }
 
@@ -108,17 +135,18 @@ impl<W> CoreLinks<W> {
             call_outcomes: Vec::new(),
             orphaned_waiters: Vec::new(),
             is_ready: false,
-            wants_digests: false,
             is_stopping: false,
             stalled_ms: 0,
         }
     }
 
     /// Adds an outgoing link, and requests a digest comparison to find what its peer has missed.
-    pub fn open_outgoing(&mut self, link: u32, node: u64, slots: SlotRange, is_synced: bool) {
+    pub fn open_outgoing(&mut self, link: u32, peer: LinkPeer, slots: SlotRange) {
         let outgoing = OutgoingLink {
-            node,
+            peer,
             slots,
+            changes: ChangeQueue::default(),
+            is_comparison_due: true,
             queue: PeerQueue::default(),
             calls: CallQueue::default(),
             has_sent_calls: false,
@@ -126,10 +154,8 @@ impl<W> CoreLinks<W> {
             compared_slots: None,
             repair: None,
             repair_rate: RepairLimiter::default(),
-            is_synced,
         };
         self.outgoing.insert(link, outgoing);
-        self.wants_digests = true;
     }
 
     pub fn close_outgoing(&mut self, link: u32, is_overflow: bool) {
@@ -171,9 +197,9 @@ impl<W> CoreLinks<W> {
         slots.retain(|slot| outgoing.slots.contains(*slot));
         let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
-        outgoing.is_synced |= slots.is_empty();
+        outgoing.peer.is_synced |= slots.is_empty();
         // A stopping node skips repairs: they could revive instances since deregistered elsewhere.
-        let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
+        let is_skipped = slots.is_empty() || self.is_stopping && outgoing.peer.is_synced;
         if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_stale_comparison(compares)
         {
             outgoing.repair = Some((slots, 0));
@@ -205,43 +231,40 @@ impl<W> CoreLinks<W> {
         std::mem::take(&mut self.call_outcomes)
     }
 
-    /// Whether to collect the core's changes now. While all links are busy, changes coalesce.
-    pub fn wants_changes(&self) -> bool {
-        self.outgoing.is_empty() || self.outgoing.values().any(|link| link.waiter.is_some())
-    }
-
-    pub fn take_digest_request(&mut self) -> bool {
-        std::mem::take(&mut self.wants_digests)
-    }
-
-    /// Queues this core's changes and digests on its links, encoding them once per slot range.
-    pub fn queue_changes(&mut self, items: &Items, digests: Option<&DigestSpan>) {
-        let mut parts: BTreeMap<SlotRange, Option<QueueEntry>> = BTreeMap::new();
+    /// Queues this core's changes on the links of their slots.
+    pub fn queue_changes(&mut self, changes: &ChangeQueue, is_comparison_due: bool) {
         let mut full = Vec::new();
         for (link, outgoing) in &mut self.outgoing {
-            let slots = outgoing.slots;
-            let part = parts
-                .entry(slots)
-                .or_insert_with(|| queue_entry_for_slots(self.core, slots, items, digests));
-            match part {
-                Some(_) if outgoing.is_full() => full.push(*link),
-                Some(changes) => outgoing.queue.push(changes.clone()),
-                None => {}
-            }
+            outgoing.changes.extend_from(changes, outgoing.slots);
+            outgoing.is_comparison_due |= is_comparison_due;
+            self.is_ready |= outgoing.waiter.is_some();
+            full.extend(outgoing.is_full().then_some(*link));
         }
         full.into_iter().for_each(|link| self.close_outgoing(link, true));
-        self.is_ready = true;
+    }
+
+    /// Encodes a message for each link that has nothing else to send.
+    pub fn encode_for_idle_links(&mut self, state: &LocalState<'_>) {
+        for link in self.outgoing.values_mut() {
+            let has_work = link.is_comparison_due || !link.changes.is_empty();
+            if has_work && link.waiter.is_some() && link.queue.queued_bytes() == 0 {
+                link.encode_batch(self.core, state);
+            }
+        }
     }
 
     pub fn has_work(&self) -> bool {
-        self.is_ready || self.wants_digests
+        self.is_ready
     }
 
     /// Finds a link that is ready for a repair page. Returns its id, slots and page position.
     pub fn next_link_to_repair(&self) -> Option<(u32, &[u16], u32)> {
         self.outgoing.iter().find_map(|(link, outgoing)| {
             let (slots, after) = outgoing.repair.as_ref()?;
-            let is_due = outgoing.waiter.is_some() && outgoing.queue.queued_page_bytes() == 0;
+            // A page that overtook a removal would make the peer retain that publication.
+            let is_due = outgoing.waiter.is_some()
+                && outgoing.changes.is_empty()
+                && outgoing.queue.queued_page_bytes() == 0;
             is_due.then_some((*link, &slots[..], *after))
         })
     }
@@ -251,7 +274,7 @@ impl<W> CoreLinks<W> {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
         outgoing.repair = outgoing.repair.take().map(|(slots, _)| slots).zip(next);
-        self.wants_digests |= next.is_none() && outgoing.repair_rate.record_repair(now_ms);
+        outgoing.is_comparison_due |= next.is_none() && outgoing.repair_rate.record_repair(now_ms);
     }
 
     /// Replies to the tasks whose link has a message or is closed.
@@ -311,28 +334,6 @@ impl<W> CoreLinks<W> {
     pub fn take_reports(&mut self) -> Vec<LinkReport> {
         std::mem::take(&mut self.reports).into_values().collect()
     }
-}
-
-/// Builds a queue entry from the items and digests within `slots`; `None` if there are none.
-fn queue_entry_for_slots(
-    core: Core,
-    slots: SlotRange,
-    items: &Items,
-    digests: Option<&DigestSpan>,
-) -> Option<QueueEntry> {
-    let select = |(slot, bytes): &SlotItem| match item::is_broadcast(bytes) {
-        true => Some((slots.first, bytes.clone())),
-        false => slots.contains(*slot).then(|| (*slot, bytes.clone())),
-    };
-    let items: Items = items.iter().filter_map(select).collect();
-    let digests = digests.and_then(|all| {
-        let rest = all.digests.get(usize::from(slots.first.checked_sub(all.first)?)..)?;
-        let digests = rest.get(..slots.count())?.to_vec();
-        Some(EncodedDigests::new(&DigestSpan { first: slots.first, digests }))
-    });
-    let is_relevant =
-        digests.is_some() || items.iter().any(|(_, bytes)| !item::is_broadcast(bytes));
-    is_relevant.then(|| QueueEntry::Changes { core, items: item::pack(&items).into(), digests })
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use super::DigestSpan;
 use super::item::Origin;
+use super::link::SlotRange;
 use crate::key::{Core, CoreMap, SLOTS, ServiceKey, slot_and_hash, splitmix64};
 
 #[derive(Debug, Clone, Default)]
@@ -37,6 +38,13 @@ impl SlotDigests {
 
     pub fn to_digests(&self) -> DigestSpan {
         DigestSpan { first: self.first_slot as u16, digests: self.digests.clone() }
+    }
+
+    /// The digests of `slots`; `None` unless this core owns all of them.
+    pub fn of_slots(&self, slots: SlotRange) -> Option<DigestSpan> {
+        let start = usize::from(slots.first).checked_sub(self.first_slot as usize)?;
+        let digests = self.digests.get(start..start + slots.count())?.to_vec();
+        Some(DigestSpan { first: slots.first, digests })
     }
 
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.

@@ -59,6 +59,13 @@ pub enum ReplicatedChange {
         service: ServiceKey,
         client: Origin,
     },
+    /// The publication that has version `before` keeps its content, and gets `version`.
+    Flags {
+        service: ServiceKey,
+        client: Origin,
+        before: u32,
+        version: u32,
+    },
     /// An HTTP client deregistered this address, which invalidates its earlier registrations.
     Ended {
         service: ServiceKey,
@@ -95,6 +102,7 @@ const SERVED_REVISION: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
 const RELEASED: u8 = 13;
+const FLAGS: u8 = 16;
 
 pub fn encode_put(
     service: &ServiceKey,
@@ -114,6 +122,13 @@ pub fn encode_put(
 
 pub fn encode_removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
     write_item_header(REMOVED, service, client).finish()
+}
+
+pub fn encode_flags(service: &ServiceKey, client: Origin, before: u32, version: u32) -> Vec<u8> {
+    let mut writer = write_item_header(FLAGS, service, client);
+    writer.u64(u64::from(before));
+    writer.u64(u64::from(version));
+    writer.finish()
 }
 
 pub fn encode_ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
@@ -158,6 +173,11 @@ pub fn encode_clock(unix_ms: u64) -> Vec<u8> {
     writer.u8(CLOCK);
     writer.u64(unix_ms);
     writer.finish()
+}
+
+/// The items that start a message of changes.
+pub fn encode_preamble(slot: u16, served_revision: u64, clock_ms: u64) -> [SlotItem; 2] {
+    [(slot, encode_revision(served_revision).into()), (slot, encode_clock(clock_ms).into())]
 }
 
 /// Whether every core must receive the item, which holds for served revisions and clock readings.
@@ -219,6 +239,11 @@ pub fn decode(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     if kind == REMOVED {
         reader.finish()?;
         return Ok(ReplicatedChange::Removed { service, client });
+    }
+    if kind == FLAGS {
+        let (before, version) = (reader.u32()?, reader.u32()?);
+        reader.finish()?;
+        return Ok(ReplicatedChange::Flags { service, client, before, version });
     }
     let version = reader.u32()?;
     let count = reader.u32()? as usize;
@@ -303,6 +328,17 @@ mod tests {
         let short = ServiceKey::from_valid("n", "g", "s");
         let bytes = b"\x0d\x01n\x01g\x01s\x01a\x50";
         assert_eq!(encode_released(&short, "a", 80), bytes);
+        let flags = b"\x10\x01n\x01g\x01s\0\x01\x02\x03\x04";
+        let origin = Origin { core: 0, slot: 1, generation: 2 };
+        assert_eq!(encode_flags(&short, origin, 3, 4), flags);
+        let expected = ReplicatedChange::Flags {
+            service: short.clone(),
+            client: origin,
+            before: 3,
+            version: 4,
+        };
+        assert_eq!(decode(flags), Ok(expected));
+        assert!((0..flags.len()).all(|length| decode(&flags[..length]).is_err()));
         assert_eq!(
             decode(bytes),
             Ok(ReplicatedChange::Released { service: short, ip: "a".into(), port: 80 })

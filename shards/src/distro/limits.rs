@@ -1,12 +1,9 @@
 //! Limits of core links and late members. Other Distro limits are in [`crate::limits`].
 
-/// Minimum queue size of one core link (two messages), used if the link's share of
-/// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less. On overflow the link is closed, and
-/// the reopened link repairs the slots that differ.
-pub const LINK_QUEUE_BYTES_MIN: usize = 2 << 20;
-
-/// Maximum changes that a core coalesces while all its peer links are busy; any more are queued.
-pub const LINK_COALESCED_MAX: usize = 1_024;
+/// Maximum changes that wait for one peer, at 56 bytes each. A link has the share of its slots, but
+/// at least the minimum. On overflow it is closed, and the reopened link repairs what differs.
+pub const PEER_CHANGES_MAX: usize = 1 << 19;
+pub const LINK_CHANGES_MIN: usize = 1 << 15;
 
 /// Maximum concurrent link handshakes of one node: half of the peer port's handshake limit.
 pub const LINK_HANDSHAKES_MAX: usize = 16;

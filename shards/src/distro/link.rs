@@ -60,6 +60,15 @@ impl SlotRange {
     }
 }
 
+/// The receiver of a link, when the link is opened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LinkPeer {
+    pub node: u64,
+    /// The peer is serving, or has already received all slots.
+    pub is_synced: bool,
+    pub accepts_flags: bool,
+}
+
 /// A request about the links of one core. Outgoing links are identified by a link number, incoming
 /// ones by their connection number; neither is reused.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,13 +77,11 @@ pub enum LinkRequest {
     Enable,
     /// Forward [heartbeats](super::link_calls) on core links from now on.
     EnableCalls,
-    /// Starts to queue changes for a link. `is_synced` means that the peer is serving or has
-    /// already received all slots.
+    /// Starts to queue changes for a link.
     Open {
         link: u32,
-        node: u64,
+        peer: LinkPeer,
         slots: SlotRange,
-        is_synced: bool,
     },
     /// Requests a link's next message, passing the response to the previous one. The reply is
     /// deferred until there is a message or the link is closed.
@@ -142,8 +149,16 @@ pub enum LinkReport {
 /// The first byte of the response to `Control::CoreLinks`. A `SyncResponse` starts with 0 or 1.
 const CORE_COUNT_TAG: u8 = 2;
 
+/// Follows the number of cores if the receiver understands flags without their publication.
+const ACCEPTS_FLAGS: u8 = 1;
+
 pub fn encode_core_count(map: CoreMap) -> Bytes {
-    [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes()].concat().into()
+    [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes(), &[ACCEPTS_FLAGS]].concat().into()
+}
+
+/// Whether the response to `Control::CoreLinks` announces [`LinkPeer::accepts_flags`].
+pub fn accepts_flags(response: &[u8]) -> bool {
+    matches!(response, [CORE_COUNT_TAG, _, _, features, ..] if features & ACCEPTS_FLAGS != 0)
 }
 
 /// Decodes the receiver's number of cores; `None` for any other response.
@@ -183,7 +198,8 @@ mod tests {
         for invalid in [&[0, 8, 0][..], &[0, 8, 0, 8], &[0, 8, 0, 7], &[0, 8, 1, 16]] {
             assert_eq!(SlotRange::decode(invalid), None, "{invalid:?}");
         }
-        assert_eq!(encode_core_count(CoreMap { cores: 64 }), [2, 64, 0][..]);
+        assert_eq!(encode_core_count(CoreMap { cores: 64 }), [2, 64, 0, 1][..]);
+        assert!(accepts_flags(&[2, 64, 0, 1]) && !accepts_flags(&[2, 64, 0]));
         assert_eq!(decode_core_count(&[2, 64, 0]).map(|map| map.cores), Some(64));
         for invalid in [&[][..], &[2, 64], &[1, 64, 0], &[2, 0, 0], &[2, 1, 16]] {
             assert!(decode_core_count(invalid).is_none(), "{invalid:?}");

@@ -293,6 +293,7 @@ impl Peers {
                     return self.send_next_message(feed);
                 }
                 let cores = link::decode_core_count(&response);
+                let accepts_flags = link::accepts_flags(&response);
                 let response = SyncResponse::decode(response);
                 state.on_response();
                 if state.record_comparison(&response) {
@@ -300,7 +301,7 @@ impl Peers {
                 }
                 self.send_next_message(feed);
                 match cores.filter(|_| self.uses_core_links) {
-                    Some(cores) => self.on_links_accepted(now_ms, feed, cores),
+                    Some(cores) => self.on_links_accepted(now_ms, feed, cores, accepts_flags),
                     None => self.send_heartbeat(now_ms, feed),
                 }
             }

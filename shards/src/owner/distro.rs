@@ -16,6 +16,7 @@ use crate::message::checked_call::CheckedCall;
 use crate::message::effect::Effect;
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
+use crate::naming::host::Publication;
 use crate::naming::services::Service;
 use crate::owner::context::Context;
 use crate::owner::environment::OwnerEnv;
@@ -178,9 +179,7 @@ impl DistroState {
     }
 
     fn has_changes_for_links(&self, exchange: &DistroExchange) -> bool {
-        self.uses_links
-            && exchange.has_changes()
-            && (exchange.is_backlogged() || self.links.wants_changes())
+        self.uses_links && exchange.has_changes()
     }
 
     fn has_poll_reply(&self, exchange: &DistroExchange) -> bool {
@@ -331,23 +330,14 @@ pub(super) fn apply_peer_items(
                     *left -= 1;
                     full.entry(*slot).or_default().insert((service.clone(), client));
                 }
-                if !retention.admits(cx, &service, (client, version), &publication) {
-                    continue;
-                }
-                if !heartbeats.is_latest_registration(cx, retention, &service, client, &publication)
-                {
-                    continue;
-                }
-
-                let is_repeated = is_known_version(cx, &service, client, version);
-
-                // This fails only if the service is persistent on this node; the publication is
-                // then not listed.
-                let put = cx.put_publication(&service, client, publication, version);
-                let Ok(id) = put else { continue };
-                heartbeats.remove_superseded(cx, retention, id, client);
-                if !is_repeated || client.uses_heartbeats() {
-                    retention.on_registered(cx, id, client);
+                apply_put(cx, heartbeats, retention, &service, (client, version), publication);
+            }
+            ReplicatedChange::Flags { service, client, before, version } => {
+                // If this node has another version, it is a later one, or a repair follows.
+                let client = remote_client_key(peer, client);
+                if let Some(known) = find_version(cx, &service, client, before) {
+                    let publication = Box::new(known.clone());
+                    apply_put(cx, heartbeats, retention, &service, (client, version), publication);
                 }
             }
         }
@@ -357,10 +347,40 @@ pub(super) fn apply_peer_items(
     }
 }
 
-/// A repair repeats what the sender had then, and does not show a new registration.
-fn is_known_version(cx: &Context<'_>, key: &ServiceKey, client: ClientKey, version: u32) -> bool {
-    let known = cx.services.service(key).and_then(|it| it.publishers.get_with_version(client));
-    known.is_some_and(|(known_version, _)| known_version == version)
+fn apply_put(
+    cx: &mut Context<'_>,
+    heartbeats: &mut Heartbeats,
+    retention: &mut Retention,
+    service: &ServiceKey,
+    (client, version): (ClientKey, u32),
+    publication: Box<Publication>,
+) {
+    if !retention.admits(cx, service, (client, version), &publication)
+        || !heartbeats.is_latest_registration(cx, retention, service, client, &publication)
+    {
+        return;
+    }
+
+    // A repair repeats what the sender had then, and does not show a new registration.
+    let is_repeated = find_version(cx, service, client, version).is_some();
+
+    // This fails only if the service is persistent on this node. The publication is not listed.
+    let Ok(id) = cx.put_publication(service, client, publication, version) else { return };
+    heartbeats.remove_superseded(cx, retention, id, client);
+    if !is_repeated || client.uses_heartbeats() {
+        retention.on_registered(cx, id, client);
+    }
+}
+
+/// A client's publication, if it has this version.
+fn find_version<'a>(
+    cx: &'a Context<'_>,
+    key: &ServiceKey,
+    client: ClientKey,
+    version: u32,
+) -> Option<&'a Publication> {
+    let (known_version, known) = cx.services.service(key)?.publishers.get_with_version(client)?;
+    (known_version == version).then_some(known)
 }
 
 fn remove_absent_publications(

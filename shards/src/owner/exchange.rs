@@ -1,33 +1,26 @@
 //! Outgoing Distro state of an owner core: changes in the publications of this node's clients.
 
+use crate::distro::changes::{Change, ChangeQueue, Encoder};
 use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
-use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
-use crate::distro::{DigestSpan, PeerId, REPLY_BYTES, SlotItem, item};
+use crate::distro::{DigestSpan, PeerId, item};
 use crate::key::{ClientKey, Core, CoreMap, ServiceKey};
 use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS};
+use crate::naming::publishers::Listing;
 use crate::naming::services::Services;
 use crate::naming::version;
 use crate::time::Now;
-use std::collections::{HashMap, VecDeque};
-
-/// A queued change. It is encoded when it is sent, so that the latest state wins.
-#[derive(Debug)]
-struct QueuedChange {
-    service: ServiceKey,
-    client: ClientKey,
-    is_removal: bool,
-}
+use std::collections::HashMap;
+use std::sync::Arc;
 
 /// An owner core's state for Distro replication of ephemeral instances. Exists only in a cluster.
 #[derive(Debug)]
 pub struct DistroExchange {
     core: Core,
     map: CoreMap,
-    dirty: VecDeque<QueuedChange>,
-    /// Items that must not be coalesced, such as tombstones. They are sent before `dirty`.
-    encoded: VecDeque<SlotItem>,
+    /// The changes that have not been passed to the links yet.
+    queue: ChangeQueue,
     version: u32,
     local: SlotDigests,
     peers: HashMap<PeerId, SlotDigests>,
@@ -44,8 +37,7 @@ impl DistroExchange {
         Self {
             core,
             map,
-            dirty: VecDeque::new(),
-            encoded: VecDeque::new(),
+            queue: ChangeQueue::default(),
             version: 0,
             local: SlotDigests::new(map, core),
             peers: HashMap::new(),
@@ -71,15 +63,36 @@ impl DistroExchange {
         after: u32,
     ) {
         if !matches!(client, ClientKey::Remote { .. }) {
-            if self.dirty.len() < DISTRO_CHANGES_MAX {
-                let is_removal = after == 0;
-                self.dirty.push_back(QueuedChange { service: service.clone(), client, is_removal });
-            } else {
-                // The next digest comparison detects the changes that the peers missed.
-                self.is_comparison_due = true;
-            }
+            let change = match after {
+                0 => Change::Removed { client },
+                version => Change::Put { client, version },
+            };
+            self.queue_change(service, change);
         }
         self.update_digests(service, client, before, after);
+    }
+
+    /// Records a new version of a local publication that differs only in its flags.
+    pub fn record_flags(
+        &mut self,
+        service: &ServiceKey,
+        client: ClientKey,
+        before: u32,
+        version: u32,
+    ) {
+        if !matches!(client, ClientKey::Remote { .. }) {
+            self.queue_change(service, Change::Flags { client, before, version });
+        }
+        self.update_digests(service, client, before, version);
+    }
+
+    fn queue_change(&mut self, service: &ServiceKey, change: Change) {
+        if self.queue.len() < DISTRO_CHANGES_MAX {
+            self.queue.push(service, change);
+        } else {
+            // The next digest comparison detects the changes that the peers missed.
+            self.is_comparison_due = true;
+        }
     }
 
     /// Updates the digests without queueing the change. Peers catch up when they compare digests.
@@ -117,17 +130,14 @@ impl DistroExchange {
 
     /// Sends an item ahead of the queued changes, unless too many are queued.
     pub fn send_with_priority(&mut self, service: &ServiceKey, item: Vec<u8>) {
-        if self.encoded.len() < DISTRO_CHANGES_MAX {
-            self.encoded.push_back((service.slot() as u16, item.into()));
-        }
+        self.queue_change(service, Change::Item(item.into()));
     }
 
-    /// Sends the change that has just been recorded for a client ahead of the others, as `item`.
-    pub fn promote_last_change(&mut self, service: &ServiceKey, client: ClientKey, item: Vec<u8>) {
-        if self.encoded.len() < DISTRO_CHANGES_MAX {
-            self.dirty.pop_back_if(|last| last.client == client && last.service == *service);
-            self.send_with_priority(service, item);
-        }
+    /// Sends a local client's new publication ahead of the queued changes.
+    pub fn send_move(&mut self, service: &ServiceKey, listing: Listing<'_>) {
+        let Listing { client, version, publication, .. } = listing;
+        let publication = Arc::new(publication.clone());
+        self.queue_change(service, Change::Moved { client, version, publication });
     }
 
     pub fn mismatched_slots(&mut self, peer: PeerId, digests: &DigestSpan) -> Vec<u16> {
@@ -158,59 +168,44 @@ impl DistroExchange {
     }
 
     pub fn has_changes(&self) -> bool {
-        self.is_comparison_due || !self.dirty.is_empty() || !self.encoded.is_empty()
+        self.is_comparison_due || !self.queue.is_empty()
     }
 
-    pub fn is_backlogged(&self) -> bool {
-        self.dirty.len() + self.encoded.len() > LINK_COALESCED_MAX
+    /// Passes the queued changes to `pass`, with whether a comparison of digests is due.
+    pub fn pass_changes(&mut self, now_ms: u64, pass: impl FnOnce(&ChangeQueue, bool)) {
+        let is_comparison_due = self.take_due_comparison(now_ms);
+        pass(&self.queue, is_comparison_due);
+        self.queue.clear();
     }
 
-    /// Encodes a batch of queued changes, plus the digests if they are due and the queue is empty.
+    fn take_due_comparison(&mut self, now_ms: u64) -> bool {
+        if self.is_comparison_due {
+            self.compare_at_ms = now_ms + DISTRO_COMPARE_MS;
+        }
+        std::mem::take(&mut self.is_comparison_due)
+    }
+
+    pub fn local_digests(&self) -> &SlotDigests {
+        &self.local
+    }
+
+    /// Encodes a batch of queued changes for the control connection, plus the digests if they are
+    /// due and the queue is empty.
     pub fn take_changes(
         &mut self,
         now: Now,
         services: &Services,
         served_revision: u64,
     ) -> (Items, Option<DigestSpan>) {
-        let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
-        while bytes < REPLY_BYTES
-            && let Some(item) = self.encoded.pop_front()
-        {
-            bytes += item.1.len();
-            items.push(item);
-        }
-        while bytes < REPLY_BYTES
-            && let Some(QueuedChange { service: key, client, is_removal }) = self.dirty.pop_front()
-        {
-            let origin = Origin::from_client(client, self.core).expect("a client of this node");
-            let service = services.find(&key).and_then(|id| services.get_ref(id));
-            let current = service.and_then(|service| service.publishers.get_with_version(client));
-            let item = match current {
-                Some((version, publication)) => {
-                    item::encode_put(&key, origin, version, publication)
-                }
-                None if is_removal => item::encode_removed(&key, origin),
-                // Its removal follows, unless its client has moved. Peers must not get that one
-                // before the new registration.
-                None => continue,
-            };
-            bytes += item.len();
-            items.push((key.slot() as u16, item.into()));
-        }
-        let is_drained = self.dirty.is_empty() && self.encoded.is_empty();
-        let digests = (self.is_comparison_due && is_drained).then(|| {
-            self.is_comparison_due = false;
-            self.compare_at_ms = now.tick_ms + DISTRO_COMPARE_MS;
-            self.local.to_digests()
-        });
+        let encoder = Encoder { core: self.core, services, sends_flags_alone: false };
+        let mut items = self.queue.take_batch(encoder);
+        let has_digests = self.queue.is_empty() && self.take_due_comparison(now.tick_ms);
+        let digests = has_digests.then(|| self.local.to_digests());
+
         if let Some(slot) =
             items.first().map(|item| item.0).or(digests.as_ref().map(|range| range.first))
         {
-            let clock = item::encode_clock(self.clock_ms(now));
-            items.splice(
-                0..0,
-                [(slot, item::encode_revision(served_revision).into()), (slot, clock.into())],
-            );
+            items.splice(0..0, item::encode_preamble(slot, served_revision, self.clock_ms(now)));
         }
         (items, digests)
     }

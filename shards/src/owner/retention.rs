@@ -8,7 +8,7 @@ mod departed;
 mod endings;
 mod waits;
 
-use crate::distro::item::{self, Origin};
+use crate::distro::item;
 use crate::distro::registration::Registration;
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{HEARTBEATS_PER_CORE_MAX, SECOND_RECONNECT_MS};
@@ -461,10 +461,8 @@ fn add_flags(cx: &mut Context<'_>, id: ServiceId, client: ClientKey, added: Flag
 /// Peers must see a registration that ends a retention, even if it ends before the next batch.
 fn send_ahead(cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
     let Some((distro, service)) = cx.services.distro_and_service(id) else { return };
-    let origin = Origin::from_client(client, cx.env.core);
-    if let Some((origin, own)) = origin.zip(service.publishers.listing(client)) {
-        let item = item::encode_put(&service.key, origin, own.version, own.publication);
-        distro.promote_last_change(&service.key, client, item);
+    if let Some(own) = service.publishers.listing(client) {
+        distro.send_move(&service.key, own);
     }
 }
 

@@ -476,7 +476,7 @@ impl ServiceTable {
         self.retained.add(&service.publishers, client);
         self.unsaved.record_change(&service.key, client);
         if let Some(distro) = &mut self.distro {
-            distro.record_change(&service.key, client, before, version);
+            distro.record_flags(&service.key, client, before, version);
         }
     }
 

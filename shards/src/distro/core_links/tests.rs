@@ -1,5 +1,8 @@
 use super::*;
-use crate::distro::message;
+use crate::distro::changes::Change;
+use crate::distro::{SlotItem, message};
+use crate::key::{CoreMap, ServiceKey};
+use ahash::RandomState;
 
 const LOW_SLOTS: SlotRange = SlotRange { first: 0, end: 2 };
 const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
@@ -8,13 +11,30 @@ const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 fn open_two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
     for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
-        links.open_outgoing(link, link.into(), slots, true);
+        let peer = LinkPeer { node: link.into(), is_synced: true, accepts_flags: true };
+        links.open_outgoing(link, peer, slots);
+        links.wait_for_message(link, None, link);
+    }
+    links
+}
+
+/// The same links after their first comparison.
+fn open_two_idle_links() -> CoreLinks<u32> {
+    let mut links = open_two_links();
+    for (link, _) in replies(&mut links) {
         links.wait_for_message(link, None, link);
     }
     links
 }
 
 fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
+    links.encode_for_idle_links(&LocalState {
+        services: &Services::new(RandomState::new()),
+        digests: &SlotDigests::new(CoreMap { cores: 1 }, Core(0)),
+        served_revision: 7,
+        clock_ms: 8,
+    });
+
     let mut replies = Vec::new();
     links.take_replies(0, |task, reply| replies.push((task, reply)));
     replies
@@ -24,32 +44,40 @@ fn change_item(slot: u16, bytes: usize) -> SlotItem {
     (slot, vec![1; bytes].into())
 }
 
-fn sample_digests() -> DigestSpan {
-    DigestSpan { first: 0, digests: vec![10, 11, 12, 13] }
+fn queue_items(links: &mut CoreLinks<u32>, slot: u16, count: usize) {
+    let mut services = (0..).map(|n| ServiceKey::from_valid("public", "g", &format!("s{n}")));
+    let service = services.find(|it| it.slot() == u32::from(slot)).unwrap();
+
+    let mut changes = ChangeQueue::default();
+    (0..count).for_each(|_| changes.push(&service, Change::Item(change_item(slot, 1).1)));
+    links.queue_changes(&changes, false);
 }
 
 #[test]
-fn link_sends_only_changes_of_its_slots() {
+fn link_sends_only_digests_and_changes_of_its_slots() {
     let mut links = open_two_links();
-    let revision = Bytes::from(item::encode_revision(7));
-    links.queue_changes(&vec![(0, revision.clone()), change_item(3, 1)], None);
-    let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
-    assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change_item(3, 1)], None)));
-    links.queue_changes(&Vec::new(), Some(&sample_digests()));
-    let [(1, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("link 2 is busy") };
-    // The example from `formats.md`: no items, the first slot's number, and two digests.
-    let fixture = b"\0\0\0\0\0\0\x0a\0\0\0\0\0\0\0\x0b\0\0\0\0\0\0\0";
-    assert_eq!(sent[..], fixture[..]);
-    assert!(links.take_digest_request() && !links.has_work());
+    queue_items(&mut links, 3, 1);
+
+    let sent = replies(&mut links).into_iter().map(|(_, reply)| {
+        let LinkReply::Send(sent) = reply else { panic!("{reply:?}") };
+        let (items, digests) = message::decode(sent).unwrap();
+        (items, digests.map(|it| (it.first, it.digests.len())))
+    });
+
+    let low = item::encode_preamble(0, 7, 8).to_vec();
+    let high = [&item::encode_preamble(2, 7, 8)[..], &[change_item(3, 1)]].concat();
+    assert_eq!(Vec::from_iter(sent), [(low, Some((0, 2))), (high, Some((2, 2)))]);
+    assert!(!links.has_work());
 }
 
 #[test]
-fn full_send_queue_closes_only_its_own_link() {
-    let mut links = open_two_links();
-    links.queue_repair_page(0, 2, &vec![change_item(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
-    for _ in 0..2 {
-        links.queue_changes(&vec![change_item(0, LINK_QUEUE_BYTES_MIN), change_item(2, 1)], None);
-    }
+fn too_many_waiting_changes_close_only_their_own_link() {
+    let mut links = open_two_idle_links();
+    queue_items(&mut links, 0, LINK_CHANGES_MIN);
+    queue_items(&mut links, 2, 1);
+    assert_eq!(links.take_reports(), []);
+
+    queue_items(&mut links, 0, 1);
     assert_eq!(links.take_reports(), [LinkReport::Closed { link: 1, is_overflow: true }]);
     let replies = replies(&mut links);
     assert!(matches!(replies[..], [(1, LinkReply::Closed), (2, LinkReply::Send(_))]));
@@ -57,15 +85,15 @@ fn full_send_queue_closes_only_its_own_link() {
 
 #[test]
 fn core_stall_closes_links_and_discards_queued_changes() {
-    let mut links = open_two_links();
-    links.queue_changes(&vec![change_item(0, 1)], None);
+    let mut links = open_two_idle_links();
+    queue_items(&mut links, 0, 1);
     links.close_if_stalled(2_000);
     assert_eq!(replies(&mut links), [(1, LinkReply::Closed), (2, LinkReply::Closed)]);
 }
 
 #[test]
 fn short_stalls_keep_links_open() {
-    let mut links = open_two_links();
+    let mut links = open_two_idle_links();
     for stalls in 1..5 {
         links.close_if_stalled(stalls * (STALE_QUEUE_MS - 1));
         assert_eq!(replies(&mut links), []);
@@ -76,9 +104,12 @@ fn short_stalls_keep_links_open() {
 fn repair_is_paged_and_skipped_on_a_stopping_node() {
     let mut links = open_two_links();
     let differ = |slots| Some(SyncResponse { has_compared: true, slots }.encode());
-    links.queue_changes(&Vec::new(), Some(&sample_digests()));
     replies(&mut links);
     links.wait_for_message(1, differ(vec![0, 1, 3]), 1);
+    queue_items(&mut links, 0, 1);
+    assert_eq!(links.next_link_to_repair(), None, "the changes come first");
+    replies(&mut links);
+    links.wait_for_message(1, None, 1);
     assert_eq!(links.next_link_to_repair(), Some((1, &[0, 1][..], 0)));
     links.queue_repair_page(0, 1, &vec![change_item(0, 1)], Some(1));
     assert_eq!(links.next_link_to_repair(), None);

@@ -14,7 +14,7 @@ use crate::distro::Request;
 use crate::distro::control::Control;
 use crate::distro::item::RunId;
 use crate::distro::limits::{LINK_HANDSHAKES_MAX, LINK_HEARTBEAT_MS};
-use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
+use crate::distro::link::{LinkPeer, LinkReply, LinkReport, LinkRequest, SlotRange};
 use crate::key::{Core, CoreMap};
 use crate::limits::HELLO_RETRY_MS;
 
@@ -114,14 +114,20 @@ impl Peers {
     }
 
     /// Handles a peer's acknowledgement of [`Control::CoreLinks`]. `remote` describes its cores.
-    pub(super) fn on_links_accepted(&mut self, now_ms: u64, number: u32, remote: CoreMap) {
+    pub(super) fn on_links_accepted(
+        &mut self,
+        now_ms: u64,
+        number: u32,
+        remote: CoreMap,
+        accepts_flags: bool,
+    ) {
         if self.feed_mut(number).is_none_or(|feed| feed.has_core_links) {
             return;
         }
         // Remove the links that were created before the feed last failed.
         self.update_links(now_ms);
         if let Some(feed) = self.feed_mut(number) {
-            feed.has_core_links = true;
+            (feed.has_core_links, feed.accepts_flags) = (true, accepts_flags);
         }
         for slots in SlotRange::split_between(self.map, remote) {
             self.add_link(number, slots, now_ms);
@@ -145,6 +151,7 @@ impl Peers {
         let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_core_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
         let node = feed.identity.map_or(0, |peer| peer.run.node);
+        let peer = LinkPeer { node, is_synced, accepts_flags: feed.accepts_flags };
         let is_connecting =
             |link: &&OutLink| link.feed == number && link.state == LinkState::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
@@ -155,7 +162,7 @@ impl Peers {
         let mut requests = Vec::new();
         for (&link, OutLink { core, slots, state, .. }) in due.take(free) {
             *state = LinkState::Connecting;
-            requests.push((*core, LinkRequest::Open { link, node, slots: *slots, is_synced }));
+            requests.push((*core, LinkRequest::Open { link, peer, slots: *slots }));
         }
         requests.into_iter().for_each(|(core, request)| self.send_link_request(core, request));
     }

@@ -1,5 +1,6 @@
 //! Sends and applies service changes over a core's [links](crate::distro::link) to other nodes.
 
+use crate::distro::core_links::LocalState;
 use crate::distro::link::{LinkReply, LinkRequest};
 use crate::distro::link_calls::{CallBatch, CallOutcome};
 use crate::distro::message::{self, SyncResponse};
@@ -30,8 +31,8 @@ impl DistroState {
         match request {
             LinkRequest::Enable => self.uses_links = true,
             LinkRequest::EnableCalls => self.uses_link_calls = true,
-            LinkRequest::Open { link, node, slots, is_synced } => {
-                links.open_outgoing(link, node, slots, is_synced);
+            LinkRequest::Open { link, peer, slots } => {
+                links.open_outgoing(link, peer, slots);
                 return Some(LinkReply::Opened { link });
             }
             LinkRequest::Next { link, response } => {
@@ -110,17 +111,22 @@ impl DistroState {
     pub(super) fn flush_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.distro_mut() else { return };
         self.links.close_if_stalled(cx.env.all_stalls_ms);
-        if self.links.take_digest_request() {
-            exchange.request_digest_comparison();
-        }
-        if self.has_changes_for_links(exchange)
-            && let Some((items, digests)) = cx.services.take_changes(cx.now)
-        {
-            self.links.queue_changes(&items, digests.as_ref());
+        if self.has_changes_for_links(exchange) {
+            exchange.pass_changes(cx.now.tick_ms, |changes, is_comparison_due| {
+                self.links.queue_changes(changes, is_comparison_due)
+            });
         }
         if !self.links.has_work() {
             return;
         }
+
+        let Some(exchange) = cx.services.distro() else { return };
+        self.links.encode_for_idle_links(&LocalState {
+            services: cx.services,
+            digests: exchange.local_digests(),
+            served_revision: cx.services.highest_revision(),
+            clock_ms: exchange.clock_ms(cx.now),
+        });
         while let Some((link, slots, after)) = self.links.next_link_to_repair()
             && let Reply::Slots { items, next } =
                 full_slots_page(cx.env.core, cx.services, slots, after)

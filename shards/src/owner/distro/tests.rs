@@ -1,3 +1,4 @@
+mod backlogs;
 mod departures;
 mod moves;
 mod returns;
