@@ -1,5 +1,6 @@
 //! The event loop of one core: connects the socket engine, the shard and the inter-core channels.
 
+mod admission;
 mod audit;
 mod backlog;
 mod compression;

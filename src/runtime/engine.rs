@@ -200,8 +200,7 @@ impl Engine {
         either!(self, engine => engine.stop_accepting());
     }
 
-    /// Sets the accept rate. Restore [`AcceptRate::Full`] before [`Self::wait`], which does not
-    /// wake up for postponed accepts.
+    /// Sets the accept rate. [`Self::wait`] returns when a postponed batch may be due.
     pub fn set_accept_rate(&mut self, rate: AcceptRate) {
         self.sends().pacer.rate = rate;
     }

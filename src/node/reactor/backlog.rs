@@ -54,6 +54,11 @@ impl ListenBacklog {
         QueueProgress { handled, left: self.waiting }
     }
 
+    /// Whether enough clients wait to fill half of the shortest backlog.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.waiting >= LISTEN_BACKLOG_MIN as usize / 2
+    }
+
     /// Returns the new length, if it has changed. While the backlog `is_overdue`, that is what the
     /// core accepts in [`BACKLOG_WAIT_MS`]. Afterwards it only doubles, as demand may be high.
     pub(super) fn resize(&mut self, now_ms: u64, is_overdue: bool) -> Option<u32> {

@@ -1,5 +1,6 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
+use super::admission::AdmissionLimit;
 use super::backlog::ListenBacklog;
 use super::compression::Compressor;
 use super::datagram::DatagramSocket;
@@ -95,6 +96,7 @@ pub struct CoreState {
     pub clock: Clock,
     pub(super) lag: LagMeter,
     pub(super) backlog: ListenBacklog,
+    pub(super) admission: AdmissionLimit,
     pub moderator: WakeModerator,
     pub now: Now,
     /// The last precise clock reading, taken once per event-loop iteration and after each received
@@ -150,6 +152,7 @@ impl CoreState {
             clock,
             lag: LagMeter::new(home.0, node.progress.clone()),
             backlog: ListenBacklog::default(),
+            admission: AdmissionLimit::default(),
             moderator: WakeModerator::default(),
             now,
             read_ns: 0,

@@ -137,9 +137,11 @@ impl LagMeter {
         self.publish(wake_at_ms);
     }
 
-    /// Excludes the part of a sleep that was planned. Input would have ended it.
+    /// Excludes the part of a sleep that was planned. Input would have ended it, except for the
+    /// connections that the core has left in its backlog.
     pub fn record_sleep(&mut self, slept_ms: u64) {
-        for source in &mut self.sources {
+        let first = usize::from(self.admitting_since_ms.is_some());
+        for source in &mut self.sources[first..] {
             source.served_ms += slept_ms;
             source.pass_ms = source.pass_ms.map(|pass_ms| pass_ms + slept_ms);
         }

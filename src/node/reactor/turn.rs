@@ -1,5 +1,6 @@
 //! The event loop of one core: read input, handle it, send, and sleep when nothing is left.
 
+use super::admission::AdmissionInput;
 use super::core_state::CoreState;
 use super::lag::{QueueProgress, ServedInput};
 use super::limits::{
@@ -84,7 +85,7 @@ impl Reactor {
             }
             self.core_state.read_ns = started_ns;
             self.core_state.shard.set_loop_start_us(started_ns / 1_000);
-            let progress = self.run_iteration(started_ns);
+            let progress = self.run_iteration(started_ns, timer.cpu_us());
             let ended_ns = self.core_state.clock.precise_ns();
             self.reporter.busy_ns += ended_ns - started_ns;
 
@@ -140,7 +141,7 @@ impl Reactor {
         self.core_state.lag.record_sleep(woken_ms.saturating_sub(ended_ms));
     }
 
-    fn run_iteration(&mut self, started_ns: u64) -> TurnProgress {
+    fn run_iteration(&mut self, started_ns: u64, cpu_us: u64) -> TurnProgress {
         self.core_state.set_time(started_ns);
         self.start_if_ready();
         self.core_state.metrics.inc(Counter::Turns);
@@ -164,7 +165,7 @@ impl Reactor {
         let all_input_seen = !is_behind
             && messages + self.port.queue_len() < CORE_MESSAGES_PER_TURN_MAX
             && calls + self.core_state.shard_client.queue_len() < CALLS_PER_TURN_MAX;
-        let accept_rate = self.limit_admissions(now_ms, lag_ms, is_behind);
+        let accept_rate = self.limit_admissions(now_ms, lag_ms, cpu_us, is_behind);
         let sends = self.engine.sends();
         if all_input_seen {
             // Timers run only after all input is handled, so no active client is taken for idle.
@@ -187,21 +188,35 @@ impl Reactor {
         progress.has_more |=
             self.core_state.shard.has_work() || self.core_state.has_overdue_timers();
         progress.has_more |= self.core_state.handshakes.has_pending();
-        // The engine does not wake up for postponed accepts. An idle core's next turn has no lag.
+        // An idle core's next turn has no lag, and lifts this rate.
         progress.has_more |= accept_rate != AcceptRate::Full;
         progress
     }
 
     /// Accepts new clients only as fast as the core serves those that it has, which wait `lag_ms`.
-    fn limit_admissions(&mut self, now_ms: u64, lag_ms: u64, is_behind: bool) -> AcceptRate {
+    /// Returns the rate that this lag alone allows.
+    fn limit_admissions(
+        &mut self,
+        now_ms: u64,
+        lag_ms: u64,
+        cpu_us: u64,
+        is_behind: bool,
+    ) -> AcceptRate {
         let is_late = self.core_state.shard.lateness().is_late();
-        let rate = match AcceptRate::for_lag(lag_ms).filter(|_| is_late) {
+        let input = AdmissionInput {
+            lag_ms: if is_late { lag_ms } else { 0 },
+            is_crowded: self.core_state.backlog.is_crowded(),
+            accepted: self.engine.sends().counters().accepted,
+            cpu_us,
+        };
+        let rate = match AcceptRate::for_lag(input.lag_ms) {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             Some(rate) => rate,
             None if is_behind => AcceptRate::BUSY,
             None => AcceptRate::Full,
         };
-        self.engine.set_accept_rate(rate);
+        let limit = self.core_state.admission.update(now_ms, input);
+        self.engine.set_accept_rate(limit.map_or(rate, |limit| limit.min(rate)));
 
         let is_overdue = is_late && self.core_state.lag.backlog_lag_ms(now_ms) > TOLERATED_LAG_MS;
         if let Some(length) = self.core_state.backlog.resize(now_ms, is_overdue) {

@@ -19,6 +19,11 @@ impl TurnTimer {
         Self { started_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
     }
 
+    /// The thread's CPU time at the latest sample.
+    pub fn cpu_us(&self) -> u64 {
+        self.cpu_us
+    }
+
     /// Starts an iteration. Returns the previous one's CPU time in µs; `None` if no sample is due.
     #[inline]
     pub fn begin_turn(&mut self, now_ns: u64) -> Option<u64> {

@@ -198,6 +198,9 @@ impl Engine {
         if has_more || self.sends.has_work() {
             return;
         }
+        if let Some(retry_ms) = self.sends.pacer.retry_ms(now_ms) {
+            self.pause_accepting(retry_ms);
+        }
         let retry = self.accept_retry_ms.checked_sub(now_ms).filter(|&wait_ms| wait_ms > 0);
         let retry = retry.map(Duration::from_millis);
         let timeout =

@@ -7,6 +7,9 @@ pub const ACCEPTS_IN_FLIGHT: usize = 64;
 /// Time between two batches of accepts on a core that has input pending, but is on time.
 pub const OVERLOADED_ACCEPT_INTERVAL_MS: u64 = 25;
 
+/// The longest sleep of a core that has postponed a batch of accepts.
+pub const POSTPONED_ACCEPT_RETRY_MS: u64 = 100;
+
 /// Each further lag of this length halves a late core's batch of accepts. At a lag of one second,
 /// the batch is a single connection.
 pub const LAG_MS_PER_HALVED_BATCH: u64 = 125;

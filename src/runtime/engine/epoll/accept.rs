@@ -45,13 +45,18 @@ impl Engine {
                     self.sends.counters.accept_errors += 1;
                     if matches!(error, Errno::MFILE | Errno::NFILE | Errno::NOMEM | Errno::NOBUFS) {
                         // The host lacks resources: an immediate retry would spin.
-                        self.accept_retry_ms = self.sends.now_ms + ACCEPT_RETRY_MS;
-                        self.set_listener_events(EventFlags::empty());
-                        return;
+                        return self.pause_accepting(self.sends.now_ms + ACCEPT_RETRY_MS);
                     }
                 }
             }
         }
+    }
+
+    pub(super) fn pause_accepting(&mut self, until_ms: u64) {
+        if self.accept_retry_ms == 0 {
+            self.set_listener_events(EventFlags::empty());
+        }
+        self.accept_retry_ms = self.accept_retry_ms.max(until_ms);
     }
 
     pub(super) fn resume_accepting(&mut self) {

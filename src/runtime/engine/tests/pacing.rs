@@ -8,6 +8,7 @@ use crate::engine::limits::{
 on_both_engines!(
     overloaded_core_accepts_in_paced_batches_and_serves_its_clients,
     late_core_accepts_fewer_connections_the_higher_its_lag,
+    paced_core_sleeps_until_its_next_batch,
     short_backlog_turns_new_connections_away,
     mass_disconnect_is_reported_and_clients_are_served_before_its_sockets_close,
 );
@@ -57,6 +58,20 @@ fn late_core_accepts_fewer_connections_the_higher_its_lag(kind: IoApi) {
         assert_eq!(harness.engine.connection_count(), accepted);
         assert_eq!(harness.engine.waiting_connections() as u64, 100 - accepted);
     }
+}
+
+fn paced_core_sleeps_until_its_next_batch(kind: IoApi) {
+    let mut harness = Harness::echo_server(kind);
+    let _clients: Vec<_> = (0..10).map(|_| harness.connect()).collect();
+    harness.engine.set_accept_rate(AcceptRate::from_per_second(20.0));
+    run_at(&mut harness, 0, |counters| counters.accepted == 2 && counters.accepts_postponed > 10);
+
+    let started = now();
+    harness.engine.wait(0, Some(TIMEOUT));
+    let slept = now().duration_since(started);
+    assert!((Duration::from_millis(50)..TIMEOUT).contains(&slept), "{slept:?}");
+
+    run_at(&mut harness, 100, |counters| counters.accepted == 4);
 }
 
 fn short_backlog_turns_new_connections_away(kind: IoApi) {

@@ -78,7 +78,8 @@ impl Engine {
 
     /// Time until the next linger deadline or accept retry.
     fn next_timeout(&self) -> Option<Duration> {
-        let (now, at) = (self.sends.now_ms, self.accept_retry_ms);
+        let now = self.sends.now_ms;
+        let at = self.accept_retry_ms.max(self.sends.pacer.retry_ms(now).unwrap_or(0));
         let retry = (self.accepts_due && at > now).then(|| Duration::from_millis(at - now));
         [self.sends.time_to_next_close_timeout(), retry].into_iter().flatten().min()
     }
