@@ -7,7 +7,6 @@ name: nacre-cluster
 x-environment: &environment
   NACOS_SERVERS: nacre1:8848,nacre2:8848,nacre3:8848
   NACRE_CLUSTER_SECRET_FILE: /etc/nacre/cluster/secret
-  NACRE_CLUSTER_BOOTSTRAP: all
   # Rebalancing redirects clients to member addresses, which the host cannot resolve.
   NACRE_CLUSTER_BALANCE: "false"
   # The default seccomp profile denies io_uring.

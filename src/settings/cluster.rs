@@ -159,9 +159,9 @@ pub(super) fn read(
 
 fn read_bootstrap_policy(reader: &mut Reader<'_>) -> Policy {
     match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
-        "all" => Policy::All,
+        "majority" => Policy::Majority,
         "never" => Policy::Never,
-        _ => Policy::Majority,
+        _ => Policy::All,
     }
 }
 

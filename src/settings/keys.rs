@@ -592,9 +592,9 @@ keys! {
     BALANCE = "nacre.cluster.balance", [], ValueType::Flag, "true",
         "Redirect clients to less loaded nodes, at most 1 % of a node's clients per second.";
     BOOTSTRAP = "nacre.cluster.bootstrap", [], ValueType::OneOf(&["majority", "all", "never"]),
-        "majority",
-        "How many of the listed nodes must be empty to bootstrap a new cluster. With all, losing \
-         some disks never creates a second cluster. With never, an empty node only joins.";
+        "all",
+        "How many of the listed nodes must be empty to bootstrap a new cluster. With majority, \
+         missing disks can create a second cluster. With never, an empty node only joins.";
     SINGLE_MEMBER = "nacre.cluster.single-member", [], ValueType::Flag, "false",
         "With a member list of one, run a cluster that others can join, not a standalone node.";
     RAFT_HEARTBEAT = "nacre.raft.heartbeat-ms", [], ms(10, 10_000), raft().heartbeat.as_millis(),

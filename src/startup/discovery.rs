@@ -93,7 +93,7 @@ pub async fn discover_cluster(node: &Node, dir: &Path) -> io::Result<InitMode> {
 
 fn describe(reason: &WaitReason) -> String {
     match reason {
-        WaitReason::TooFewNodes(_) | WaitReason::Joining | WaitReason::Disabled => {
+        WaitReason::TooFewNodes { .. } | WaitReason::Joining | WaitReason::Disabled => {
             format!("{reason}. {KUBERNETES_ADVICE}")
         }
         _ => reason.to_string(),

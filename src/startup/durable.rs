@@ -12,6 +12,7 @@ use crate::startup::saved_instances::SavedInstances;
 use crate::startup::store_check::{CheckedStore, node_kind};
 use nacre_admin::commands::database_marker;
 use nacre_auth::AuthPolicy;
+use nacre_node::cluster::bootstrap::initial_voters;
 use nacre_node::consistency::upgrade::try_raise_version;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor;
@@ -87,7 +88,7 @@ pub async fn open_raft_group(
         let config = &node.settings;
         (store.address, store.admitted) = (config.address.clone(), config.members.clone());
         (store.transport, store.timing) = (node.links.clone(), config.timing);
-        store.initial_voters = config.bootstrap.initial_voters(config.members.len());
+        store.initial_voters = initial_voters(config.members.len());
         store.init_mode = InitMode::Existing;
         let is_new = raft::is_new_store(&dir);
         node.listen(!is_new);

@@ -2,6 +2,7 @@
 //! features when it becomes ready, also while a listed node is absent.
 
 use crate::startup::cluster::Node;
+use nacre_node::cluster::bootstrap::initial_voters;
 use nacre_node::consistency::upgrade::try_set_initial_version;
 use nacre_node::reactor::replica::Replica;
 use nacre_runtime::executor::{now, sleep};
@@ -33,7 +34,7 @@ pub fn start(node: &Rc<Node>, group: &Group<Replica>, max_version: u16) {
 }
 
 async fn choose_version(node: Rc<Node>, group: Group<Replica>) {
-    let required = node.settings.bootstrap.initial_voters(node.settings.members.len());
+    let required = initial_voters(node.settings.members.len());
     while group.member_list().peers.len() + 1 < required {
         sleep(POLL_INTERVAL).await;
     }

@@ -7,6 +7,7 @@ use crate::startup::progress::{KUBERNETES_ADVICE, POLL_INTERVAL, StartupProgress
 use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::scale;
 use futures_lite::future;
+use nacre_node::cluster::bootstrap::initial_voters;
 use nacre_node::cluster::survey::{ClusterSurvey, HistoryConflict};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
@@ -158,7 +159,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
         let wait_reason = if group.has_duplicate() {
             Some("another listed node has this node's identity".to_owned())
         } else if group.is_forming() {
-            let required = node.settings.bootstrap.initial_voters(node.settings.members.len());
+            let required = initial_voters(node.settings.members.len());
             Some(format!(
                 "a new, restored or recovered cluster needs {required} of the listed nodes; start \
                  the others with empty data directories. {KUBERNETES_ADVICE}"

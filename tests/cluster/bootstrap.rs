@@ -21,8 +21,8 @@ fn assert_stay_unready(bed: &mut Testbed, nodes: &[usize]) {
 }
 
 #[test]
-fn by_default_a_majority_bootstraps_and_a_late_node_joins() {
-    let mut bed = Testbed::new(3, &[]);
+fn bootstrap_mode_majority_starts_without_a_node_that_joins_later() {
+    let mut bed = Testbed::new(3, &["nacre.cluster.bootstrap=majority"]);
     bed[2].start();
     bed[0].start();
     bed.publish(0, "app", "v1");
@@ -32,13 +32,42 @@ fn by_default_a_majority_bootstraps_and_a_late_node_joins() {
 }
 
 #[test]
-fn bootstrap_mode_all_waits_for_every_listed_node() {
-    let mut bed = Testbed::new(3, BOOTSTRAP_ALL);
+fn by_default_a_new_cluster_waits_for_every_listed_node_and_says_how_to_proceed() {
+    let mut bed = Testbed::new(3, &[]);
     bed[1].start();
     bed[2].start();
     assert_stay_unready(&mut bed, &[1, 2]);
+
+    let expected = format!("{}. If the cluster has run before", bed[0].address());
+    wait_until("the warning", || bed[1].log().contains(&expected));
+    assert!(
+        bed[1].log().contains("restart the running nodes with nacre.cluster.bootstrap=majority")
+    );
+
     bed[0].start();
     bed.wait_healthy(&ALL);
+}
+
+#[test]
+fn two_nodes_without_their_volumes_do_not_replace_the_cluster() {
+    let (mut bed, _) = Testbed::start_cluster(&[]);
+    bed.publish(0, "app", "v1");
+    bed.wait_content(&ALL, "app", "v1");
+    ALL.into_iter().for_each(|node| bed[node].kill());
+    let unmounted = |node: usize| bed.path_in_home(&format!("volume-{node}"));
+    let volumes = [0, 1].map(|node| (bed[node].data.clone(), unmounted(node)));
+
+    volumes.iter().for_each(|(data, volume)| std::fs::rename(data, volume).expect("unmount"));
+    (0..2).for_each(|node| bed[node].start());
+    assert_stay_unready(&mut bed, &[0, 1]);
+
+    for (node, (data, volume)) in volumes.iter().enumerate() {
+        bed[node].kill();
+        bed[node].wipe();
+        std::fs::rename(volume, data).expect("mount");
+    }
+    ALL.into_iter().for_each(|node| bed[node].start());
+    bed.wait_content(&ALL, "app", "v1");
 }
 
 #[test]
@@ -113,7 +142,8 @@ fn a_node_that_restarts_before_it_has_joined_does_not_bootstrap_alone() {
 
 #[test]
 fn member_of_old_cluster_does_not_join_rebootstrapped_cluster() {
-    let (mut bed, [first, survivor, second]) = Testbed::start_cluster(&[]);
+    let (mut bed, [first, survivor, second]) =
+        Testbed::start_cluster(&["nacre.cluster.bootstrap=majority"]);
     bed.publish(first, "old", "old");
     bed.wait_content(&ALL, "old", "old");
     let old_id = bed[survivor].status().cluster_id();

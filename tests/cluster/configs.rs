@@ -59,7 +59,7 @@ fn node_rejoins_after_disk_loss() {
 /// The first two nodes bootstrap the group; the third joins it.
 #[test]
 fn nodes_that_start_late_join_the_same_group() {
-    let mut nodes = Nodes::spawn(3);
+    let mut nodes = Nodes::spawn_with(3, vec!["nacre.cluster.bootstrap=majority".to_owned()]);
     nodes.nodes[2].kill();
     nodes.nodes[0].wait_ready();
     nodes.nodes[1].wait_ready();

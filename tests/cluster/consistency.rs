@@ -27,7 +27,7 @@ fn a_new_cluster_has_every_feature_as_soon_as_it_is_ready() {
 
 #[test]
 fn an_absent_node_does_not_hold_back_the_version_of_a_new_cluster() {
-    let mut nodes = Nodes::spawn(3);
+    let mut nodes = Nodes::spawn_with(3, vec!["nacre.cluster.bootstrap=majority".to_owned()]);
     nodes.nodes[2].kill();
     for node in &mut nodes.nodes[..2] {
         node.wait_ready();

@@ -166,9 +166,8 @@ fn the_last_node_of_a_slow_restore_keeps_its_saved_instances() {
         bed[node].run(&["cluster", "reset"]).expect("a reset");
     }
 
-    // Two nodes wait for longer than clients need to register again, but accept no client.
+    // One node waits for longer than clients need to register again, but accepts no client.
     bed[restored].start();
-    bed[second].start();
     assert_throughout(Duration::from_secs(16), || assert!(!bed[restored].endpoint().is_ready()));
 
     bed[last].start();

@@ -19,14 +19,15 @@ pub enum Policy {
 }
 
 impl Policy {
-    /// The number of voters that a new cluster of `listed` nodes needs before it serves. With
-    /// `Never`, this matters only for a restored or recovered cluster.
-    pub fn initial_voters(self, listed: usize) -> usize {
-        match self {
-            Self::All => listed,
-            Self::Majority | Self::Never => listed / 2 + 1,
-        }
+    /// How many of the `listed` nodes must be running and empty before one creates a new cluster.
+    fn required_empty_nodes(self, listed: usize) -> usize {
+        if self == Self::All { listed } else { initial_voters(listed) }
     }
+}
+
+/// The voters that a new, restored or recovered cluster of `listed` nodes needs before it serves.
+pub fn initial_voters(listed: usize) -> usize {
+    listed / 2 + 1
 }
 
 pub struct BootstrapCandidate<'a> {
@@ -59,8 +60,11 @@ pub enum WaitReason {
     SeveralClusters,
     Disabled,
     Joining,
-    /// Too few nodes can take part in a bootstrap; holds the addresses of the missing ones.
-    TooFewNodes(Vec<String>),
+    /// Too few nodes can take part in a bootstrap, unless `has_majority` and the policy changes.
+    TooFewNodes {
+        missing: Vec<String>,
+        has_majority: bool,
+    },
     Nominated(String),
 }
 
@@ -81,12 +85,26 @@ impl fmt::Display for WaitReason {
                 "this node has begun to join a cluster, and none of its members responds. A new \
                  cluster is bootstrapped only when all listed nodes are running without data",
             ),
-            Self::TooFewNodes(missing) => write!(
-                f,
-                "too few nodes to bootstrap; these are unreachable, do not bootstrap, or have \
-                 another member list, secret or version: {}",
-                missing.join(", ")
-            ),
+            Self::TooFewNodes { missing, has_majority } => {
+                write!(
+                    f,
+                    "this node has no data, and too few nodes to bootstrap are present; these are \
+                     unreachable, do not bootstrap, or have another member list, secret or \
+                     version: {}. If the cluster has run before, check that the data directory \
+                     is mounted",
+                    missing.join(", ")
+                )?;
+                match has_majority {
+                    true => f.write_str(
+                        ". To create a new, empty cluster without them, restart the running nodes \
+                         with nacre.cluster.bootstrap=majority",
+                    ),
+                    false => f.write_str(
+                        ". A new, empty cluster needs all listed nodes, or more than half of them \
+                         with nacre.cluster.bootstrap=majority",
+                    ),
+                }
+            }
             Self::Nominated(address) => write!(f, "waiting for {address} to bootstrap"),
         }
     }
@@ -129,14 +147,16 @@ impl<'a> BootstrapCandidate<'a> {
                 WaitReason::Disabled
             });
         };
-        let required = self.policy.initial_voters(self.listed.len());
-        if self.bootstrap_participants().count() + 1 < required {
+        let required = self.policy.required_empty_nodes(self.listed.len());
+        let participants = self.bootstrap_participants().count() + 1;
+        if participants < required {
             let is_missing = |address: &&String| {
                 *address != self.address
                     && self.bootstrap_participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
-            return Decision::Wait(WaitReason::TooFewNodes(missing));
+            let has_majority = participants >= initial_voters(self.listed.len());
+            return Decision::Wait(WaitReason::TooFewNodes { missing, has_majority });
         }
         let supports = |hello: &&Hello| hello.view.nominee.as_deref() == Some(self.address);
         let votes = self.bootstrap_participants().filter(supports).count() + 1;
@@ -211,14 +231,15 @@ mod tests {
         assert_eq!(decide("a", Policy::All, false, &[&b, &c]), bootstrap(true));
         assert_eq!(decide("b", Policy::All, false, &[&a, &c]), wait_for("a"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b]), bootstrap(false));
-        let too_few = Decision::Wait(WaitReason::TooFewNodes(vec!["c".to_owned()]));
+        let missing = vec!["c".to_owned()];
+        let too_few = Decision::Wait(WaitReason::TooFewNodes { missing, has_majority: true });
         assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
         // Nodes b and c have not discovered node a yet, so b may be bootstrapping.
         let (b, c) = (empty_node_hello("b", "b"), empty_node_hello("c", "b"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
         let other_list = Hello { list_checksum: 1, ..empty_node_hello("b", "a") };
         let decision = decide("a", Policy::Majority, false, &[&other_list]);
-        assert!(matches!(decision, Decision::Wait(WaitReason::TooFewNodes(_))));
+        assert!(matches!(decision, Decision::Wait(WaitReason::TooFewNodes { .. })));
     }
 
     #[test]
