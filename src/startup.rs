@@ -7,6 +7,7 @@
 pub mod address_server;
 mod ai;
 pub mod backups;
+mod balance;
 mod banner;
 mod budget;
 pub mod clock_file;

@@ -95,6 +95,8 @@ pub struct Counters {
     /// Established connections per module, in the order of
     /// [`crate::message::profile::Module::ALL`].
     pub modules: [u64; 5],
+    /// The services that the connections publish: one per connection and service.
+    pub published: u64,
     pub pushes: DeliveryCounters,
     pub pushes_empty: u64,
     /// Milliseconds from sending a push to its acknowledgement: the sum and the maximum.
@@ -205,4 +207,12 @@ pub struct ShardMetrics {
     /// Totals of the services that this core owns.
     pub owner: ServiceCounts,
     pub checks: CheckCounters,
+}
+
+impl ShardMetrics {
+    /// The sum of the clients' [work](crate::home::conns::connection::Connection::work).
+    pub fn client_work(&self) -> u64 {
+        let clients: u64 = self.home.modules.iter().sum();
+        clients + self.home.published + (self.subscriptions + self.listeners) as u64
+    }
 }

@@ -61,6 +61,7 @@ use crate::key::{ConnKey, Core, CoreMap, Home};
 use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
 use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
+use crate::message::reset::Target;
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Ending, Message, RetainReason};
 use crate::naming::fuzzy::NameChange;
@@ -153,8 +154,8 @@ impl HomeState {
                     self.cx.env.tables.local().storm().on_node_started(turn.now.tick_ms);
                 }
             }
-            Message::Stopping => {
-                self.stop();
+            Message::Stopping { targets } => {
+                self.stop(targets);
                 self.listeners.respond_to_all_pending(&mut self.cx, turn);
             }
             Message::Connected { conn, peer, id_ms } => {
@@ -234,8 +235,9 @@ impl HomeState {
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
                 if let (Some(service), Some(resources)) =
                     (unpublished, self.cx.conns.resources_mut(waiter))
+                    && resources.published.undo_insert(&service)
                 {
-                    resources.published.undo_insert(&service);
+                    self.cx.env.counters.published -= 1;
                 }
                 self.cx.conns.reject_call(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
@@ -419,9 +421,9 @@ impl HomeState {
 
     /// Begins the shutdown: stops all pushes and redirects all clients. From now on, closing a
     /// connection does not change any instance list.
-    pub(crate) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self, targets: Vec<Target>) {
         self.cx.env.phase = Phase::Stopping;
-        self.cx.conns.rewind_reset_cursor();
+        self.cx.conns.begin_redirecting_all(&self.cx.env, targets);
         self.subscriptions.discard_queued_pushes();
         self.service_watches.stop();
         self.listeners.subscriptions_mut().discard_queued_pushes();

@@ -567,6 +567,10 @@ pub const REDIRECT_TIMEOUT_MS: u32 = 3_000;
 /// member is late.
 pub const OPTIONAL_REDIRECT_MS: u32 = 10_000;
 
+/// Maximum slots that a core inspects to choose clients for rebalancing, which takes a few
+/// milliseconds. It is also the most clients that a core redirects in one round.
+pub const REBALANCE_SAMPLES_MAX: u64 = 8_192;
+
 /// Milliseconds after it has connected, in which a naming client of the Go SDK is sent no redirect.
 /// If it must leave, it is disconnected after [`REDIRECT_TIMEOUT_MS`].
 pub const EARLY_REDIRECT_MS: u32 = 30_000;

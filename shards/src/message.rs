@@ -50,8 +50,11 @@ use std::sync::Arc;
 pub enum Message<'a> {
     /// The node has finished starting, and now accepts connection setup requests from SDKs.
     Started,
-    /// The node is stopping: clients are notified, and disconnects no longer change service lists.
-    Stopping,
+    /// The node is stopping: its clients are redirected to `targets`, and disconnects no longer
+    /// change service lists.
+    Stopping {
+        targets: Vec<reset::Target>,
+    },
     /// A connection was accepted. `id_ms` is the unique timestamp in its connection id.
     Connected {
         conn: ConnKey,

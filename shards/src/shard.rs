@@ -186,7 +186,7 @@ impl Shard {
                 self.owner.on_udp_ack(now, from, number);
             }
             message => {
-                if matches!(message, Message::Stopping) {
+                if matches!(message, Message::Stopping { .. }) {
                     self.owner.stop();
                 }
                 self.with_context(now, effects, |home, _, turn| home.handle(message, turn));
@@ -468,8 +468,8 @@ fn execute_core_request(
             reply
         }
         CoreRequest::Reset { waiter, reset } => {
-            home.cx.conns.redirect(&mut home.cx.env, &reset, turn);
-            Some(CoreReply::ApiReply { waiter, result: CallResult::Done })
+            let count = home.cx.conns.redirect(&mut home.cx.env, *reset, turn);
+            Some(CoreReply::ApiReply { waiter, result: CallResult::Redirected { count } })
         }
         CoreRequest::ApiCall { waiter, call: checked }
             if owner.try_forward(turn.now, from, waiter, &checked) =>

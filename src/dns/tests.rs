@@ -122,7 +122,8 @@ fn only_listed_namespaces_are_served() {
 fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.set_impairment(Impairment::IncompleteView, true);
-    readiness.set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848"));
+    readiness
+        .set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848").map(Into::into));
     let dns =
         Rc::into_inner(dns_and_shard_client(test_settings()).0).unwrap().with_readiness(readiness);
     let response = respond_udp(&dns, &encode_query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();

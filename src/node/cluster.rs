@@ -14,6 +14,7 @@ pub mod limits;
 pub mod links;
 pub mod port;
 pub mod probe;
+pub mod redirect_backoff;
 pub mod routes;
 mod secret;
 mod stream;

@@ -590,7 +590,7 @@ keys! {
     CLUSTER_SECRET = "nacre.cluster.secret", [], ValueType::Text("at least 16 characters"), "",
         "Shared cluster secret. Prefer the file: other users can read a command line.";
     BALANCE = "nacre.cluster.balance", [], ValueType::Flag, "true",
-        "Redirect clients to less loaded nodes, at most 1 % of a node's clients per second.";
+        "Redirect clients to nodes with less work, until the work is even.";
     BOOTSTRAP = "nacre.cluster.bootstrap", [], ValueType::OneOf(&["majority", "all", "never"]),
         "all",
         "How many of the listed nodes must be empty to bootstrap a new cluster. With majority, \

@@ -69,6 +69,8 @@ pub struct Node {
     pub is_member: Cell<bool>,
     /// Whether this node still serves instances saved by its previous run until clients reconnect.
     pub awaits_clients: Cell<bool>,
+    /// The share of the last second in which the busiest core was running.
+    pub busy_percent: Cell<u8>,
     pub join_error: RefCell<Option<JoinError>>,
     /// The latest assessment of the cluster, updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
@@ -184,6 +186,7 @@ impl Node {
             distro,
             is_member: Cell::new(false),
             awaits_clients: Cell::new(false),
+            busy_percent: Cell::new(0),
             join_error: RefCell::default(),
             assessment: RefCell::default(),
             roster: RefCell::default(),

@@ -1,23 +1,22 @@
 //! Monitors the cluster from the Raft core: member routes, readiness, alerts and the member list.
 
 use crate::startup::cluster::Node;
-use crate::startup::redirect;
+use crate::startup::{balance, redirect};
 use nacre_messages::health::Check;
 use nacre_node::cluster::duplicates::Duplicates;
-use nacre_node::cluster::hello::{ClusterView, Hello};
+use nacre_node::cluster::hello::{ClusterView, Hello, Usage};
 use nacre_node::cluster::lag::LagDetector;
 use nacre_node::cluster::limits::LAG_MAX;
 use nacre_node::cluster::routes;
 use nacre_node::cluster::survey::ClusterSurvey;
 use nacre_node::reactor::replica::Replica;
-use nacre_node::telemetry::counter::CONNECTION_GAUGES;
+use nacre_node::telemetry::counter::{CONNECTION_GAUGES, Gauge};
 use nacre_node::telemetry::health::{Impairment, ReadinessState};
 use nacre_node::telemetry::members::{ClusterHealth, Member, MemberStatus};
 use nacre_runtime::executor::{lateness, now, tick};
 use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
-use nacre_shards::message::reset::ServerAddr;
 use nacre_shards::presence::Reach;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, RaftRole};
@@ -84,6 +83,7 @@ impl ClusterMonitor {
         self.update();
 
         spawn(redirect::run_redirect_loop(self.node.clone(), self.group.clone()));
+        spawn(balance::run_rebalance_loop(self.node.clone(), self.group.clone()));
         spawn(async move {
             loop {
                 tick(UPDATE_INTERVAL).await;
@@ -224,7 +224,10 @@ impl ClusterMonitor {
         // Redirect clients only to a ready member, so that at least one node keeps serving lists.
         let ready = cluster.peers().filter(|hello| hello.accepts_clients(&assessment.late));
         let ready = ready.filter(|_| readiness.has_stale_store());
-        readiness.set_replacement(complete.or_else(|| least_loaded_peer(ready, mode)));
+        let replacement = complete.or_else(|| least_loaded_peer(ready, mode));
+        readiness
+            .set_replacement(replacement.and_then(|it| redirect::redirect_target(cluster, it, 1)));
+        readiness.set_stop_targets(balance::stop_targets(&self.node, cluster));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             StopPhase::Running => {
                 (readiness.state() == ReadinessState::Impaired).then_some("the node is not ready")
@@ -347,6 +350,10 @@ impl ClusterMonitor {
             report: Some(assessment.report.clone()),
             peer_ips: node.local_node.inbound.source_ips(),
             former_members: node.roster.borrow().former_members(cluster),
+            usage: Some(Usage {
+                work: node.shared.metrics.gauge(Gauge::ClientWork),
+                busy_percent: node.busy_percent.get(),
+            }),
             ..ClusterView::default()
         });
         let clients = CONNECTION_GAUGES[..5].iter().map(|gauge| node.shared.metrics.gauge(*gauge));
@@ -427,10 +434,10 @@ impl ClusterMonitor {
 fn least_loaded_peer<'a>(
     peers: impl Iterator<Item = &'a Hello>,
     mode: FunctionMode,
-) -> Option<ServerAddr> {
+) -> Option<&'a Hello> {
     let eligible = peers
         .filter(|hello| mode.serves(Module::Naming) && hello.view.function_mode.includes(mode));
-    ServerAddr::from_member(&eligible.min_by_key(|hello| hello.clients)?.address)
+    eligible.min_by_key(|hello| hello.clients)
 }
 
 fn format_member_addresses(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use nacre_node::reactor::replica::Replica;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::StopPhase;
-use nacre_shards::message::reset::RedirectScope;
+use nacre_shards::message::reset::{Destination, RedirectScope};
 use nacre_storage::raft::Group;
 use nacre_storage::raft::runtime::spawn;
 use serde::{Deserialize, Serialize};
@@ -99,7 +99,8 @@ async fn leave(node: Rc<Node>, group: Group<Replica>) {
     let clients = || node.local_node.clients.get() as usize;
     let deadline = now() + node.shared.drain_timeout;
     while clients() > 0 && now() < deadline {
-        redirect_clients(&node, |_| RedirectScope::Any(clients()), None).await;
+        let to = Destination::Members(node.shared.readiness.stop_targets().members.clone());
+        redirect_clients(&node, |_| RedirectScope::Any(clients()), to).await;
         sleep(RETRY_INTERVAL).await;
     }
 

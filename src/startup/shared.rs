@@ -8,8 +8,10 @@ use nacre_auth::{AuthPolicy, worker};
 use nacre_control::context::SharedStates;
 use nacre_control::timeline::writer::WriterThread;
 use nacre_node::cluster::CoreLinks;
+use nacre_node::cluster::limits::PROBE_INTERVAL;
 use nacre_node::hooks::webhook::Webhooks;
 use nacre_node::reactor::node::NodeState;
+use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::expiry::Expiries;
 use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::metrics::Metrics;
@@ -72,7 +74,12 @@ impl NodeContext {
                  ready. A second Ctrl-C or SIGTERM stops the node immediately"
             );
         }
-        Duration::from_millis(delay_ms.into())
+
+        // In a rolling restart, the previous node may have become ready since its last probe.
+        let has_clients = self.metrics.gauge(Gauge::ClientWork) > 0;
+        let awaits_probe = has_clients && self.readiness.stop_targets().are_incomplete;
+        let probe_delay = if awaits_probe { 2 * PROBE_INTERVAL } else { Duration::ZERO };
+        Duration::from_millis(delay_ms.into()).max(probe_delay)
     }
 }
 

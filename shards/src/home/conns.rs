@@ -13,6 +13,7 @@ mod lock_session;
 mod problems;
 mod proxied;
 pub mod published;
+mod redirect;
 pub mod setup;
 pub mod start;
 pub mod table;
@@ -42,6 +43,7 @@ pub struct Connections {
     connection_users: ConnectionUsers,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
+    stop_targets: redirect::TargetPicker,
     /// Closed connections whose instances take several event loop iterations to deregister.
     withdrawals: VecDeque<setup::Withdrawal>,
     proxied: proxied::ProxiedConnections,
@@ -58,6 +60,7 @@ impl Connections {
             profiles: Interner::new(hasher.clone()),
             connection_users: ConnectionUsers::new(hasher),
             reset_cursor: 0,
+            stop_targets: redirect::TargetPicker::default(),
             withdrawals: VecDeque::new(),
             proxied: proxied::ProxiedConnections::default(),
         }
@@ -120,14 +123,6 @@ impl Connections {
 
     pub(crate) fn is_checking_revocations(&self) -> bool {
         self.connection_users.is_checking_revocations()
-    }
-
-    pub(crate) fn rewind_reset_cursor(&mut self) {
-        self.reset_cursor = 0;
-    }
-
-    pub(crate) fn has_pending_resets(&self) -> bool {
-        self.reset_cursor < self.table.slot_count()
     }
 
     /// Sends the response to a call, unless its connection is gone.

@@ -6,6 +6,7 @@ use crate::home::turn::Turn;
 use crate::key::{ConnKey, Core, CoreMap, Home, Owner, ServiceKey};
 use crate::message::body::Body;
 use crate::message::effect::{Effect, Effects};
+use crate::message::reset::{Destination, Redirect, RedirectScope};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::naming::view::{Filter, View, ViewParams};
@@ -104,6 +105,11 @@ impl Fixture {
 
     pub fn register(&mut self, conn: ConnKey, service: &ServiceKey, kind: &str) -> Vec<Effect> {
         self.call(conn, 7, register(service, kind))
+    }
+
+    pub fn redirect(&mut self, clients: RedirectScope, to: Destination) -> Vec<Effect> {
+        let reset = Redirect { clients, to };
+        self.turn(|home, turn| _ = home.cx.conns.redirect(&mut home.cx.env, reset, turn))
     }
 
     pub fn ack(&mut self, conn: ConnKey, request_id: u64, accepted: bool) -> Vec<Effect> {

@@ -5,8 +5,36 @@ use crate::key::ConnKey;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Redirect {
     pub clients: RedirectScope,
-    /// The server to reconnect to. With `None`, the client picks the next one in its own list.
-    pub to: Option<ServerAddr>,
+    pub to: Destination,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Destination {
+    /// The members that the clients are divided among. Without any, and if none may be named to a
+    /// client, it picks the next server of its own list.
+    Members(Vec<Target>),
+    /// The address that an operator has given. It is named to every client.
+    Address(ServerAddr),
+}
+
+impl Destination {
+    pub const NEXT_SERVER: Self = Self::Members(Vec::new());
+}
+
+/// A member that redirected clients are sent to.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Target {
+    pub address: ServerAddr,
+    /// Its part of the clients' work, relative to the other targets. It is not 0.
+    pub share: u64,
+    /// Whether another member has the same host, and differs only in its port.
+    pub has_shared_host: bool,
+}
+
+impl From<ServerAddr> for Target {
+    fn from(address: ServerAddr) -> Self {
+        Self { address, share: 1, has_shared_host: false }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -14,6 +42,12 @@ pub enum RedirectScope {
     Listed(Vec<ConnKey>),
     /// This many connections, chosen round-robin.
     Any(usize),
+    /// A random sample of the clients. Its work reaches `wanted` if it can do so without exceeding
+    /// `max`. Lock clients stay.
+    Work {
+        wanted: u64,
+        max: u64,
+    },
     /// Subscribers and fuzzy watchers of services, up to the per-request limit.
     Subscribers,
     /// Any clients, up to the per-request limit. Clients that ignore the redirect stay connected.

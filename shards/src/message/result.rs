@@ -20,6 +20,10 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq)]
 pub enum CallResult {
     Done,
+    /// The result of `Call::Reset`: the number of clients that were chosen.
+    Redirected {
+        count: u64,
+    },
     /// The result of `Call::List`: the service's state, and which instances the caller sees.
     Instances {
         view: Arc<View>,

@@ -105,7 +105,7 @@ impl Input {
         }
         match self {
             Input::Started => Message::Started,
-            Input::Stopping => Message::Stopping,
+            Input::Stopping => Message::Stopping { targets: Vec::new() },
             Input::Connected { conn, id_ms } => {
                 let peer = SocketAddr::from(([10, 1, 0, 1], 5_000));
                 Message::Connected { conn: *conn, peer, id_ms: *id_ms }

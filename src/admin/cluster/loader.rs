@@ -14,7 +14,7 @@ use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::inspection::clients::ConnectionRow;
 use nacre_shards::message::profile::ClientSource;
-use nacre_shards::message::reset::{Redirect, RedirectScope, ServerAddr};
+use nacre_shards::message::reset::{Destination, Redirect, RedirectScope, ServerAddr};
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_transport::http1::date::iso_date;
 use nacre_transport::http1::reply::Reply;
@@ -248,10 +248,10 @@ async fn redirect_connections(
         for conns in conns.chunks(INSPECTION_ROWS_MAX) {
             let reset = Box::new(Redirect {
                 clients: RedirectScope::Listed(conns.to_vec()),
-                to: to.clone(),
+                to: to.clone().map_or(Destination::NEXT_SERVER, Destination::Address),
             });
             match api.call_shard(Call::Reset { core, reset }).await? {
-                CallResult::Done => {}
+                CallResult::Redirected { .. } => {}
                 other => return Err(unexpected_result(&other)),
             }
         }

@@ -72,6 +72,17 @@ pub struct ClusterView {
     pub former_members: Vec<String>,
     /// How far the node is behind with its input. Sent only with a report.
     pub delay: Delay,
+    /// Sent only with a report, and not by the previous release.
+    pub usage: Option<Usage>,
+}
+
+/// How much a node has to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Usage {
+    /// The [work](nacre_shards::counts::ShardMetrics::client_work) of its clients.
+    pub work: u64,
+    /// The share of the last second in which its busiest core was running.
+    pub busy_percent: u8,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -299,19 +310,19 @@ impl ClusterView {
                 nodes.iter().for_each(|node| out.put_u64_le(*node));
             }
             self.encode_addresses(out);
-            match self.delay {
-                Delay::None => {}
-                Delay::Long => out.put_u8(1),
-                Delay::Short => out.put_u8(2),
+            out.put_u8(match self.delay {
+                Delay::None => 0,
+                Delay::Long => 1,
+                Delay::Short => 2,
+            });
+            if let Some(usage) = self.usage {
+                out.put_u64_le(usage.work);
+                out.put_u8(usage.busy_percent);
             }
         }
     }
 
     fn encode_addresses(&self, out: &mut Vec<u8>) {
-        if self.peer_ips.is_empty() && self.former_members.is_empty() && self.delay == Delay::None {
-            return;
-        }
-
         out.put_u16_le(self.peer_ips.len() as u16);
         for (address, ip) in &self.peer_ips {
             write_prefixed_string(out, address);
@@ -348,6 +359,10 @@ impl ClusterView {
                 Ok(2) => Delay::Short,
                 Ok(_) => Delay::Long,
             },
+            usage: (!bytes.is_empty())
+                .then(|| decode_usage(bytes))
+                .transpose()
+                .map_err(truncated)?,
         })
     }
 }
@@ -368,6 +383,10 @@ fn decode_peer_ip(bytes: &mut Bytes) -> Result<(String, IpAddr), HelloError> {
     let address = read_prefixed_string(bytes)?;
     let ip = read_prefixed_string(bytes)?.parse().map_err(|_| HelloError::Address)?;
     Ok((address, ip))
+}
+
+fn decode_usage(bytes: &mut Bytes) -> Result<Usage, TryGetError> {
+    Ok(Usage { work: bytes.try_get_u64_le()?, busy_percent: bytes.try_get_u8()? })
 }
 
 fn decode_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
@@ -398,6 +417,9 @@ fn read_prefixed_string(bytes: &mut Bytes) -> Result<String, HelloError> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+
+    /// After a report: two empty lists of addresses, and no delay.
+    const NOTHING_MORE: &[u8] = &[0; 5];
 
     pub fn member_hello(address: &str, node: u64, cluster: u128) -> Hello {
         Hello {
@@ -494,9 +516,10 @@ pub(super) mod tests {
         let older = hello.encode(PeerChannel::Control);
         hello.view.report = Some(report);
         let bytes = hello.encode(PeerChannel::Control);
-        assert_eq!(bytes, [&older[..], b"\x02\x01\0\x01\0\x05\0\0\0\0\0\0\0\0\0"].concat());
-        assert_eq!(Hello::decode(bytes.slice(..bytes.len() - 1)), Err(HelloError::Truncated));
-        assert_eq!(Hello::decode(bytes), Ok((hello, PeerChannel::Control)));
+        let short = [&older[..], b"\x02\x01\0\x01\0\x05\0\0\0\0\0\0\0\0\0"].concat();
+        assert_eq!(bytes, [&short[..], NOTHING_MORE].concat());
+        assert_eq!(Hello::decode(bytes.slice(..short.len() - 1)), Err(HelloError::Truncated));
+        assert_eq!(Hello::decode(short.into()), Ok((hello, PeerChannel::Control)));
     }
 
     #[test]
@@ -509,7 +532,22 @@ pub(super) mod tests {
         hello.view.former_members.push("c:3".to_owned());
         let bytes = hello.encode(PeerChannel::Control);
 
-        assert_eq!(bytes, [&older[..], b"\x01\0\x03\0b:2\x03\0::1\x01\0\x03\0c:3"].concat());
+        let report = older.strip_suffix(NOTHING_MORE).unwrap();
+        assert_eq!(bytes, [report, b"\x01\0\x03\0b:2\x03\0::1\x01\0\x03\0c:3\0"].concat());
+        assert!(Hello::decode(bytes.slice(..bytes.len() - 2)).is_err());
+        assert_eq!(Hello::decode(bytes), Ok((hello, PeerChannel::Control)));
+    }
+
+    #[test]
+    fn usage_is_encoded_last() {
+        let mut hello = member_hello("a:1", 1, 2);
+        hello.view.report = Some(AssessmentReport::default());
+        let older = hello.encode(PeerChannel::Control);
+
+        hello.view.usage = Some(Usage { work: 258, busy_percent: 7 });
+        let bytes = hello.encode(PeerChannel::Control);
+
+        assert_eq!(bytes, [&older[..], b"\x02\x01\0\0\0\0\0\0\x07"].concat());
         assert!(Hello::decode(bytes.slice(..bytes.len() - 1)).is_err());
         assert_eq!(Hello::decode(bytes), Ok((hello, PeerChannel::Control)));
     }

@@ -13,7 +13,7 @@ use nacre_runtime::executor;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::ConnKey;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Redirect, RedirectScope};
+use nacre_shards::message::reset::{Destination, Redirect, RedirectScope};
 use nacre_shards::message::result::{CallError, CallResult, UnavailableCause};
 use nacre_storage::raft::runtime::{LocalOneshotSender, oneshot_channel};
 use std::cell::{Cell, RefCell};
@@ -98,7 +98,7 @@ impl ReadBarrier {
         self.0.readiness.check_can_serve().inspect_err(|_| {
             let reset = Redirect {
                 clients: RedirectScope::Listed(vec![conn]),
-                to: self.0.readiness.replacement_node(),
+                to: self.0.readiness.replacement_node().unwrap_or(Destination::NEXT_SERVER),
             };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
             let shard_client = self.0.shard_client.clone();

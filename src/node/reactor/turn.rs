@@ -409,7 +409,8 @@ impl Reactor {
         }
         self.stopping_since_ms = Some(self.core_state.now.tick_ms);
         self.engine.stop_accepting();
-        self.core_state.dispatch(self.engine.sends(), Message::Stopping);
+        let targets = self.core_state.node.readiness.stop_targets().members.clone();
+        self.core_state.dispatch(self.engine.sends(), Message::Stopping { targets });
     }
 
     /// Closes the remaining connections after the drain period. Returns true when the loop may end.

@@ -476,6 +476,9 @@ entries! {
         ConnectionsOther ["module" = "other"] = home.modules[4],
         ConnectionsUnset ["module" = ""],
     }
+    "nacre_client_work", "Connections of clients, plus their services and config listeners" {
+        ClientWork [] = shard.client_work()
+    }
     "nacre_services", "Services listed" { Services [] = owner.names }
     "nacre_instances", "Instances published" { Instances [] = owner.instances + owner.persistent }
     "nacre_open_door", "1 if client authentication is disabled" { ClientAuthDisabled [] }

@@ -1,8 +1,8 @@
 //! Liveness and readiness of this node, in the formats of Nacos' APIs.
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use nacre_runtime::executor::tick;
-use nacre_shards::message::reset::ServerAddr;
+use nacre_shards::message::reset::{Destination, Target};
 use nacre_shards::message::result::CallError;
 use nacre_transport::http1::StatusCode;
 use nacre_transport::http1::reply::{self, Reply};
@@ -23,10 +23,19 @@ struct ReadinessFlags {
     /// One bit for each [`Impairment`].
     impairments: AtomicU8,
     /// A node with complete instance lists, to which clients are sent while this one is impaired.
-    replacement: ArcSwapOption<ServerAddr>,
+    replacement: ArcSwapOption<Target>,
+    stop_targets: ArcSwap<StopTargets>,
     is_isolated: AtomicBool,
     is_stop_announced: AtomicBool,
     stream_redirects: AtomicU64,
+}
+
+/// The members that would get this node's clients if it stopped now.
+#[derive(Debug, Default)]
+pub struct StopTargets {
+    pub members: Vec<Target>,
+    /// Whether some member was left out because it was not ready at its last probe.
+    pub are_incomplete: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,12 +103,20 @@ impl Readiness {
         }
     }
 
-    pub fn set_replacement(&self, to: Option<ServerAddr>) {
+    pub fn set_replacement(&self, to: Option<Target>) {
         self.0.replacement.store(to.map(Arc::new));
     }
 
-    pub fn replacement_node(&self) -> Option<ServerAddr> {
-        self.0.replacement.load().as_deref().cloned()
+    pub fn replacement_node(&self) -> Option<Destination> {
+        self.0.replacement.load().as_deref().map(|it| Destination::Members(vec![it.clone()]))
+    }
+
+    pub fn set_stop_targets(&self, targets: StopTargets) {
+        self.0.stop_targets.store(Arc::new(targets));
+    }
+
+    pub fn stop_targets(&self) -> Arc<StopTargets> {
+        self.0.stop_targets.load_full()
     }
 
     /// Ends the xDS streams that are open now, so that their clients try another node.
@@ -265,7 +282,8 @@ mod tests {
             let readiness = Readiness::new();
             readiness.set_impairment(impairment, true);
             assert!(readiness.check_can_serve().is_ok(), "no replacement node: {impairment:?}");
-            readiness.set_replacement(ServerAddr::from_member("127.0.0.1:8848"));
+            let address = nacre_shards::message::reset::ServerAddr::from_member("127.0.0.1:8848");
+            readiness.set_replacement(address.map(Target::from));
             assert!(readiness.check_can_serve().is_err(), "{impairment:?}");
             readiness.set_impairment(impairment, false);
             assert!(readiness.check_can_serve().is_ok(), "{impairment:?}");

@@ -128,6 +128,16 @@ impl Connection {
         expand_past(self.active_ms, run_time_ms)
     }
 
+    /// What the client costs its node: 1 for the connection, and 1 for each service that it
+    /// publishes or subscribes to, and for each config that it listens to.
+    pub fn work(&self) -> u64 {
+        let held = self
+            .resources
+            .as_ref()
+            .map_or(0, |it| it.published.len() as u64 + u64::from(it.listeners.count));
+        1 + held + u64::from(self.subscriptions.count)
+    }
+
     pub fn is_being_redirected(&self) -> bool {
         matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }

@@ -39,6 +39,10 @@ struct LostClient {
 }
 
 impl ProxiedConnections {
+    pub fn contains(&self, conn: ConnKey) -> bool {
+        self.proxies.contains_key(&conn)
+    }
+
     pub fn on_setup(&self, conn: ConnKey) {
         if let Some(proxy) = self.proxies.get(&conn) {
             proxy.on_opened();
@@ -84,6 +88,7 @@ impl Connections {
         let resources = connection.resources.as_mut().filter(|_| !will_reconnect);
         let published = resources.map(|resources| std::mem::take(&mut resources.published));
         let services = published.unwrap_or_default().into_list();
+        env.counters.published -= services.len() as u64;
         let lost_ms = turn.now.tick_ms;
         proxy.on_lost(connection.peer_ip(), !services.is_empty(), lost_ms);
         if !will_reconnect && proxy.loss_around(lost_ms) == ProxyLoss::Restart {

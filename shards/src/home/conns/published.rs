@@ -86,14 +86,17 @@ impl PublishedServices {
     }
 
     /// Undoes `insert` for a rejected request, unless a later request for the service is in flight.
-    pub fn undo_insert(&mut self, service: &ServiceKey) {
+    /// Returns whether it has removed the service.
+    pub fn undo_insert(&mut self, service: &ServiceKey) -> bool {
         let latest = match &self.index {
             Some(index) => index.get(service).map(|indexed| indexed.latest_request),
             None => self.position(service).map(|at| request_id_from_key(&self.list[at])),
         };
-        if latest == Some(request_id_from_key(service)) {
+        let is_latest = latest == Some(request_id_from_key(service));
+        if is_latest {
             self.remove(service);
         }
+        is_latest
     }
 
     pub fn into_list(self) -> Vec<ServiceKey> {

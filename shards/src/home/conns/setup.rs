@@ -102,7 +102,7 @@ impl Connections {
             turn.effects.push(Effect::Push { conn, body });
         }
         if env.phase == Phase::Stopping {
-            self.send_reset_to(env, conn, None, turn);
+            self.redirect_at_shutdown(env, conn, turn);
         } else {
             self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
         }
@@ -181,6 +181,7 @@ impl Connections {
         let profile = std::mem::replace(&mut connection.profile, END);
         let user = std::mem::replace(&mut connection.user, END);
         let resources = connection.resources.take();
+        env.counters.published -= resources.as_ref().map_or(0, |it| it.published.len() as u64);
         if profile != END {
             env.counters.modules[module_index(self.profiles.get(profile).module)] -= 1;
             self.profiles.release_reference(profile);

@@ -68,6 +68,7 @@ impl UnaryRequest for InstanceRequest<'_> {
                     {
                         (Some(published), _) => {
                             published.remove(&service);
+                            home.cx.env.counters.published -= 1;
                             CoreRequest::Deregister { waiter, service }
                         }
                         (None, Some(address)) => CoreRequest::Release { waiter, service, address },
@@ -209,7 +210,9 @@ fn register_publication(
         home.cx.env.counters.rejections.published += 1;
         return Err(over_limit_rejection("Too many services published by this connection."));
     }
+    let before = published.len();
     published.insert(&service, &home.hasher);
+    home.cx.env.counters.published += (published.len() - before) as u64;
     resources.former_service = None;
     home.query_cache.evict(&service);
     let profile = connection.profile;

@@ -9,7 +9,7 @@ use crate::key::{Core, CoreMap, PeerId};
 use crate::limits::UNREACHABLE_RETENTION_MS;
 use crate::message::call::Call;
 use crate::message::effect::{Effect, Effects};
-use crate::message::reset::{Redirect, RedirectScope};
+use crate::message::reset::{Destination, Redirect, RedirectScope};
 use crate::settings::{PlantedBug, Settings};
 use crate::shard::{DrainLimits, Shard};
 use crate::sim::cluster::core_links::Connection;
@@ -199,7 +199,10 @@ impl Node {
     }
 
     pub fn redirect_clients(&mut self, core: Core, now_ms: u64) {
-        let reset = Box::new(Redirect { clients: RedirectScope::Any(usize::MAX), to: None });
+        let reset = Box::new(Redirect {
+            clients: RedirectScope::Any(usize::MAX),
+            to: Destination::NEXT_SERVER,
+        });
         self.send_call(RequestSender::Redirect, Call::Reset { core, reset }, now_ms);
     }
 

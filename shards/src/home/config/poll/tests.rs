@@ -205,7 +205,7 @@ fn shutdown_completes_all_held_long_polls() {
     for ticket in 0..3 {
         poll(&mut node, ticket, poll_request(vec![item("a", ""), item("b", "")]));
     }
-    let effects = node.core.handle(Message::Stopping);
+    let effects = node.core.handle(Message::Stopping { targets: Vec::new() });
     assert_eq!(poll_results(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
     assert_eq!(poll(&mut node, 9, poll_request(vec![item("a", "")])), [(9, vec![])], "not held");
 }

@@ -249,5 +249,5 @@ fn deferred_responses_and_unverified_names_are_limited() {
 fn shutdown_sends_deferred_responses() {
     let (mut node, conn) = cluster_node_with_client();
     listen(&mut node, conn, &[("a", "v2")]);
-    assert_eq!(changed_ids(&node.core.handle(Message::Stopping)), NO_IDS);
+    assert_eq!(changed_ids(&node.core.handle(Message::Stopping { targets: Vec::new() })), NO_IDS);
 }

@@ -6,7 +6,7 @@ use crate::limits::{
 };
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::lock::LockCall;
-use crate::message::reset::{Redirect, RedirectScope, ServerAddr};
+use crate::message::reset::{Destination, RedirectScope};
 use crate::message::{CoreRequest, Ending, Message};
 use crate::settings::Settings;
 use nacre_proto::request::Request;
@@ -134,7 +134,7 @@ fn shutdown_redirects_all_clients() {
     let first = core.connect_client(1);
     let second = core.connect_client(2);
     let third = core.connect(3);
-    assert_eq!(core.handle(Message::Stopping), []);
+    assert_eq!(core.handle(Message::Stopping { targets: Vec::new() }), []);
     assert!(core.home.has_work());
     let effects = core.drain();
     assert!(!core.home.has_work());
@@ -158,7 +158,7 @@ fn shutdown_redirects_are_bounded_per_turn() {
     for slot in 0..10 {
         core.connect_client(slot);
     }
-    core.handle(Message::Stopping);
+    core.handle(Message::Stopping { targets: Vec::new() });
     let effects = core.turn(|home, turn| home.drain(4, turn));
     assert_eq!((effects.len(), core.home.has_work()), (4, true));
 }
@@ -188,25 +188,8 @@ fn connect_lock_client(core: &mut Fixture) -> ConnKey {
     conn
 }
 
-fn redirect(core: &mut Fixture, to: Option<ServerAddr>) -> Vec<Effect> {
-    core.turn(|home, turn| {
-        home.cx.conns.redirect(
-            &mut home.cx.env,
-            &Redirect { clients: RedirectScope::Any(9), to },
-            turn,
-        )
-    })
-}
-
-#[test]
-fn lock_clients_are_redirected_only_if_no_target_server_is_given() {
-    let mut core = Fixture::new(Settings::default());
-    connect_lock_client(&mut core);
-    let other = core.connect_client(2);
-    let effects =
-        redirect(&mut core, Some(ServerAddr { ip: "192.0.2.1".into(), port: "1".into() }));
-    assert!(matches!(effects[..], [Effect::Push { conn, .. }] if conn == other), "{effects:?}");
-    assert_eq!(redirect(&mut core, None).len(), 1);
+fn redirect(core: &mut Fixture) -> Vec<Effect> {
+    core.redirect(RedirectScope::Any(9), Destination::NEXT_SERVER)
 }
 
 fn connect_go_client(module: &str) -> (Fixture, ConnKey) {
@@ -224,7 +207,7 @@ fn connect_go_client(module: &str) -> (Fixture, ConnKey) {
 #[test]
 fn new_go_naming_client_is_disconnected_without_a_redirect() {
     let (mut core, _) = connect_go_client("naming");
-    assert_eq!(redirect(&mut core, None), []);
+    assert_eq!(redirect(&mut core), []);
     assert_eq!(core.advance(u64::from(REDIRECT_TIMEOUT_MS) - 1), []);
     assert_eq!(close_reasons(&core.advance(300)), [CloseReason::Redirected]);
 }
@@ -232,8 +215,7 @@ fn new_go_naming_client_is_disconnected_without_a_redirect() {
 #[test]
 fn new_go_naming_client_is_left_out_of_an_optional_redirect() {
     let (mut core, conn) = connect_go_client("naming");
-    let optional = Redirect { clients: RedirectScope::Optional, to: None };
-    let effects = core.turn(|home, turn| home.cx.conns.redirect(&mut home.cx.env, &optional, turn));
+    let effects = core.redirect(RedirectScope::Optional, Destination::NEXT_SERVER);
 
     assert_eq!(effects, []);
     assert_eq!(core.home.cx.conns.get(conn).map(|it| it.expected), Some(ExpectedResponse::Nothing));
@@ -244,7 +226,7 @@ fn other_go_clients_are_sent_the_redirect() {
     for (module, age_ms) in [("naming", EARLY_REDIRECT_MS), ("config", 0)] {
         let (mut core, _) = connect_go_client(module);
         core.advance(age_ms.into());
-        assert_eq!(pushes(&redirect(&mut core, None)).len(), 1, "{module}");
+        assert_eq!(pushes(&redirect(&mut core)).len(), 1, "{module}");
     }
 }
 
@@ -252,11 +234,7 @@ fn other_go_clients_are_sent_the_redirect() {
 fn client_that_ignores_an_optional_redirect_stays_connected() {
     let mut core = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = core.connect_client(1);
-    let mut reset = |scope| {
-        core.turn(|home, turn| {
-            home.cx.conns.redirect(&mut home.cx.env, &Redirect { clients: scope, to: None }, turn)
-        })
-    };
+    let mut reset = |scope| core.redirect(scope, Destination::NEXT_SERVER);
     assert_eq!(pushes(&reset(RedirectScope::Subscribers)).len(), 0, "it has no subscription");
     assert_eq!(pushes(&reset(RedirectScope::Optional)).len(), 1);
     assert_eq!(pushes(&reset(RedirectScope::Optional)).len(), 0, "the first is pending");
@@ -269,8 +247,7 @@ fn client_that_ignores_an_optional_redirect_stays_connected() {
 fn optional_redirect_stays_pending_while_a_member_is_late() {
     let mut core = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = core.connect_client(1);
-    let reset = Redirect { clients: RedirectScope::Optional, to: None };
-    core.turn(|home, turn| home.cx.conns.redirect(&mut home.cx.env, &reset, turn));
+    core.redirect(RedirectScope::Optional, Destination::NEXT_SERVER);
 
     for (has_late_peer, periods) in [(true, 5), (false, 1)] {
         core.home.cx.env.has_late_peer = has_late_peer;
@@ -291,8 +268,7 @@ fn fuzzy_watchers_are_redirected_with_the_subscribers() {
         ..Default::default()
     };
     core.call(conn, 5, Request::NamingFuzzyWatch(request));
-    let reset = Redirect { clients: RedirectScope::Subscribers, to: None };
-    let effects = core.turn(|home, turn| home.cx.conns.redirect(&mut home.cx.env, &reset, turn));
+    let effects = core.redirect(RedirectScope::Subscribers, Destination::NEXT_SERVER);
     assert_eq!(pushes(&effects).len(), 1);
 }
 
@@ -302,8 +278,8 @@ fn only_client_initiated_disconnect_releases_locks() {
     let causes: [(DisconnectCause, bool); 5] = [
         (|_, _| Vec::new(), true),
         (|core, conn| core.handle(Message::Ended { conn, ending: Ending::Aborted }), false),
-        (|core, _| core.handle(Message::Stopping), false),
-        (|core, _| redirect(core, None), false),
+        (|core, _| core.handle(Message::Stopping { targets: Vec::new() }), false),
+        (|core, _| redirect(core), false),
         (|core, _| core.advance(60_000), false),
     ];
     for (index, (cause, expected)) in causes.into_iter().enumerate() {

@@ -113,7 +113,7 @@ fn disconnect_during_shutdown_does_not_deregister_instances() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_subscriber(1, &service(0));
     core.register(conn, &service(1), "registerInstance");
-    core.handle(Message::Stopping);
+    core.handle(Message::Stopping { targets: Vec::new() });
     assert_eq!(core.handle(Message::Disconnected { conn }), []);
     assert!(core.home.subscriptions.records().is_empty() && core.home.cx.conns.table().is_empty());
 }
