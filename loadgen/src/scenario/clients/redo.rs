@@ -11,7 +11,7 @@ use crate::sdk::Sdk;
 use crate::series::Series;
 use nacre_proto::client::push::ConnectResetRequest;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -65,7 +65,8 @@ pub(in crate::scenario) struct Reconnector {
     awaits_redo: Vec<bool>,
     /// Per client: true from when `failover` counts its connection as lost until it recovers.
     failing_over: Vec<bool>,
-    pending_disconnects: Vec<u32>,
+    /// The clients that have acknowledged a redirect, and are still connected.
+    pending_disconnects: BTreeSet<u32>,
     /// The IP address and gRPC port to which a client was redirected.
     redirects: HashMap<u32, (IpAddr, Option<u16>)>,
     pub(in crate::scenario) failover: FailoverStats,
@@ -88,7 +89,7 @@ impl Reconnector {
             redos: BinaryHeap::new(),
             awaits_redo: vec![false; clients],
             failing_over: vec![false; clients],
-            pending_disconnects: Vec::new(),
+            pending_disconnects: BTreeSet::new(),
             redirects: HashMap::new(),
             failover: FailoverStats::default(),
             first_lost_ns: None,
@@ -119,7 +120,9 @@ impl Reconnector {
         was_complete: bool,
         now_ns: u64,
     ) {
-        if !std::mem::replace(&mut self.failing_over[client as usize], true) {
+        // A server may close a connection as soon as it has the acknowledgement of its redirect.
+        let was_redirected = self.pending_disconnects.contains(&client);
+        if !was_redirected && !std::mem::replace(&mut self.failing_over[client as usize], true) {
             self.failover.lost += 1;
             self.failover.first_ns.get_or_insert(now_ns);
         }
@@ -128,7 +131,7 @@ impl Reconnector {
 
     fn schedule_reconnect(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         self.awaits_redo[client as usize] = false;
-        self.pending_disconnects.retain(|other| *other != client);
+        self.pending_disconnects.remove(&client);
         if was_complete {
             self.lost += 1;
             self.lost_ns[client as usize] = now_ns;
@@ -179,7 +182,7 @@ impl Reconnector {
             self.redirects.insert(client, (ip, port.and_then(|it| it.checked_add(GRPC_OFFSET))));
         }
         self.redirected += 1;
-        self.pending_disconnects.push(client);
+        self.pending_disconnects.insert(client);
     }
 
     pub(in crate::scenario) fn redo_due(
@@ -189,8 +192,10 @@ impl Reconnector {
     ) -> u64 {
         let now_ns = drive.now_ns();
         // A redirected client disconnects only after sending its ack of the `ConnectResetRequest`.
-        let (sending, sent): (Vec<_>, Vec<_>) =
-            self.pending_disconnects.drain(..).partition(|client| drive.is_sending(*client));
+        let (sending, sent): (BTreeSet<_>, BTreeSet<_>) =
+            std::mem::take(&mut self.pending_disconnects)
+                .into_iter()
+                .partition(|client| drive.is_sending(*client));
         for client in sent {
             if drive.disconnect(client) {
                 let was_complete = group.reset_client(client);
@@ -240,6 +245,16 @@ fn redo_offset_ns(client: u32) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_close_after_a_redirect_is_no_failure() {
+        let mut redo = Reconnector::new(2, Duration::from_secs(3));
+        redo.on_connect_reset(0, b"{}");
+
+        (0..2).for_each(|client| redo.on_disconnected(client, true, 1_000));
+
+        assert_eq!((redo.redirected, redo.failover.lost, redo.reconnects.len()), (1, 1, 2));
+    }
 
     #[test]
     fn reconnect_backoff_grows_and_resets_on_success() {
