@@ -27,6 +27,14 @@ impl Sdk {
         }
     }
 
+    pub fn client_version(self) -> &'static str {
+        match self {
+            Self::Java => "Nacos-Java-Client:v2.5.1",
+            Self::Go => "Nacos-Go-Client:v2.2.7",
+            Self::Python => "Nacos-Python-Client:v3.2.0",
+        }
+    }
+
     /// The keepalives in a row that must time out before the client reconnects.
     pub fn keepalive_tries(self) -> u8 {
         if self == Self::Java { 4 } else { 1 }

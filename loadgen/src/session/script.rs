@@ -3,6 +3,7 @@
 use super::SessionError;
 use super::inflate::Inflater;
 use crate::auth::AccessToken;
+use crate::sdk::Sdk;
 use nacre_client::envelope::{self, WireMessage};
 use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::NamedMessage;
@@ -96,15 +97,15 @@ impl Shared {
     }
 
     pub fn setup_message(module: &str) -> Vec<u8> {
-        Self::application_setup_message(module, "nacre-loadgen")
+        // Identify as the Go SDK: the server repeats the first push for Java clients
+        // (`docs/clients.md`), which most scenarios would report as a failure.
+        Self::application_setup_message(Sdk::Go, module, "nacre-loadgen")
     }
 
-    pub(crate) fn application_setup_message(module: &str, application: &str) -> Vec<u8> {
+    pub(crate) fn application_setup_message(sdk: Sdk, module: &str, application: &str) -> Vec<u8> {
         let labels = [("source", "sdk"), ("module", module), ("AppName", application)];
         Self::encode(&ConnectionSetupRequest {
-            // Identify as the Go SDK: the server repeats the first push for Java clients
-            // (`docs/clients.md`), which the scenarios would report as a failure.
-            client_version: "Nacos-Go-Client:v2.2.7".into(),
+            client_version: sdk.client_version().into(),
             labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
             ability_table: Some([("fuzzyWatch".into(), true)].into()),
             ..ConnectionSetupRequest::default()

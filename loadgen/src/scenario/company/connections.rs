@@ -15,6 +15,7 @@ use crate::push;
 use crate::report::Report;
 use crate::scenario::clients::redo::{Reconnector, RedoClients};
 use crate::scenario::{Target, report_wrong_responses};
+use crate::sdk::Sdk;
 use crate::series::Series;
 use crate::session::{Event, Shared};
 use nacre_client::envelope::Envelope;
@@ -61,6 +62,8 @@ pub(super) struct Connections<'a> {
     /// Requests that wait for their connection's flow-control window.
     unsent: Vec<(u32, Vec<u8>)>,
     in_flight: usize,
+    /// The SDK as which the clients identify. A server redirects each in its own way.
+    sdk: Sdk,
     /// `None` if every rejection is a fault.
     pub(super) retries: Option<Retries>,
     /// `None` only while it runs.
@@ -85,6 +88,7 @@ impl<'a> Connections<'a> {
             woken: Vec::new(),
             unsent: Vec::new(),
             in_flight: 0,
+            sdk: target.sdk.unwrap_or(Sdk::Go),
             retries: None,
             reconnector: Some(Reconnector::for_sdk(count, target.sdk)),
             keepalive_checker: ResponseChecker::accept_any("HealthCheckResponse"),
@@ -329,7 +333,7 @@ impl Scenario for Connections<'_> {
     fn setup_message(&self, client: u32) -> Option<Vec<u8>> {
         let role = self.role(client);
         let module = if matches!(role, Role::Naming(_)) { "naming" } else { "config" };
-        Some(Shared::application_setup_message(module, self.application_name(role)))
+        Some(Shared::application_setup_message(self.sdk, module, self.application_name(role)))
     }
 
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
