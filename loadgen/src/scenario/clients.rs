@@ -527,7 +527,9 @@ impl Scenario for ClientGroup {
         match event {
             Event::Ready => {
                 let client = cx.client;
-                self.keepalive_timers.iter_mut().for_each(|timers| timers.cancel(client));
+                self.keepalive_timers
+                    .iter_mut()
+                    .for_each(|timers| timers.restart(client, cx.now_ns));
                 if self.redo.as_mut().is_some_and(|redo| redo.schedule_redo(client, cx.now_ns)) {
                     return;
                 }

@@ -1,7 +1,7 @@
-//! Keepalives as the SDKs time them: one period after the response to the previous one.
+//! Keepalives as the SDKs time them: one period after the setup, or after the previous response.
 //!
 //! So a slow server gets fewer of them than on a fixed schedule. That schedule still starts the
-//! first keepalive of each connection.
+//! first keepalive of a connection that is older than the timers.
 
 use std::collections::VecDeque;
 use std::time::Duration;
