@@ -19,6 +19,9 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use timeouts::{ConnectionId, Timeouts};
 
+/// A client tries every 3 s, and the kernel keeps an abandoned attempt for about 100 s.
+const PORTS_PER_RETRYING_CLIENT: usize = 32;
+
 /// Maximum concurrent connection setups, kept below any listen backlog.
 pub(crate) const CONNECTING_MAX: usize = 256;
 
@@ -292,6 +295,16 @@ impl EventLoop {
 
     pub fn opened_count(&self) -> usize {
         self.opened
+    }
+
+    /// Uses more source addresses on loopback, for clients that give up and try again many times.
+    ///
+    /// An abandoned attempt keeps its port for minutes. Once most are taken, the kernel needs
+    /// seconds for a wave of connects, and the other clients would count that as latency.
+    pub fn expect_abandoned_attempts(&mut self, clients: usize) {
+        let (target, bind) = (self.target.address.ip(), &self.target.bind);
+        self.sources =
+            SourceAddresses::with_ports(target, clients, bind, PORTS_PER_RETRYING_CLIENT);
     }
 
     /// Reopens a lost connection with a new session. Like the SDKs, it connects to `redirect` (IP

@@ -17,12 +17,22 @@ impl SourceAddresses {
     /// Distributes clients evenly over the `bind` addresses. Without any, addresses are generated
     /// only if one source has too few ports and the target is on loopback.
     pub(crate) fn new(target: IpAddr, clients: usize, bind: &[IpAddr]) -> Self {
+        Self::with_ports(target, clients, bind, 1)
+    }
+
+    /// Like [`Self::new`], for clients that each need several `ports`.
+    pub(crate) fn with_ports(
+        target: IpAddr,
+        clients: usize,
+        bind: &[IpAddr],
+        ports: usize,
+    ) -> Self {
         let address = |ip: IpAddr| RawSocketAddr::from(SocketAddr::new(ip, 0));
         if !bind.is_empty() {
             let addresses = bind.iter().copied().map(address).collect();
             return Self { addresses, clients_per_address: clients.div_ceil(bind.len()).max(1) };
         }
-        let clients_each = clients_per_source_ip();
+        let clients_each = clients_per_source_ip().div_ceil(ports);
         if clients <= clients_each || !matches!(target, IpAddr::V4(ip) if ip.is_loopback()) {
             return Self::default();
         }

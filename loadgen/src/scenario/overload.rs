@@ -59,6 +59,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 fn start_cold(plan: &fleet::Plan, target: &Target) -> io::Result<ConnectedGroup> {
     let mut drive = target.new_event_loop("naming", plan.clients)?;
     drive.set_connecting_max(STORM_CONNECTING_MAX);
+    drive.expect_abandoned_attempts(plan.clients);
 
     let mut group = ClientGroup::new(plan.group_settings());
     group.redo = Some(Reconnector::for_sdk(plan.clients, target.sdk));
