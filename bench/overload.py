@@ -14,9 +14,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import mean, median
 
-from company import during, started_fleet, started_load
+from company import started_load
 from harness import RUN_SECONDS_MAX, Figures, Server, Setup, http, read_result
-from launcher import Cgroup, Node, RunError, start_nodes
+from launcher import Cgroup, Node, RunError
+from rolling_restart import restart_workload
 from tables import MIB, Row, Table, Workload, Workloads
 
 SDK = "--sdk=java"
@@ -256,18 +257,6 @@ def node_loss(server: Server, arguments: list[str], out: Path) -> Figures:
         return figures | {"elections": count_elections(survivors[0], killed_ms)}
 
 
-def rolling_restart(server: Server, arguments: list[str], out: Path) -> Figures:
-    """Restarts each node as soon as the previous one is ready."""
-    # The generator cannot follow the CPU time of processes that are replaced.
-    fleet = started_fleet(replace(server, nodes=[]), arguments, out)
-    with during(fleet, out, may_be_late=True) as figures:
-        for node in server.nodes:
-            node.stop()
-            start_nodes(node)
-
-    return figures | {"absent_clients": figures["disconnects"] - figures["clients_returned"]}
-
-
 def overload_tables(scale: float) -> dict[str, Table]:
     load = Workloads(scale)
     returned = [
@@ -285,19 +274,6 @@ def overload_tables(scale: float) -> dict[str, Table]:
             return replace(setup, nodes=nodes, cores=min(nodes, 2))
 
         return Workload(arguments, rows, needs_new_server=True, measure=measure, adapt_setup=adapt)
-
-    def restarts(share: float, hold_s: int) -> Workload:
-        arguments = f"company --scale={share * scale:g} --threads=1 --allow-disconnects"
-        arguments += f" --retry-unavailable --patience={RETURN_SECONDS_MAX}s"
-        arguments += f" --warmup=0s --hold={hold_s}s"
-        label = f"a rolling restart under {share:.0%} of the company"
-        rows = [
-            Row(f"{label}: incomplete lists", "incomplete_lists"),
-            Row("… clients that are not back", "absent_clients"),
-            Row("… requests that were repeated after 503", "retried_requests"),
-            Row("… keepalive, p99, ms", "keepalive_ns_p99", 1e6),
-        ]
-        return workload(arguments, rolling_restart, rows, nodes=3)
 
     frozen, shared, leaving = load.count(10_000), load.count(9_000), load.count(900_000)
     freeze_label = f"a freeze of {FREEZE_SECONDS} s with {frozen:,} clients"
@@ -333,8 +309,8 @@ def overload_tables(scale: float) -> dict[str, Table]:
         workload("flood", flood, flood_rows),
         workload(f"slow-leader {shared}", slow_leader, slow_rows, nodes=3),
         workload(f"node-loss {shared}", node_loss, loss_rows, nodes=3),
-        restarts(0.25, 90),
-        restarts(1, 240),
+        restart_workload(0.25, scale, hold_s=150),
+        restart_workload(1, scale, hold_s=240),
         Workload(
             f"disconnects {leaving}", leaving_rows, needs_new_server=True, adapt_setup=patient
         ),
