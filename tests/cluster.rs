@@ -38,6 +38,7 @@ mod presence;
 mod proxy_restarts;
 mod retention;
 mod revocation;
+mod rolling_restarts;
 mod roster;
 mod runbooks;
 mod service_alerts;

@@ -23,6 +23,7 @@ mod properties_stores;
 mod properties_tls;
 mod proxies;
 mod redirects;
+mod rolling_restarts;
 mod rollouts;
 mod secure_cluster;
 

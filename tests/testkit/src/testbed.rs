@@ -54,6 +54,16 @@ impl Testbed {
         (bed, nodes)
     }
 
+    /// Starts three nodes whose addresses are those that clients use, without the proxy.
+    pub fn start_direct_cluster() -> Self {
+        let mut bed = Self::new(3, &[]);
+        bed.nodes.iter_mut().for_each(|node| node.is_direct = true);
+        (0..3).for_each(|node| bed.set_member_list(node, &[0, 1, 2]));
+
+        bed.start_three_nodes();
+        bed
+    }
+
     /// Starts nodes 0 to 2 and waits until all are voters. Returns them, the leader first.
     pub fn start_three_nodes(&mut self) -> [usize; 3] {
         self.nodes.iter_mut().for_each(Node::start);

@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::io::Write;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -25,6 +26,8 @@ pub struct Node {
     pub settings: Vec<String>,
     pub disk: Disk,
     pub clock: Clock,
+    /// Whether it advertises the address that it listens on, and so bypasses the [`Network`].
+    pub is_direct: bool,
     index: usize,
     endpoint: Endpoint,
     log: PathBuf,
@@ -62,6 +65,7 @@ impl Node {
             settings,
             disk: Disk::new(home.join("disk-faults")),
             clock: Clock::new(home.join("clock-shift")),
+            is_direct: false,
             index,
             endpoint: Endpoint::new(network.allocate_ip()),
             log: home.join("log"),
@@ -76,7 +80,11 @@ impl Node {
 
     /// The address under which this node appears in member lists.
     pub fn address(&self) -> String {
-        format!("{}:{HTTP_PORT}", advertised_ip(self.endpoint.ip()))
+        format!("{}:{HTTP_PORT}", self.advertised_ip())
+    }
+
+    fn advertised_ip(&self) -> Ipv4Addr {
+        if self.is_direct { self.endpoint.ip() } else { advertised_ip(self.endpoint.ip()) }
     }
 
     pub fn change_address(&mut self) {
@@ -98,7 +106,7 @@ impl Node {
             .expect("write");
         let defaults = [
             format!("nacos.member.list={}", self.member_list.join(",")),
-            format!("nacos.inetutils.ip-address={}", advertised_ip(ip)),
+            format!("nacos.inetutils.ip-address={}", self.advertised_ip()),
             "nacos.deployment.type=server".to_owned(),
             "nacre.log=warn,nacre=info,nacre::audit=off".to_owned(),
         ];
