@@ -141,7 +141,7 @@ fn changes_of_a_large_list_are_merged() {
     wait_for(200);
 
     let started = std::time::Instant::now();
-    for last in [201, 202] {
+    for last in [201, 202, 203] {
         register_instance(&server, "udp_merged", last);
         wait_for(last);
     }

@@ -374,7 +374,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
     assert_eq!(drain_due(&mut state, at(25), &mut unlimited_credit()).0.len(), 2);
 }
 
-/// A service whose builds pause for 24 ms, and whose list core 1 was sent at time 1.
+/// A service whose builds pause for 24 ms, and whose list core 1 was sent twice at time 1.
 fn large_watched_service() -> (OwnerState, ServiceKey) {
     let mut state = state();
     let key = core0_service(1);
@@ -384,6 +384,9 @@ fn large_watched_service() -> (OwnerState, ServiceKey) {
 
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
     state.handle(at(1), Core(1), publish(waiter(1, 2), &key, batch(&key, &ips)));
+    assert_eq!(notified_cores(&mut state, 1), [1]);
+    add_instance(&mut state, 1, &key, 9_999);
+    query_list(&mut state, at(1), &key);
     assert_eq!(notified_cores(&mut state, 1), [1]);
     (state, key)
 }
