@@ -36,7 +36,7 @@ use reference::IGNORED_PREFIXES;
 /// One day, the maximum of all timer settings.
 const DAY_MS: u64 = 86_400_000;
 
-const MICROSECONDS: ValueType = ValueType::Integer { min: 0, max: 1_000, unit: "microseconds" };
+const MICROSECONDS: ValueType = ValueType::Integer { min: 0, max: 10_000, unit: "microseconds" };
 
 const fn ms(min: u64, max: u64) -> ValueType {
     ValueType::Integer { min, max, unit: "milliseconds" }
@@ -275,10 +275,9 @@ keys! {
         "Maximum number of gRPC connections per node. Further connections are closed.";
     IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), shard().idle_ms,
         "Idle time after which the server checks that a client is alive.";
-    BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
-        "Longest time that a core defers gRPC input while it receives mostly keepalives, \
-         at least 1,500 per second, or while its connections need several io_uring rings. \
-         0 disables batching.";
+    BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "5000",
+        "Longest time that a core defers gRPC input while it receives mostly keepalives, at least \
+         1.5 in that time. 0 disables batching.";
     INCOMING_CPU = "nacre.connection.incoming-cpu", [], ValueType::Flag, "false",
         "Serve each connection on the core that receives its packets (SO_INCOMING_CPU). Only for \
          hosts with one receive queue per core.";

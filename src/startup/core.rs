@@ -148,11 +148,14 @@ pub fn set_incoming_cpu(
     reactor.engine.set_incoming_cpu(cpu)
 }
 
+/// How often a busy core that does not nap polls its further rings.
+const RING_POLL_INTERVAL: Duration = Duration::from_micros(900);
+
 fn engine_config(settings: &Settings) -> EngineConfig {
     // The kernel distributes connections unevenly, by a hash. So each core has slots for the node's
     // whole limit plus a margin, and the node's limit is always reached first.
     let connections_max = settings.grpc_connections_max.saturating_add(EXTRA_SLOTS);
-    let batch_delay = Duration::from_micros(settings.batch_us.into());
+    let batch_delay = Duration::from_micros(settings.batch_us.into()).min(RING_POLL_INTERVAL);
     EngineConfig {
         kind: settings.engine.kind,
         connections_max,

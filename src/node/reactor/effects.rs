@@ -200,6 +200,7 @@ impl CoreState {
         }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let Some(stream) = link.push_stream.filter(|_| !link.closing) else { return };
+        self.moderator.record_push(self.now.tick_ms);
         self.send_body(sends, Destination { conn, stream: stream.get(), ends_call: false }, body);
     }
 

@@ -1,7 +1,7 @@
 //! Sleeping: a core sleeps in its first ring, which polls all other descriptors that can wake it.
 //!
 //! Large further rings cannot wake it, so that their packets do not interrupt its naps. A core that
-//! needs them rarely sleeps for long, and its sleeps are limited to the length of a nap.
+//! needs them rarely sleeps for long, and polls them between short sleeps.
 //!
 //! A registered eventfd is not used, because the kernel may write it late (16 ms on Linux 6.18).
 
