@@ -56,6 +56,8 @@ struct OutgoingLink<W> {
     changes: ChangeQueue,
     /// Whether the digests follow the last of `changes`.
     is_comparison_due: bool,
+    /// Whether the last comparison found no difference, so that the next one sends only a sum.
+    sends_sum: bool,
     /// What is already encoded: at most one batch of changes, and one page of a repair.
     queue: PeerQueue,
     calls: CallQueue,
@@ -109,7 +111,7 @@ impl<W> OutgoingLink<W> {
 
     /// Encodes the next batch of changes, and the digests if they are due and no change is left.
     fn encode_batch(&mut self, core: Core, state: &LocalState<'_>) {
-        let sends_flags_alone = self.peer.accepts_flags;
+        let sends_flags_alone = self.peer.accepts_short_forms;
         let encoder = Encoder { core, services: state.services, sends_flags_alone };
         let mut items = self.changes.take_batch(encoder);
         let has_digests = self.changes.is_empty() && std::mem::take(&mut self.is_comparison_due);
@@ -119,7 +121,11 @@ impl<W> OutgoingLink<W> {
 
         let first = self.slots.first;
         items.splice(0..0, item::encode_preamble(first, state.served_revision, state.clock_ms));
-        let digests = has_digests.then(|| state.digests.of_slots(self.slots)).flatten();
+        let digests = match (has_digests, self.sends_sum) {
+            (false, _) => None,
+            (true, false) => state.digests.of_slots(self.slots),
+            (true, true) => state.digests.sum_of_slots(self.slots),
+        };
         let digests = digests.as_ref().map(EncodedDigests::new);
         self.queue.push(QueueEntry::Changes { core, items: item::pack(&items).into(), digests });
     }
@@ -147,6 +153,7 @@ impl<W> CoreLinks<W> {
             slots,
             changes: ChangeQueue::default(),
             is_comparison_due: true,
+            sends_sum: false,
             queue: PeerQueue::default(),
             calls: CallQueue::default(),
             has_sent_calls: false,
@@ -189,15 +196,22 @@ impl<W> CoreLinks<W> {
         self.orphaned_waiters.extend(outgoing.waiter.replace(waiter));
         outgoing.calls.on_response(response.as_ref(), &mut self.call_outcomes);
 
-        let response = response.map(SyncResponse::decode).filter(|response| response.has_compared);
+        let response = response.map(SyncResponse::decode);
         let Some((compares, response)) = outgoing.compared_slots.take().zip(response) else {
             return;
         };
+        if !response.has_compared {
+            // The sums differ, and only the digests of the slots can tell where.
+            outgoing.is_comparison_due |= std::mem::take(&mut outgoing.sends_sum);
+            return;
+        }
+
         let mut slots = response.slots;
         slots.retain(|slot| outgoing.slots.contains(*slot));
         let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
         outgoing.peer.is_synced |= slots.is_empty();
+        outgoing.sends_sum = slots.is_empty() && outgoing.peer.accepts_short_forms;
         // A stopping node skips repairs: they could revive instances since deregistered elsewhere.
         let is_skipped = slots.is_empty() || self.is_stopping && outgoing.peer.is_synced;
         if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_stale_comparison(compares)

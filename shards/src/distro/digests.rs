@@ -47,6 +47,12 @@ impl SlotDigests {
         Some(DigestSpan { first: slots.first, digests })
     }
 
+    /// One digest for all of `slots`.
+    pub fn sum_of_slots(&self, slots: SlotRange) -> Option<DigestSpan> {
+        let sum = self.of_slots(slots)?.digests.into_iter().fold(0, u64::wrapping_add);
+        Some(DigestSpan { first: slots.first, digests: vec![sum] })
+    }
+
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
     pub fn mismatched_slots(&self, remote: &DigestSpan) -> Vec<u16> {
         let (local_first, first) = (self.first_slot as usize, usize::from(remote.first));

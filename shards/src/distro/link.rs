@@ -66,7 +66,8 @@ pub struct LinkPeer {
     pub node: u64,
     /// The peer is serving, or has already received all slots.
     pub is_synced: bool,
-    pub accepts_flags: bool,
+    /// It understands flags without their publication, and a sum in place of the digests.
+    pub accepts_short_forms: bool,
 }
 
 /// A request about the links of one core. Outgoing links are identified by a link number, incoming
@@ -149,16 +150,16 @@ pub enum LinkReport {
 /// The first byte of the response to `Control::CoreLinks`. A `SyncResponse` starts with 0 or 1.
 const CORE_COUNT_TAG: u8 = 2;
 
-/// Follows the number of cores if the receiver understands flags without their publication.
-const ACCEPTS_FLAGS: u8 = 1;
+/// Follows the number of cores; see [`LinkPeer::accepts_short_forms`].
+const ACCEPTS_SHORT_FORMS: u8 = 1;
 
 pub fn encode_core_count(map: CoreMap) -> Bytes {
-    [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes(), &[ACCEPTS_FLAGS]].concat().into()
+    [&[CORE_COUNT_TAG][..], &map.cores.to_le_bytes(), &[ACCEPTS_SHORT_FORMS]].concat().into()
 }
 
-/// Whether the response to `Control::CoreLinks` announces [`LinkPeer::accepts_flags`].
-pub fn accepts_flags(response: &[u8]) -> bool {
-    matches!(response, [CORE_COUNT_TAG, _, _, features, ..] if features & ACCEPTS_FLAGS != 0)
+/// Whether the response to `Control::CoreLinks` announces [`LinkPeer::accepts_short_forms`].
+pub fn accepts_short_forms(response: &[u8]) -> bool {
+    matches!(response, [CORE_COUNT_TAG, _, _, features, ..] if features & ACCEPTS_SHORT_FORMS != 0)
 }
 
 /// Decodes the receiver's number of cores; `None` for any other response.
@@ -199,7 +200,7 @@ mod tests {
             assert_eq!(SlotRange::decode(invalid), None, "{invalid:?}");
         }
         assert_eq!(encode_core_count(CoreMap { cores: 64 }), [2, 64, 0, 1][..]);
-        assert!(accepts_flags(&[2, 64, 0, 1]) && !accepts_flags(&[2, 64, 0]));
+        assert!(accepts_short_forms(&[2, 64, 0, 1]) && !accepts_short_forms(&[2, 64, 0]));
         assert_eq!(decode_core_count(&[2, 64, 0]).map(|map| map.cores), Some(64));
         for invalid in [&[][..], &[2, 64], &[1, 64, 0], &[2, 0, 0], &[2, 1, 16]] {
             assert!(decode_core_count(invalid).is_none(), "{invalid:?}");

@@ -293,7 +293,7 @@ impl Peers {
                     return self.send_next_message(feed);
                 }
                 let cores = link::decode_core_count(&response);
-                let accepts_flags = link::accepts_flags(&response);
+                let accepts_short_forms = link::accepts_short_forms(&response);
                 let response = SyncResponse::decode(response);
                 state.on_response();
                 if state.record_comparison(&response) {
@@ -301,7 +301,7 @@ impl Peers {
                 }
                 self.send_next_message(feed);
                 match cores.filter(|_| self.uses_core_links) {
-                    Some(cores) => self.on_links_accepted(now_ms, feed, cores, accepts_flags),
+                    Some(cores) => self.on_links_accepted(now_ms, feed, cores, accepts_short_forms),
                     None => self.send_heartbeat(now_ms, feed),
                 }
             }

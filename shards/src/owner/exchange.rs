@@ -141,8 +141,13 @@ impl DistroExchange {
     }
 
     pub fn mismatched_slots(&mut self, peer: PeerId, digests: &DigestSpan) -> Vec<u16> {
+        self.peer_digests(peer).mismatched_slots(digests)
+    }
+
+    /// The digests of this core's copy of a peer's publications.
+    pub fn peer_digests(&mut self, peer: PeerId) -> &SlotDigests {
         let fresh = || SlotDigests::new(self.map, self.core);
-        self.peers.entry(peer).or_insert_with(fresh).mismatched_slots(digests)
+        self.peers.entry(peer).or_insert_with(fresh)
     }
 
     pub fn remove_peer(&mut self, peer: PeerId) {

@@ -11,7 +11,7 @@ const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 fn open_two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
     for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
-        let peer = LinkPeer { node: link.into(), is_synced: true, accepts_flags: true };
+        let peer = LinkPeer { node: link.into(), is_synced: true, accepts_short_forms: true };
         links.open_outgoing(link, peer, slots);
         links.wait_for_message(link, None, link);
     }

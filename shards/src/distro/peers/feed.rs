@@ -59,7 +59,7 @@ pub struct PeerFeed {
     /// Whether the peer has accepted core-to-core connections since the last handshake.
     pub has_core_links: bool,
     /// What the peer announced when it accepted them.
-    pub accepts_flags: bool,
+    pub accepts_short_forms: bool,
     pub next_heartbeat_ms: u64,
     pub poll: PollCursor,
 }
@@ -82,7 +82,7 @@ impl PeerFeed {
             shut_down: None,
             next_relay_request_ms: 0,
             has_core_links: false,
-            accepts_flags: false,
+            accepts_short_forms: false,
             next_heartbeat_ms: 0,
             poll: PollCursor::default(),
         }

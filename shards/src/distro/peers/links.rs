@@ -119,7 +119,7 @@ impl Peers {
         now_ms: u64,
         number: u32,
         remote: CoreMap,
-        accepts_flags: bool,
+        accepts_short_forms: bool,
     ) {
         if self.feed_mut(number).is_none_or(|feed| feed.has_core_links) {
             return;
@@ -127,7 +127,7 @@ impl Peers {
         // Remove the links that were created before the feed last failed.
         self.update_links(now_ms);
         if let Some(feed) = self.feed_mut(number) {
-            (feed.has_core_links, feed.accepts_flags) = (true, accepts_flags);
+            (feed.has_core_links, feed.accepts_short_forms) = (true, accepts_short_forms);
         }
         for slots in SlotRange::split_between(self.map, remote) {
             self.add_link(number, slots, now_ms);
@@ -151,7 +151,7 @@ impl Peers {
         let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_core_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
         let node = feed.identity.map_or(0, |peer| peer.run.node);
-        let peer = LinkPeer { node, is_synced, accepts_flags: feed.accepts_flags };
+        let peer = LinkPeer { node, is_synced, accepts_short_forms: feed.accepts_short_forms };
         let is_connecting =
             |link: &&OutLink| link.feed == number && link.state == LinkState::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());

@@ -68,8 +68,9 @@ impl DistroState {
     ) -> Option<Bytes> {
         let (peer, slots) = self.links.admitted_peer(connection)?;
         let (items, digests) = message::decode(message)?;
-        let is_complete =
-            |range: &DigestSpan| (range.first, range.digests.len()) == (slots.first, slots.count());
+        let is_complete = |span: &DigestSpan| {
+            span.first == slots.first && [1, slots.count()].contains(&span.digests.len())
+        };
         if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_complete)
         {
             return None;
@@ -78,7 +79,13 @@ impl DistroState {
         let distro = cx.services.distro_mut()?;
         self.links.record_repaired_slots(connection, &items);
         let Some(digests) = digests else { return Some(SyncResponse::default().encode()) };
-        let differ = distro.mismatched_slots(peer, &digests);
+        let differ = if digests.digests.len() == slots.count() {
+            distro.mismatched_slots(peer, &digests)
+        } else if distro.peer_digests(peer).sum_of_slots(slots) == Some(digests) {
+            Vec::new()
+        } else {
+            return Some(SyncResponse::default().encode());
+        };
         self.links.on_digests_compared(connection, differ.clone());
         Some(SyncResponse { has_compared: true, slots: differ }.encode())
     }

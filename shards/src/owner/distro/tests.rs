@@ -2,6 +2,7 @@ mod backlogs;
 mod departures;
 mod moves;
 mod returns;
+mod sums;
 
 use super::*;
 use crate::distro::link::SlotRange;

@@ -13,7 +13,8 @@ fn node_with_two_links() -> OwnerState {
     let mut owner = new_cluster_node();
     execute(&mut owner, Request::Link(LinkRequest::Enable));
     for link in [CURRENT, PREVIOUS_RELEASE] {
-        let peer = LinkPeer { node: link.into(), is_synced: true, accepts_flags: link == CURRENT };
+        let peer =
+            LinkPeer { node: link.into(), is_synced: true, accepts_short_forms: link == CURRENT };
         let slots = SlotRange::split_between(CORES, CORES)[0];
         execute(&mut owner, Request::Link(LinkRequest::Open { link, peer, slots }));
     }
