@@ -56,7 +56,7 @@ pub fn start_store_threads(
 ) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::create_or_release_ballast(&dir)?;
-    let directory = Directory::new(&dir)?.trust_cache().with_watch(store.watch.clone());
+    let directory = Directory::new(&dir)?.mark_checked().with_watch(store.watch.clone());
     let disk = StorageThreads::start(files(directory, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());

@@ -5,7 +5,6 @@ use super::encoding::{StoredEntry, Totals, encode_log_id, encode_stored_membersh
 use super::files::{Overlay, ReadOnlyDirectory, StoreFiles, sync_and_drop_cache};
 use super::limits::STORE_CACHE_BYTES;
 use super::store::StoreContext;
-use super::store::early_open::PagesVerifiedSignal;
 use super::store::log_file::{self, legacy, replay};
 use super::store::redb_file::{EMPTY_FILE_ERROR, FileError, Identity, META, read_identity};
 use super::store::state_file::{self, RECORDS, check_totals, verify_record};
@@ -22,6 +21,9 @@ use std::sync::Arc;
 
 /// Checking a file stops after this many findings, since one corrupt page affects many records.
 const FINDINGS_MAX: usize = 20;
+
+/// redb's repair progress at the start of its second pass, when all pages have been checked.
+const PAGES_CHECKED: f64 = 0.5;
 
 thread_local! {
     static CURRENT_FILE: Cell<Option<&'static str>> = const { Cell::new(None) };
@@ -245,7 +247,7 @@ fn verify_pages(overlay: Overlay) -> Result<(), FileError> {
     builder.set_cache_size(STORE_CACHE_BYTES);
     builder.set_check_integrity_on_open(true);
     builder.set_repair_callback(|session| {
-        if session.progress() >= PagesVerifiedSignal::PAGES_CHECKED {
+        if session.progress() >= PAGES_CHECKED {
             session.abort();
         }
     });

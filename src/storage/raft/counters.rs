@@ -50,8 +50,6 @@ counters! {
     written_bytes,
     /// Total microseconds spent in fsync. The `fsync` histogram has the number of calls.
     fsync_us,
-    /// 1 if the checkpoint was loaded while its file was still being opened, else 0.
-    loaded_early,
     checkpoints,
     /// Records written by checkpoints. Several updates of one key count as one record.
     checkpoint_records,

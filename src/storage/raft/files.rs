@@ -68,6 +68,12 @@ pub trait StoreFiles: fmt::Debug + Send + Sync {
         Ok(0)
     }
 
+    /// Whether [`check_before_start`](super::check::check_before_start) has just read and verified
+    /// the files, so that opening them need not.
+    fn is_checked(&self) -> bool {
+        false
+    }
+
     /// The watch over the files of a running node.
     fn watch(&self) -> Option<&FileWatch> {
         None
@@ -80,7 +86,7 @@ pub trait StoreFiles: fmt::Debug + Send + Sync {
 pub struct Directory {
     path: PathBuf,
     is_read_only: bool,
-    is_cache_trusted: bool,
+    is_checked: bool,
     watch: Option<Arc<FileWatch>>,
 }
 
@@ -100,17 +106,17 @@ impl Directory {
     }
 
     pub fn open_read_only(path: &Path) -> Self {
-        Self { path: path.to_owned(), is_read_only: true, is_cache_trusted: false, watch: None }
+        Self { path: path.to_owned(), is_read_only: true, is_checked: false, watch: None }
     }
 
     pub fn into_writable(self) -> Self {
         Self { is_read_only: false, ..self }
     }
 
-    /// Keeps the page cache when a file is opened. Use it only after
-    /// [`check_before_start`](super::check::check_before_start), which has filled it from the disk.
-    pub fn trust_cache(self) -> Self {
-        Self { is_cache_trusted: true, ..self }
+    /// See [`StoreFiles::is_checked`]. The page cache is kept, because the check has filled it from
+    /// the disk.
+    pub fn mark_checked(self) -> Self {
+        Self { is_checked: true, ..self }
     }
 
     /// Makes `watch` watch every file that is opened from now on.
@@ -142,8 +148,12 @@ impl StoreFiles for Directory {
         self.open_with(name, OpenOptions::new().read(true).write(!self.is_read_only))
     }
 
+    fn is_checked(&self) -> bool {
+        self.is_checked
+    }
+
     fn drop_cache(&self, name: &str) -> io::Result<()> {
-        if self.is_cache_trusted {
+        if self.is_checked {
             return Ok(());
         }
         let file = File::open(self.path.join(name))?;

@@ -50,7 +50,7 @@ pub fn create_store(
         .map_err(|error| StoreError::Rejected(error.to_string()))?;
     let membership = StoredMembership::new(Some(last), membership);
     let mut state = StateFile::new(&shared);
-    state.open(identity, true, None)?;
+    state.open(identity, true)?;
     state.begin_install()?;
     for chunk in chunks {
         state.install_chunk(chunk.map_err(rejected)?)?;

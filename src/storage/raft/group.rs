@@ -187,8 +187,8 @@ impl<M: Machine> Group<M> {
         let opened = store.run_log_job(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
         let may_create = opened.purged.is_none();
-        let state = machine::open_and_preload(store, &mut machine, identity, may_create).await?;
-        let machine::OpenedStateFile { identity: owner, head, is_loaded } = state;
+        let (owner, head) =
+            store.run_state_job(move |file| file.open(identity, may_create)).await?;
         if owner != identity {
             return Err(StoreError::Corrupt(format!(
                 "log.wal belongs to node {:016x}, but state.redb to node {:016x}: the files are \
@@ -197,11 +197,7 @@ impl<M: Machine> Group<M> {
             )));
         }
         check_log_continuity(&opened, head.applied)?;
-        if is_loaded {
-            machine::finish_checkpoint_load(&mut machine);
-        } else {
-            machine::load_checkpoint(store, &mut machine).await?;
-        }
+        machine::load_checkpoint(store, &mut machine).await?;
         let reserve_bytes = settings.reserve_bytes;
         store.run_state_job(move |file| file.start_compacting(reserve_bytes)).await?;
         let log = RaftLog::new(store.clone(), opened, head.applied)?;

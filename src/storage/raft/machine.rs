@@ -5,7 +5,7 @@ mod digests;
 mod loader;
 mod outputs;
 
-pub use loader::{OpenedStateFile, finish_checkpoint_load, load_checkpoint, open_and_preload};
+pub use loader::load_checkpoint;
 pub use outputs::OutputGuard;
 
 use super::encoding::unpack_batch;

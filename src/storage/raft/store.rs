@@ -1,18 +1,16 @@
 //! The Raft core's access to the disk: jobs are sent to the storage threads, and an eventfd
 //! (`CoreWaker`) announces their results.
 //!
-//! Each file has its own thread, so that a log append never waits for a checkpoint's fsync. A
-//! temporary third thread reads the checkpoint during startup. Each thread runs its jobs in order.
-//! Nothing here blocks the core, and the threads do not access the core's data.
+//! Each file has its own thread, so that a log append never waits for a checkpoint's fsync.
+//! Each thread runs its jobs in order. Nothing here blocks the core, and the threads do not access
+//! the core's data.
 
-pub(crate) mod early_open;
 mod first_error;
 pub mod log_file;
 pub mod redb_file;
 pub(crate) mod state_file;
 mod worker;
 
-pub use early_open::EarlyReader;
 pub use log_file::LogFile;
 pub use state_file::StateFile;
 
@@ -71,8 +69,6 @@ pub struct StorageThreads {
     shared: StoreContext,
     log: StorageThread<LogFile>,
     state: StorageThread<StateFile>,
-    /// The thread that reads the checkpoint during startup; `None` if there is no checkpoint.
-    early_reader: Option<StorageThread<EarlyReader>>,
     results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
 }
@@ -85,24 +81,8 @@ impl StorageThreads {
         let shared = StoreContext::new(files);
         let result_sender = ResultSender { sender, core_waker: core_waker.clone() };
         let log = StorageThread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
-        let state =
-            StorageThread::start("raft-state", StateFile::new(&shared), result_sender.clone())?;
-        // If this check fails, opening the file will report the error.
-        let has_state = shared.files.exists(state_file::NAME).unwrap_or(false);
-        // A simulation has no real threads, so the early reader and the state thread could not wait
-        // for each other.
-        #[cfg(test)]
-        let has_state = has_state && !executor::simulated::is_simulation_running();
-        let early_reader = has_state
-            .then(|| StorageThread::start("raft-early", EarlyReader::new(&shared), result_sender));
-        Ok(Self {
-            shared,
-            log,
-            state,
-            early_reader: early_reader.transpose()?,
-            results,
-            core_waker,
-        })
+        let state = StorageThread::start("raft-state", StateFile::new(&shared), result_sender)?;
+        Ok(Self { shared, log, state, results, core_waker })
     }
 
     /// Counters for the metrics; readable on any core.
@@ -117,7 +97,6 @@ pub struct Store {
     pub shared: StoreContext,
     log: WorkerHandle<LogFile>,
     state: WorkerHandle<StateFile>,
-    early_reader: RefCell<Option<Rc<WorkerHandle<EarlyReader>>>>,
     results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
     wake_fd: Pollable<OwnedFd>,
@@ -131,15 +110,12 @@ pub struct Store {
 impl Store {
     /// Creates the store on the Raft core and spawns the task that receives the job results.
     pub fn new(disk: StorageThreads) -> io::Result<Rc<Self>> {
-        let StorageThreads { shared, log, state, early_reader, results, core_waker } = disk;
+        let StorageThreads { shared, log, state, results, core_waker } = disk;
         let woken = Pollable::new(core_waker.duplicate_fd()?)?;
         let store = Rc::new(Self {
             shared,
             log: WorkerHandle::new(log),
             state: WorkerHandle::new(state),
-            early_reader: RefCell::new(
-                early_reader.map(|early_reader| Rc::new(WorkerHandle::new(early_reader))),
-            ),
             results,
             core_waker,
             wake_fd: woken,
@@ -221,31 +197,6 @@ impl Store {
         self.run_job(&self.state, work).await
     }
 
-    pub fn has_early_reader(&self) -> bool {
-        self.early_reader.borrow().is_some()
-    }
-
-    pub async fn run_early_reader_job<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut EarlyReader) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
-        let early_reader = self.early_reader.borrow().clone();
-        let early_reader = early_reader
-            .ok_or_else(|| StoreError::Rejected("the startup reader is closed".to_owned()))?;
-        self.run_job(&early_reader, work).await
-    }
-
-    /// Closes the [`EarlyReader`] file and ends its thread. Must precede any write to the file.
-    pub async fn close_early_reader(&self) {
-        let closed = self.run_early_reader_job(|file| {
-            file.close();
-            Ok(())
-        });
-        // If the thread has already ended, there is nothing to close.
-        let _ = closed.await;
-        self.early_reader.borrow_mut().take();
-    }
-
     pub fn spawn_state_job(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
         let store = self.clone();
         executor::spawn(async move {
@@ -302,7 +253,6 @@ impl Store {
         self.closed.set(true);
         self.log.close();
         self.state.close();
-        self.early_reader.borrow_mut().take();
         self.core_waker.wake();
     }
 }

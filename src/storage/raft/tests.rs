@@ -3,7 +3,6 @@
 mod bit_flips;
 mod cluster;
 mod disk_space;
-mod early_open;
 mod faults;
 mod formats;
 mod from_backup;

@@ -73,7 +73,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
 /// Changes a config in the checkpoint of a stopped node, with valid checksums.
 fn tamper_with_stored_config(node: &Server, from: &str, to: &str) {
     let mut file = StateFile::new(&open_raft_store_context(node));
-    let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
+    let (_, head) = file.open(UNUSED_IDENTITY, false).expect("open the state");
     let (mut records, ..) = file.load_batch(None, Default::default()).expect("read the state");
     records.retain(|record| record.table == Table::Config);
     let [record] = &mut records[..] else { panic!("one config") };

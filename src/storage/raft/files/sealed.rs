@@ -39,6 +39,10 @@ impl StoreFiles for EncryptedDirectory {
         Ok(self.wrap_file(self.dir.open(name)?))
     }
 
+    fn is_checked(&self) -> bool {
+        self.dir.is_checked()
+    }
+
     fn drop_cache(&self, name: &str) -> io::Result<()> {
         self.dir.drop_cache(name)
     }

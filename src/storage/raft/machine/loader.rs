@@ -5,9 +5,7 @@ use crate::raft::encoding::{Totals, table_of};
 use crate::raft::error::StoreError;
 use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
-use crate::raft::store::early_open::{PagesVerifiedSignal, PagesVerifiedWaiter};
-use crate::raft::store::redb_file::Identity;
-use crate::raft::store::state_file::{CheckpointMeta, RecordBatch, RecordCursor};
+use crate::raft::store::state_file::{RecordBatch, RecordCursor};
 use crate::raft::types::{SnapshotMeta, Types};
 use futures_lite::future::zip;
 use nacre_runtime::process::memory;
@@ -18,61 +16,11 @@ use openraft::{Snapshot, storage};
 pub async fn load_checkpoint<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
     let read = |cursor, totals| store.run_state_job(move |file| file.load_batch(cursor, totals));
     load_all_records(read, |record| machine.load_record(record)).await?;
-    finish_checkpoint_load(machine);
-    Ok(())
-}
 
-#[derive(Debug)]
-pub struct OpenedStateFile {
-    pub identity: Identity,
-    pub head: CheckpointMeta,
-    pub is_loaded: bool,
-}
-
-/// Opens `state.redb` and, if possible, loads it into an empty machine concurrently. The machine is
-/// cleared again unless the opened file has the same checkpoint metadata.
-pub async fn open_and_preload<M: Machine>(
-    store: &Store,
-    machine: &mut M,
-    fresh: Identity,
-    may_create: bool,
-) -> Result<OpenedStateFile, StoreError> {
-    if !store.has_early_reader() {
-        let opened = store.run_state_job(move |file| file.open(fresh, may_create, None)).await;
-        return opened.map(|(identity, head)| OpenedStateFile { identity, head, is_loaded: false });
-    }
-    let (verified, waiter) = PagesVerifiedSignal::new();
-    let opening = store.run_state_job(move |file| file.open(fresh, may_create, Some(verified)));
-    let (opened, read) = zip(opening, load_while_opening(store, machine, waiter)).await;
-    // The concurrent checkpoint read must end before anything is written to the state file.
-    store.close_early_reader().await;
-    let (identity, head) = opened?;
-    let is_loaded = read.is_ok_and(|early| early == head);
-    if is_loaded {
-        store.shared.counters.loaded_early.add(1);
-    } else {
-        machine.clear();
-    }
-    Ok(OpenedStateFile { identity, head, is_loaded })
-}
-
-/// Loads the state while the state file is still being opened. Returns the checkpoint's metadata.
-async fn load_while_opening<M: Machine>(
-    store: &Store,
-    machine: &mut M,
-    waiter: PagesVerifiedWaiter,
-) -> Result<CheckpointMeta, StoreError> {
-    let head = store.run_early_reader_job(move |file| file.open(waiter)).await?;
-    let read =
-        |cursor, totals| store.run_early_reader_job(move |file| file.load_batch(cursor, totals));
-    load_all_records(read, |record| machine.load_record(record)).await?;
-    Ok(head)
-}
-
-pub fn finish_checkpoint_load(machine: &mut impl Machine) {
     machine.finish_load();
     // The chunks were allocated and freed on different threads, so release their pages explicitly.
     memory::release_free_pages();
+    Ok(())
 }
 
 /// Loads all records in batches, reading the next batch while the current one is loaded.

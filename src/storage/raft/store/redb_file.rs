@@ -1,7 +1,6 @@
 //! A redb file. Every error from opening, writing or reading it becomes a [`StoreError`].
 
 use super::StoreContext;
-use super::early_open::PagesVerifiedSignal;
 use super::first_error::FirstError;
 use crate::raft::DecodeError;
 use crate::raft::counters::{Count, Counters};
@@ -111,7 +110,7 @@ impl RedbFile {
         }
     }
 
-    fn files(&self) -> &Arc<dyn StoreFiles> {
+    pub fn files(&self) -> &Arc<dyn StoreFiles> {
         &self.shared.files
     }
 
@@ -149,7 +148,7 @@ impl RedbFile {
             .files()
             .create(&temp_name)
             .map_err(|error| self.first_error.classify_io("create", &error))?;
-        self.open_with(file, None)?;
+        self.open_with(file, false)?;
         self.write("create", false, |txn| {
             let mut meta = txn.open_table(META)?;
             write_format_version(&mut meta, NEW_FILE_FORMAT)?;
@@ -166,7 +165,7 @@ impl RedbFile {
 
     /// Opens the file, repairs it after a crash, and returns its identity. `verified` is signalled
     /// when all pages have been checked. Fails on a disk error, a newer format or corruption.
-    pub fn open(&mut self, verified: Option<PagesVerifiedSignal>) -> Result<Identity, StoreError> {
+    pub fn open(&mut self, verifies_pages: bool) -> Result<Identity, StoreError> {
         self.first_error.clear();
         let file = self
             .files()
@@ -176,31 +175,28 @@ impl RedbFile {
             // Fail here, because redb would create a new database in an empty file.
             return Err(self.record_error("open", FileError::Invalid(EMPTY_FILE_ERROR.to_owned())));
         }
-        self.open_with(file, Some(verified))?;
+        self.open_with(file, verifies_pages)?;
         self.load_identity()
     }
 
-    /// Opens `file` as a redb database. `existing` is `None` for a new file; otherwise it holds the
-    /// optional signal to send once all pages are verified.
+    /// Opens `file` as a redb database. Pass `verifies_pages` unless it is new, or has just been
+    /// checked.
     fn open_with(
         &mut self,
         file: Box<dyn StorageBackend>,
-        existing: Option<Option<PagesVerifiedSignal>>,
+        verifies_pages: bool,
     ) -> Result<(), StoreError> {
         let StoreContext { health, counters, .. } = self.shared.clone();
         let guard = GuardedFile::new(file, health, counters, self.size_gauge);
-        if existing.is_some() {
+        if verifies_pages {
             sync_and_drop_cache(&**self.files(), self.name, &guard)
                 .map_err(|error| self.first_error.classify_io("open", &error))?;
         }
         let mut builder = Builder::new();
         builder.set_cache_size(STORE_CACHE_BYTES);
-        // Verify every page. A plain open trusts a cleanly closed file, and a flipped bit in its
-        // free list would let redb overwrite live pages.
-        builder.set_check_integrity_on_open(existing.is_some());
-        if let Some(verified) = existing.flatten() {
-            builder.set_repair_callback(move |session| verified.on_progress(session));
-        }
+        // A plain open trusts a cleanly closed file, and a flipped bit in its free list would let
+        // redb overwrite live pages.
+        builder.set_check_integrity_on_open(verifies_pages);
         let opened = builder.create_with_backend(guard);
         self.db = Some(opened.map_err(|error| self.record_error("open", error.into()))?);
         Ok(())

@@ -4,7 +4,6 @@ mod compaction;
 mod install;
 
 use super::StoreContext;
-use super::early_open::PagesVerifiedSignal;
 use super::redb_file::{
     FORMAT_VERSION, FileError, Identity, META, RedbFile, read_meta, write_format_version,
     write_meta,
@@ -77,12 +76,10 @@ impl StateFile {
     }
 
     /// Opens the file. Creates it with this identity if it does not exist and `may_create` is set.
-    /// `verified` is signalled when all pages of an existing file have been checked.
     pub fn open(
         &mut self,
         new_identity: Identity,
         may_create: bool,
-        verified: Option<PagesVerifiedSignal>,
     ) -> Result<(Identity, CheckpointMeta), StoreError> {
         self.check_disk();
         let is_new = !self.file.exists()?;
@@ -100,7 +97,14 @@ impl StateFile {
             })?;
             return Ok((new_identity, CheckpointMeta::default()));
         }
-        let identity = self.file.open(verified)?;
+        self.open_existing(!self.file.files().is_checked())
+    }
+
+    fn open_existing(
+        &mut self,
+        verifies_pages: bool,
+    ) -> Result<(Identity, CheckpointMeta), StoreError> {
+        let identity = self.file.open(verifies_pages)?;
         let head = self.file.read("read", |txn| read_checkpoint_meta(&txn.open_table(META)?))?;
         self.measure_used_bytes()?;
         Ok((identity, head))
@@ -117,7 +121,8 @@ impl StateFile {
                 "state.redb was deleted while nacre was running".to_owned(),
             ));
         }
-        self.open(Identity { node: 0, cluster: 0 }, false, None).map(|(_, head)| head)
+        self.check_disk();
+        self.open_existing(true).map(|(_, head)| head)
     }
 
     /// Durably writes the changes since the last checkpoint in one transaction. Returns the totals.

@@ -49,7 +49,7 @@ fn fragmented_files() -> SimFiles {
 
 fn open_state_file(files: &SimFiles) -> StateFile {
     let mut file = StateFile::new(&StoreContext::new(Arc::new(files.clone())));
-    file.open(Identity { node: 0, cluster: 0 }, false, None).unwrap();
+    file.open(Identity { node: 0, cluster: 0 }, false).unwrap();
     file
 }
 

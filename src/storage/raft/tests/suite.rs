@@ -18,7 +18,7 @@ async fn build_log_and_applier(disk: StorageThreads) -> (RaftLog, Applier<TestMa
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.run_log_job(move |file| file.open(identity, false)).await.unwrap();
-    let (_, head) = store.run_state_job(move |file| file.open(identity, true, None)).await.unwrap();
+    let (_, head) = store.run_state_job(move |file| file.open(identity, true)).await.unwrap();
     let log = RaftLog::new(store.clone(), opened, head.applied).unwrap();
     let machine = TestMachine::default();
     let applied =

@@ -26,7 +26,7 @@ pub struct LegacyLog {
 /// Reads `log.redb`. Gaps between entries are detected later, when the converted log is opened.
 pub fn read_legacy_log(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
     let mut file = RedbFile::new(shared, NAME, |counters| &counters.log_file_bytes);
-    let identity = file.open(None)?;
+    let identity = file.open(true)?;
     let legacy = file.read("read", |txn| {
         let meta = txn.open_table(META)?;
         let vote = read_meta(&meta, "vote")?;
