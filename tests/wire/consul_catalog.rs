@@ -206,3 +206,27 @@ fn concurrent_requests_with_the_same_password_all_succeed() {
         assert_response(&sidecar.response().expect("a response"), 200, "");
     }
 }
+
+#[test]
+fn catalog_follows_each_kind_of_change_in_one_of_its_services() {
+    let server = start_with_consul(&[]);
+    let (client, orders) = (client(&server), ServiceName::public("orders"));
+    add_instance(&server, "port=9&serviceName=billing");
+    let tagged = |tag| instance("127.0.0.1", 1, &[("tags", tag)]);
+    let (mut unhealthy, mut disabled, mut weightless) = (tagged("b"), tagged("b"), tagged("b"));
+    (unhealthy.healthy, disabled.enabled, weightless.weight) = (false, false, 0.0);
+
+    for (instance, tags, statuses) in [
+        (tagged("a"), json!(["a"]), json!(["passing", "passing"])),
+        (tagged("b"), json!(["b"]), json!(["passing", "passing"])),
+        (unhealthy, json!(["b"]), json!(["passing", "critical"])),
+        (disabled, Value::Null, json!(["passing"])),
+        (tagged("b"), json!(["b"]), json!(["passing", "passing"])),
+        (weightless, Value::Null, json!(["passing"])),
+    ] {
+        client.batch_register(&orders, &[instance]).expect("register");
+        let services = get_json(&server, SERVICES);
+        assert_eq!((&services["orders"], &services["billing"]), (&tags, &json!([])));
+        assert_eq!(json_field_of_rows(&get_json(&server, CHECKS), "/Status"), statuses);
+    }
+}

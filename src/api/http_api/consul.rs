@@ -7,6 +7,7 @@ mod agent;
 mod blocking;
 mod cache;
 mod catalog;
+mod collector;
 mod document;
 mod entry;
 mod instance;

@@ -12,11 +12,17 @@ use std::collections::HashMap;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
+use std::thread::LocalKey;
 use std::time::{Duration, Instant};
 
 /// The cache is cleared once it has grown by min(this, heap limit / [`HEAP_DIVISOR`]) bytes.
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
 const HEAP_DIVISOR: u64 = 256;
+
+/// The same for the documents of whole namespaces. They have a cache of their own, because a client
+/// that has read one then queries each of its services, which would evict it.
+const NAMESPACE_GROWTH_BYTES_MAX: u64 = 64 << 20;
+const NAMESPACE_HEAP_DIVISOR: u64 = 32;
 
 /// Memory overhead of a cache entry, in addition to its document and tags.
 const ENTRY_BYTES: usize = 2 << 10;
@@ -73,7 +79,26 @@ struct Cache {
 }
 
 thread_local! {
-    static CACHE: RefCell<Cache> = RefCell::default();
+    static SERVICES: RefCell<Cache> = RefCell::default();
+    static NAMESPACES: RefCell<Cache> = RefCell::default();
+}
+
+impl CacheKey {
+    fn cache(&self) -> &'static LocalKey<RefCell<Cache>> {
+        match self {
+            Self::Service(..) => &SERVICES,
+            Self::Namespace { .. } => &NAMESPACES,
+        }
+    }
+
+    fn growth_bytes_max(&self) -> u64 {
+        match self {
+            Self::Service(..) => GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR),
+            Self::Namespace { .. } => {
+                NAMESPACE_GROWTH_BYTES_MAX.min(heap::limit() / NAMESPACE_HEAP_DIVISOR)
+            }
+        }
+    }
 }
 
 impl Cache {
@@ -82,18 +107,18 @@ impl Cache {
             return entry.clone();
         }
         if !std::mem::replace(&mut self.has_timer, true) {
-            spawn(evict_periodically()).detach();
+            spawn(evict_periodically(key.cache())).detach();
         }
         let tag_bytes = match key {
             CacheKey::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
             CacheKey::Namespace { .. } => 0,
         };
-        self.record_growth(ENTRY_BYTES + tag_bytes);
+        self.record_growth(key, ENTRY_BYTES + tag_bytes);
         self.entries.entry(key.clone()).or_default().clone()
     }
 
-    fn record_growth(&mut self, bytes: usize) {
-        if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR) {
+    fn record_growth(&mut self, key: &CacheKey, bytes: usize) {
+        if self.growth_bytes > key.growth_bytes_max() {
             self.evict();
         }
         self.growth_bytes += bytes as u64;
@@ -106,10 +131,10 @@ impl Cache {
     }
 }
 
-async fn evict_periodically() {
+async fn evict_periodically(cache: &'static LocalKey<RefCell<Cache>>) {
     loop {
         sleep(EVICTION_INTERVAL).await;
-        CACHE.with_borrow_mut(Cache::evict);
+        cache.with_borrow_mut(Cache::evict);
     }
 }
 
@@ -123,14 +148,14 @@ impl Drop for BuildGuard<'_> {
 }
 
 /// Returns a document at least as new as `revision`, calling `build` on a cache miss. `build` must
-/// read the current state when it is called.
+/// read the current state when it is called. It gets the outdated document, if there is one.
 pub async fn get(
     key: &CacheKey,
     revision: u64,
     freshness: Freshness,
-    build: impl AsyncFnOnce() -> Result<Document, CallError>,
+    build: impl AsyncFnOnce(Option<Rc<Document>>) -> Result<Document, CallError>,
 ) -> Result<CachedDocument, CallError> {
-    let entry = CACHE.with_borrow_mut(|cache| cache.entry(key));
+    let entry = key.cache().with_borrow_mut(|cache| cache.entry(key));
     entry.needed_revision.set(entry.needed_revision.get().max(revision));
     let mut has_waited = false;
     let is_usable = |cached: &CachedDocument| {
@@ -151,13 +176,13 @@ pub async fn get(
     if let Some(result) = lookup.await {
         return result;
     }
-    entry.latest.take();
+    let outdated = entry.latest.take().and_then(Result::ok).map(|it| it.document);
     entry.waiters.replace(Some(Vec::new()));
     let (_building, revision, started_at) =
         (BuildGuard(&entry), entry.needed_revision.get(), now());
-    let result = build().await.map(|document| {
+    let result = build(outdated).await.map(|document| {
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
-        CACHE.with_borrow_mut(|cache| cache.record_growth(entry.bytes.get() - counted));
+        key.cache().with_borrow_mut(|cache| cache.record_growth(key, entry.bytes.get() - counted));
         let stale_deadline = now() + ((now() - started_at) * STALE_FACTOR).min(STALE_MAX);
         CachedDocument { document: Rc::new(document), revision, usable_until: stale_deadline }
     });
@@ -182,7 +207,7 @@ mod tests {
         fails: bool,
     ) -> (usize, usize) {
         let (builds, key) = (Cell::new(0), namespace_key("n"));
-        let build = async || {
+        let build = async |_| {
             builds.set(builds.get() + 1);
             // Yield, so that all requests start while this build is still running.
             for _ in 0..10 {
@@ -213,8 +238,8 @@ mod tests {
     fn waiter_takes_over_abandoned_build() {
         run(async {
             let key = namespace_key("n");
-            let mut first = Box::pin(get(&key, 1, Freshness::Current, async || pending().await));
-            let build = async || Ok(Document::default());
+            let mut first = Box::pin(get(&key, 1, Freshness::Current, async |_| pending().await));
+            let build = async |_| Ok(Document::default());
             let mut second = Box::pin(get(&key, 1, Freshness::Current, build));
             assert!(poll_once(&mut first).await.is_none());
             assert!(poll_once(&mut second).await.is_none());
@@ -226,13 +251,13 @@ mod tests {
 
     #[test]
     fn cache_size_is_bounded() {
-        let entries_max = GROWTH_BYTES_MAX as usize / ENTRY_BYTES + 2;
+        let entries_max = namespace_key("").growth_bytes_max() as usize / ENTRY_BYTES + 2;
         run(async {
             for number in 0..3 * entries_max {
                 let (key, build) =
-                    (namespace_key(&number.to_string()), async || Ok(Document::default()));
+                    (namespace_key(&number.to_string()), async |_| Ok(Document::default()));
                 assert!(get(&key, 1, Freshness::Current, build).await.is_ok());
-                assert!(CACHE.with_borrow(|cache| cache.entries.len()) <= entries_max);
+                assert!(NAMESPACES.with_borrow(|cache| cache.entries.len()) <= entries_max);
             }
         })
         .unwrap();

@@ -2,9 +2,8 @@
 
 use super::blocking::{self, WaitParams};
 use super::cache::{self, CacheKey, CachedDocument, Freshness};
-use super::document::{Document, Rows};
-use super::entry::{self, Format, Instance};
-use super::instance;
+use super::collector::Collector;
+use super::document::Document;
 use super::pace::{TURN_BUDGET, wait_for_budget};
 use super::request::Request;
 use crate::http_api::identity::denial_to_error;
@@ -12,27 +11,20 @@ use crate::http_api::{Api, Outcome};
 use nacre_auth::ext_authz::Protocol;
 use nacre_node::reactor::scan;
 use nacre_node::reactor::shard_client::unexpected_reply;
-use nacre_shards::auth::identities::UserPermissions;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
-use nacre_shards::key::ServiceKey;
 use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::inspection::InstanceFilter;
 use nacre_shards::message::result::{CallError, CallResult};
-use nacre_shards::naming::host::Host;
 use nacre_shards::response::naming::UNLOADED_MIRROR;
-use std::collections::BTreeSet;
+use std::rc::Rc;
 
 /// Interval at which a blocking query checks its namespace for changes.
 const POLL_INTERVAL_MS: u64 = 250;
 
 /// A namespace's revision is `(sharing rules epoch << EPOCH_SHIFT) + service changes`.
 const EPOCH_SHIFT: u32 = 40;
-
-/// The cost of listing an instance and each byte of its metadata, in [`wait_for_budget`] units.
-const INSTANCE_WORK: usize = 4 << 10;
-const METADATA_WORK: usize = 32;
 
 /// `GET /v1/catalog/services`: the tags of each service that has a listed instance.
 pub async fn list_services(request: &Request<'_>) -> Outcome {
@@ -59,13 +51,14 @@ async fn serve_namespace_query(request: &Request<'_>, lists_checks: bool) -> Out
     }
 
     let wait = WaitParams::from_request(request)?;
-    let (mut state, mut cached) = query.load_document(Freshness::Current).await?;
+    let (mut state, mut cached) = query.load_document(Freshness::Current, None).await?;
     if blocking::consul_index([&cached.document]) == wait.index {
         let (mut blocked, digest) = (wait.start_query(request, &[])?, cached.document.digest);
         while !blocked.is_finished()? && cached.document.digest == digest {
             blocked.sleep_within_deadline(POLL_INTERVAL_MS).await;
             if query.revisions() != state {
-                (state, cached) = query.load_document(Freshness::Eventual).await?;
+                (state, cached) =
+                    query.load_document(Freshness::Eventual, Some(cached.document)).await?;
             }
         }
     }
@@ -121,9 +114,11 @@ impl NamespaceQuery<'_> {
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
+    /// `known` is an earlier document of this query. The cache may have evicted its own.
     async fn load_document(
         &self,
         freshness: Freshness,
+        known: Option<Rc<Document>>,
     ) -> Result<(CatalogRevisions, CachedDocument), CallError> {
         let Self { request, namespace, lists_checks } = *self;
         let identities = request.api.tables.identities().load_full();
@@ -131,9 +126,10 @@ impl NamespaceQuery<'_> {
         let user = user.filter(|user| !identities.is_administrator(user));
         let reader = user.map(|user| (user.without_observer(), identities.epoch()));
         let key = CacheKey::Namespace { namespace: namespace.into(), lists_checks, reader };
-        let build = async || {
+        let build = async |outdated: Option<Rc<Document>>| {
+            let previous = outdated.or(known).unwrap_or_default();
             let granted = user.map(|user| identities.permissions_of(user));
-            let listing = Collector { granted, lists_checks, ..Collector::default() };
+            let listing = Collector::new(granted, lists_checks, previous);
             scan_namespace(request.api, namespace, listing).await
         };
         let cached = cache::get(&key, self.revisions().0, freshness, build).await?;
@@ -159,77 +155,16 @@ async fn scan_namespace(
             return Err(unexpected_reply());
         };
         let hosts = found.selection.merge(&found.own).into_iter().map(|(_, host)| host.clone());
-        listing.add_instances(service.clone(), &hosts.collect::<Vec<_>>()).await?;
-        listing.rows.check_size_and_reserve()?;
+        listing.add_instances(service.clone(), hosts.collect()).await?;
     }
     let target_filter = InstanceFilter { namespace: Some(namespace.to_owned()), service: None };
     wait_for_budget(TURN_BUDGET / 2).await;
     let mut pages = api.core_query.scan(scan::Instances { filter: target_filter });
     while let Some(rows) = pages.next_page().await? {
         for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
-            listing.add_instances(service, &hosts).await?;
+            listing.add_instances(service, hosts).await?;
         }
-        listing.rows.check_size_and_reserve()?;
         wait_for_budget(TURN_BUDGET / 2).await;
     }
-    listing.write_service_row();
-    listing.rows.into_document().await
-}
-
-#[derive(Default)]
-struct Collector {
-    /// `None` if the user may read everything.
-    granted: Option<UserPermissions>,
-    lists_checks: bool,
-    rows: Rows,
-    /// The current service and its tags. Its instances may continue on the next page.
-    service: Option<(ServiceKey, BTreeSet<String>)>,
-    buffer: Vec<u8>,
-    /// Work units spent on this listing since the last call of [`wait_for_budget`].
-    work: usize,
-}
-
-impl Collector {
-    async fn add_instances(
-        &mut self,
-        service: ServiceKey,
-        hosts: &[Host],
-    ) -> Result<(), CallError> {
-        let may_read =
-            |granted: &UserPermissions| granted.authorize(Action::Read, &for_service(&service));
-        // Omit services that cannot be queried: one rejected query makes Traefik drop them all.
-        if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
-            || !instance::has_valid_name(&service)
-        {
-            return Ok(());
-        }
-        if self.service.as_ref().is_some_and(|(last, _)| *last != service) {
-            self.write_service_row();
-        }
-        for host in hosts {
-            self.work += INSTANCE_WORK + METADATA_WORK * host.metadata().len();
-            if self.work >= TURN_BUDGET {
-                wait_for_budget(std::mem::take(&mut self.work)).await;
-            }
-            let Some(instance) = Instance::from_host(host)? else { continue };
-            if self.lists_checks {
-                instance.encode(&service, Format::Check, &mut self.buffer);
-                self.rows.add(&self.buffer);
-            } else {
-                let (_, tags) =
-                    self.service.get_or_insert_with(|| (service.clone(), BTreeSet::new()));
-                tags.extend(instance.tags());
-            }
-        }
-        Ok(())
-    }
-
-    fn write_service_row(&mut self) {
-        let Some((service, tags)) = self.service.take() else { return };
-        self.buffer.clear();
-        entry::write_json(&mut self.buffer, &instance::consul_name(&service));
-        self.buffer.push(b':');
-        entry::write_json(&mut self.buffer, &tags);
-        self.rows.add(&self.buffer);
-    }
+    listing.into_document().await
 }

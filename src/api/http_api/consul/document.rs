@@ -6,14 +6,15 @@ use bytes::Bytes;
 use nacre_node::memory::unsent::UnsentResponseGuard;
 use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 pub const CHUNK_BYTES: usize = 128 << 10;
 
 /// Maximum size of a Consul response: about 200,000 health checks, or a million service names.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
-const ROW_OVERHEAD_BYTES: usize = 32;
+const ROW_OVERHEAD_BYTES: usize = 96;
 
 /// A response body without its enclosing brackets: comma-separated JSON values or object members.
 #[derive(Default)]
@@ -22,21 +23,44 @@ pub struct Document {
     pub bytes: usize,
     /// A digest of the rows that is the same on every node; 0 if there are no rows.
     pub digest: u64,
+    /// The rows that a later document can reuse, as slices of `chunks`, ordered by their source.
+    reusable_rows: Vec<(Source, Bytes)>,
     _memory: UnsentResponseGuard,
+}
+
+/// A hash of everything from which some rows were made.
+pub type Source = u64;
+
+impl Document {
+    pub fn rows_from(&self, source: Source) -> impl Iterator<Item = &Bytes> {
+        let first = self.reusable_rows.partition_point(|(it, _)| *it < source);
+        let rest = self.reusable_rows[first..].iter();
+        rest.take_while(move |(it, _)| *it == source).map(|(_, row)| row)
+    }
 }
 
 /// The rows of a document being built. Sorted, because instance order differs between nodes.
 #[derive(Default)]
 pub struct Rows {
-    rows: BTreeSet<Box<[u8]>>,
+    rows: BTreeMap<Bytes, Option<Source>>,
     bytes: usize,
     memory: UnsentResponseGuard,
 }
 
 impl Rows {
     pub fn add(&mut self, row: &[u8]) {
-        if self.rows.insert(row.into()) {
-            self.bytes += row.len() + 1;
+        self.insert(Bytes::copy_from_slice(row), None);
+    }
+
+    pub fn add_reusable(&mut self, row: Bytes, source: Source) {
+        self.insert(row, Some(source));
+    }
+
+    fn insert(&mut self, row: Bytes, source: Option<Source>) {
+        // Equal rows name the same service, so they have the same source.
+        if let Entry::Vacant(entry) = self.rows.entry(row) {
+            self.bytes += entry.key().len() + 1;
+            entry.insert(source);
         }
     }
 
@@ -52,19 +76,26 @@ impl Rows {
         if self.rows.is_empty() {
             return Ok(Document::default());
         }
-        let (mut chunks, mut hasher) = (Vec::new(), Sha256::new());
+
+        let (mut chunks, mut reusable_rows, mut hasher) = (Vec::new(), Vec::new(), Sha256::new());
         let mut rows = self.rows.into_iter().peekable();
         while rows.peek().is_some() {
             wait_for_budget(4 * self.bytes.min(CHUNK_BYTES)).await;
-            let mut chunk = Vec::new();
-            while let Some(row) = rows.next_if(|_| chunk.len() < CHUNK_BYTES) {
+            let (mut chunk, mut ranges) = (Vec::new(), Vec::new());
+            while let Some((row, source)) = rows.next_if(|_| chunk.len() < CHUNK_BYTES) {
+                ranges.extend(source.map(|it| (it, chunk.len()..chunk.len() + row.len())));
                 chunk.extend_from_slice(&row);
                 chunk.extend(rows.peek().map(|_| b','));
             }
+
             hasher.update(&chunk);
-            chunks.push(chunk.into_boxed_slice().into());
+            let chunk = Bytes::from(chunk.into_boxed_slice());
+            reusable_rows.extend(ranges.into_iter().map(|(it, range)| (it, chunk.slice(range))));
+            chunks.push(chunk);
         }
+
+        reusable_rows.sort_unstable_by_key(|(source, _)| *source);
         let (bytes, digest) = (self.bytes - 1, truncate_digest(&hasher.finalize()));
-        Ok(Document { chunks, bytes, digest, _memory: self.memory })
+        Ok(Document { chunks, bytes, digest, reusable_rows, _memory: self.memory })
     }
 }

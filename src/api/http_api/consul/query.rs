@@ -180,7 +180,7 @@ async fn cached_document(
     drop(view);
     let key = CacheKey::Service(service.clone(), selection.clone());
     let build =
-        async || render_instances(&*fetch_current_view(api, &service).await?, selection).await;
+        async |_| render_instances(&*fetch_current_view(api, &service).await?, selection).await;
     Ok(cache::get(&key, revision, Freshness::Current, build).await?.document)
 }
 
