@@ -86,6 +86,8 @@ pub struct AuthCounters {
     pub busy: u64,
     /// Password checks that joined an identical running check; also counted under their result.
     pub shared: u64,
+    /// Verified passwords that other members have passed to this one.
+    pub learned: u64,
     pub provider_queue_full: u64,
     /// Tokens not bound to a password that were rejected because the `Baselines` table was full.
     pub baselines_full: u64,

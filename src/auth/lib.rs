@@ -37,4 +37,5 @@ pub mod worker;
 
 pub use authenticator::Authenticator;
 pub use credentials::Credentials;
+pub use password_cache::VerifiedPassword;
 pub use policy::{AuthPolicy, Scope};

@@ -41,7 +41,7 @@ pub const BCRYPT_COST_MAX: u32 = 12;
 /// How long a password that LDAP has accepted is cached. The directory reports no changes.
 pub const LDAP_PASSWORD_CACHE_MS: u64 = 10_000;
 
-/// Maximum cached passwords per node, at 64 bytes each. A further one evicts another.
+/// Maximum cached passwords per node, at 112 bytes each. A further one evicts another.
 pub const PASSWORDS_CACHED_MAX: usize = 16_384;
 
 /// Failed logins allowed per user, and per address, before further attempts are rejected.

@@ -2,9 +2,11 @@
 
 use super::limits::{LDAP_PASSWORD_CACHE_MS, PASSWORDS_CACHED_MAX};
 use arc_swap::ArcSwap;
-use nacre_shards::auth::Fingerprint;
+use nacre_shards::auth::{Fingerprint, Identities};
 use ring::hmac;
+use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// What has verified a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -19,8 +21,30 @@ pub(crate) struct LoginDigest {
     /// A keyed hash of the user name.
     pub user: u64,
     pub credential: Fingerprint,
-    /// An HMAC of all three, under a key that exists only in this process.
+    key: DigestKey,
+    /// An HMAC of all three under `key`.
     pub mac: u128,
+}
+
+/// The key of the process that has first verified a user's password. It exists only in memory.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct DigestKey(#[serde(with = "hex")] [u8; 32]);
+
+impl std::fmt::Debug for DigestKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("DigestKey").finish_non_exhaustive()
+    }
+}
+
+/// A local user's verified password, as one member passes it to another. It is valid only with the
+/// stored hash that it was compared with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VerifiedPassword {
+    user: String,
+    credential: u64,
+    key: DigestKey,
+    #[serde(with = "hex")]
+    mac: [u8; 16],
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,11 +59,15 @@ pub(crate) enum Lookup {
 struct Entry {
     login: LoginDigest,
     until_ms: u64,
+    /// Its number among the local passwords that this node has verified itself, or 0.
+    number: u64,
 }
 
 /// The last password that each [`Verifier`] has accepted for each user.
 pub(crate) struct PasswordCache {
-    key: hmac::Key,
+    key: DigestKey,
+    /// The number of local passwords that this node has verified itself.
+    verified: AtomicU64,
     hasher: ahash::RandomState,
     /// Copied on each write, which costs far less than the bcrypt comparison before it.
     entries: ArcSwap<HashMap<(u64, Verifier), Entry, ahash::RandomState>>,
@@ -47,14 +75,19 @@ pub(crate) struct PasswordCache {
 
 impl Default for PasswordCache {
     fn default() -> Self {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>());
-        Self { key, hasher: ahash::RandomState::new(), entries: ArcSwap::default() }
+        Self {
+            key: DigestKey(rand::random()),
+            verified: AtomicU64::new(0),
+            hasher: ahash::RandomState::new(),
+            entries: ArcSwap::default(),
+        }
     }
 }
 
 impl PasswordCache {
     pub fn digest(&self, user: &str, password: &str, credential: Fingerprint) -> LoginDigest {
-        let mut context = hmac::Context::with_key(&self.key);
+        let key = self.local_entry(user, credential).map_or(self.key, |entry| entry.login.key);
+        let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &key.0));
         context.update(&credential.0.to_le_bytes());
         context.update(&user.len().to_le_bytes());
         context.update(user.as_bytes());
@@ -62,7 +95,12 @@ impl PasswordCache {
 
         let tag = context.sign();
         let mac = u128::from_le_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes"));
-        LoginDigest { user: self.hasher.hash_one(user), credential, mac }
+        LoginDigest { user: self.hasher.hash_one(user), credential, key, mac }
+    }
+
+    fn local_entry(&self, user: &str, credential: Fingerprint) -> Option<Entry> {
+        let entry = *self.entries.load().get(&(self.hasher.hash_one(user), Verifier::Local))?;
+        (entry.login.credential == credential).then_some(entry)
     }
 
     /// Compares a login with the entries for its credential. An expired entry accepts nothing, but
@@ -76,7 +114,9 @@ impl PasswordCache {
                     return Lookup::Match(verifier);
                 }
                 Some(entry) if entry.login == login => return Lookup::Unknown,
-                Some(entry) if entry.login.credential == login.credential => {
+                Some(Entry { login: known, .. })
+                    if (known.credential, known.key) == (login.credential, login.key) =>
+                {
                     lookup = Lookup::Mismatch;
                 }
                 _ => {}
@@ -88,17 +128,65 @@ impl PasswordCache {
     /// Records a verified password. A full cache evicts the entry that expires first.
     pub fn add(&self, login: LoginDigest, verifier: Verifier, now_ms: u64) {
         let key = (login.user, verifier);
-        let until_ms = match verifier {
-            Verifier::Local => u64::MAX,
-            Verifier::Ldap => now_ms + LDAP_PASSWORD_CACHE_MS,
+        let (until_ms, number) = match verifier {
+            Verifier::Local => (u64::MAX, self.verified.fetch_add(1, Relaxed) + 1),
+            Verifier::Ldap => (now_ms + LDAP_PASSWORD_CACHE_MS, 0),
         };
 
         self.entries.rcu(|entries| {
             let mut entries = HashMap::clone(entries);
             make_room(&mut entries, key);
-            entries.insert(key, Entry { login, until_ms });
+            entries.insert(key, Entry { login, until_ms, number });
             entries
         });
+    }
+
+    pub fn verified_count(&self) -> u64 {
+        self.verified.load(Relaxed)
+    }
+
+    /// The current local passwords from the `first` that this node has verified on. With 0, also
+    /// those that it has learned.
+    pub fn export(&self, identities: &Identities, first: u64) -> Vec<VerifiedPassword> {
+        let export = |(user, _): (&str, _)| {
+            let Entry { login, number, .. } =
+                self.local_entry(user, identities.fingerprint(user))?;
+            (number >= first).then(|| VerifiedPassword {
+                user: user.to_owned(),
+                credential: login.credential.0,
+                key: login.key,
+                mac: login.mac.to_le_bytes(),
+            })
+        };
+        identities.users().filter_map(export).collect()
+    }
+
+    /// Adds another member's passwords. It keeps its own current ones, and evicts nothing.
+    /// Returns how many it has lacked.
+    ///
+    /// Those for another stored hash are kept too, because this node may be behind. Like any entry,
+    /// they accept nothing unless that hash is the current one.
+    pub fn import(&self, identities: &Identities, passwords: &[VerifiedPassword]) -> usize {
+        let is_missing = |it: &&VerifiedPassword| {
+            self.local_entry(&it.user, identities.fingerprint(&it.user)).is_none()
+        };
+        let to_entry = |it: &VerifiedPassword| {
+            let (user, credential) = (self.hasher.hash_one(&*it.user), Fingerprint(it.credential));
+            let mac = u128::from_le_bytes(it.mac);
+            let login = LoginDigest { user, credential, key: it.key, mac };
+            ((user, Verifier::Local), Entry { login, until_ms: u64::MAX, number: 0 })
+        };
+
+        let learned: Vec<_> = passwords.iter().filter(is_missing).map(to_entry).collect();
+        if !learned.is_empty() {
+            self.entries.rcu(|entries| {
+                let room = PASSWORDS_CACHED_MAX - entries.len();
+                let mut entries = HashMap::clone(entries);
+                entries.extend(learned.iter().copied().take(room));
+                entries
+            });
+        }
+        learned.len()
     }
 }
 
@@ -154,9 +242,10 @@ mod tests {
     #[test]
     fn full_cache_evicts_one_entry() {
         let cache = PasswordCache::default();
-        let login = |user| LoginDigest { user, credential: STORED, mac: 0 };
-        let entry =
-            |user| ((user, Verifier::Local), Entry { login: login(user), until_ms: 1 << 40 });
+        let login = |user| LoginDigest { user, credential: STORED, key: cache.key, mac: 0 };
+        let entry = |user| {
+            ((user, Verifier::Local), Entry { login: login(user), until_ms: 1 << 40, number: 0 })
+        };
         cache.entries.store(Arc::new((1..PASSWORDS_CACHED_MAX as u64).map(entry).collect()));
         cache.add(login(0), Verifier::Ldap, 0);
 

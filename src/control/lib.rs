@@ -41,4 +41,5 @@ pub mod rollout;
 pub mod service_status;
 pub mod site_replication;
 pub mod timeline;
+pub mod verified_passwords;
 pub mod watchers;

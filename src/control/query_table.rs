@@ -18,6 +18,7 @@ use crate::query::handler::QueryHandler;
 use crate::rollout::local_survey::SurveyQuery;
 use crate::timeline::queries::TimelineQuery;
 use crate::timeline::sync::SyncQuery;
+use crate::verified_passwords::{LearnPasswordsQuery, VerifiedPasswordsQuery};
 
 /// The queries of this crate to which a node responds.
 pub static QUERIES: &[QueryHandler<Context>] = &[
@@ -27,6 +28,7 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<DeliveryQuery>(),
     QueryHandler::new::<DeparturesQuery>(),
     QueryHandler::new::<EvidenceQuery>(),
+    QueryHandler::new::<LearnPasswordsQuery>(),
     QueryHandler::new::<ListenerCountsQuery>(),
     QueryHandler::new::<LoginsQuery>(),
     QueryHandler::new::<MirrorPageQuery>(),
@@ -40,4 +42,5 @@ pub static QUERIES: &[QueryHandler<Context>] = &[
     QueryHandler::new::<SyncQuery>(),
     QueryHandler::new::<TimelineQuery>(),
     QueryHandler::new::<UsageQuery>(),
+    QueryHandler::new::<VerifiedPasswordsQuery>(),
 ];

@@ -25,10 +25,10 @@ use nacre_control::admin_channel::AdminChannel;
 use nacre_control::alerts::watch_services;
 use nacre_control::context::Context;
 use nacre_control::health::monitor::monitor_health;
-use nacre_control::history_limits;
 use nacre_control::node_checks::NodeChecks;
 use nacre_control::rollout::controller::drive_rollouts;
 use nacre_control::timeline::collector::record_timeline;
+use nacre_control::{history_limits, verified_passwords};
 use nacre_node::reactor::core_query::CoreQuery;
 use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::replica::ReplicaHandle;
@@ -460,7 +460,7 @@ async fn open_store(
     let saved_instances =
         SavedInstances::new(data, cipher, &shard_client, &shared.tables, metrics, cores);
     let cx = monitor_health(control(&api).clone(), node_checks(shared, replica, &shard_client));
-    let history_cx = cx.clone();
+    let tasks_cx = cx.clone();
     let it = shared.settings.cluster.as_ref();
     let node = cluster_context(shared, shard_client);
     spawn_leader_tasks(&cx, shared, replica.clone());
@@ -498,7 +498,11 @@ async fn open_store(
     }
     // Wake the cores, so that each opens its gRPC port.
     shared.core_wakers.iter().for_each(|core_waker| core_waker.wake());
-    spawn_history_tasks(history_cx, shared, replica.clone());
+    if shared.settings.cluster.is_some() {
+        executor::spawn(verified_passwords::learn_from_peers(tasks_cx.clone())).detach();
+        executor::spawn(verified_passwords::share_with_peers(tasks_cx.clone())).detach();
+    }
+    spawn_history_tasks(tasks_cx, shared, replica.clone());
     first_admin::start(shared, replica).await;
     Ok(())
 }

@@ -43,3 +43,36 @@ fn password_reset_revokes_tokens_on_every_node() {
         assert!(!renews(node, &old) && renews(node, &new), "node {node}");
     }
 }
+
+#[test]
+fn members_learn_a_verified_password_and_none_accepts_it_after_a_change() {
+    let mut nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);
+    let send = |nodes: &Nodes, node: usize, method: &str, target: &str| {
+        let request = http::request(&nodes.nodes[node], method, &format!("/nacos{target}"));
+        request.try_send().ok()?.ok_text()
+    };
+    let log_in = |nodes: &Nodes, node, password: &str| {
+        send(nodes, node, "POST", &format!("/v1/auth/login?username=nacos&password={password}"))
+    };
+    let has_learned = |nodes: &Nodes, node: usize| {
+        http::metric(&nodes.nodes[node], "nacre_passwords_learned_total") == Some(1.0)
+    };
+    until_some("an administrator", || {
+        send(&nodes, 0, "POST", "/v3/auth/user/admin?password=one-1")
+    });
+
+    until_some("a login", || log_in(&nodes, 0, "one-1"));
+    until("the peers have learned it", || has_learned(&nodes, 1) && has_learned(&nodes, 2));
+    nodes.nodes[0].kill_and_restart();
+    until("the restarted member has learned it", || has_learned(&nodes, 0));
+
+    let grant: Value = serde_json::from_str(&log_in(&nodes, 0, "one-1").unwrap()).unwrap();
+    let token = grant["accessToken"].as_str().unwrap();
+    let reset = format!("/v3/auth/user?username=nacos&newPassword=two-2&accessToken={token}");
+    until_some("the reset", || send(&nodes, 1, "PUT", &reset));
+    for node in 0..3 {
+        until("the old password is rejected", || log_in(&nodes, node, "one-1").is_none());
+        until_some("the new one is accepted", || log_in(&nodes, node, "two-2"));
+        assert_eq!(log_in(&nodes, node, "one-1"), None, "node {node}");
+    }
+}

@@ -86,6 +86,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "context",
             "history_limits",
             "query",
+            "verified_passwords",
             "admin_channel",
             "lookups",
             "watchers",

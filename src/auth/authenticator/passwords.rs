@@ -4,7 +4,7 @@ use super::Authenticator;
 use crate::limits::DIRECTORY_TEXT_BYTES_MAX;
 use crate::logins::{Attempt, Screening};
 use crate::password::Password;
-use crate::password_cache::{Lookup, Verifier};
+use crate::password_cache::{Lookup, VerifiedPassword, Verifier};
 use crate::policy::has_reserved_prefix;
 use crate::worker::{JobResult, PasswordCheck};
 use nacre_shards::auth::{Denial, Identities, Subject};
@@ -12,6 +12,24 @@ use std::net::IpAddr;
 
 /// A user name and a password.
 type Login<'a> = (&'a str, &'a str);
+
+/// What the members of a cluster tell each other.
+impl Authenticator {
+    /// The number of local passwords that this node has verified with bcrypt.
+    pub fn verified_password_count(&self) -> u64 {
+        self.0.logins.cache.verified_count()
+    }
+
+    /// Those passwords from the `first` on. With 0, also those that it has learned from others.
+    pub fn verified_passwords(&self, first: u64) -> Vec<VerifiedPassword> {
+        self.0.logins.cache.export(&self.identities().load(), first)
+    }
+
+    pub fn learn_passwords(&self, passwords: &[VerifiedPassword]) {
+        let learned = self.0.logins.cache.import(&self.identities().load(), passwords);
+        self.0.state.borrow_mut().counts.learned += learned as u64;
+    }
+}
 
 impl Authenticator {
     /// The user of a cached password. `None` if [`Self::verify_password`] must decide.

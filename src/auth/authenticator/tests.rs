@@ -410,6 +410,45 @@ fn check_logins_concurrently(
 }
 
 #[test]
+fn learned_password_needs_no_bcrypt_and_ends_with_its_stored_hash() {
+    let [right, changed] = ["right", "changed"].map(|it| bcrypt::hash(it, 4).unwrap());
+    let [mut first, mut second] = [(); 2].map(|()| fixture_with_worker());
+    let set_password = |(env, _): &mut (Fixture, _), hash: &str| {
+        env.apply_change(IdentityChange::SetPassword { name: "amy", hash: Secret(hash) });
+    };
+    // Returns whether the password is accepted, and the number of bcrypt runs.
+    let log_in = |(env, worker): &mut (Fixture, worker::PasswordWorker), password| {
+        let (mut check, mut runs) = (Box::pin(verify(&env.authenticator, (password, 1))), 0);
+        loop {
+            if let Some(result) = block_on(poll_once(&mut check)) {
+                return (result.is_ok(), runs);
+            }
+            runs += usize::from(worker.run_next_job(0));
+            env.authenticator.wake_waiting_tasks();
+        }
+    };
+    set_password(&mut first, &right);
+    assert_eq!(log_in(&mut first, "right"), (true, 1));
+    let passwords = first.0.authenticator.verified_passwords(1);
+
+    // The second node is still behind when it learns the password.
+    second.0.authenticator.learn_passwords(&passwords);
+    set_password(&mut second, &right);
+    assert_eq!(log_in(&mut second, "right"), (true, 0));
+    assert_eq!(log_in(&mut second, "wrong"), (false, 1));
+    assert_eq!(second.0.authenticator.verified_passwords(0), passwords);
+    assert_eq!(second.0.authenticator.verified_passwords(1), [], "it has verified none itself");
+
+    // Then the first is behind.
+    set_password(&mut second, &changed);
+    second.0.authenticator.learn_passwords(&passwords);
+    assert_eq!(log_in(&mut second, "right"), (false, 1));
+    assert_eq!(log_in(&mut second, "changed"), (true, 1));
+    second.0.authenticator.learn_passwords(&passwords);
+    assert_eq!(log_in(&mut second, "changed"), (true, 0));
+}
+
+#[test]
 fn concurrent_logins_with_the_same_password_share_one_hashing_job() {
     let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
     let (results, runs) = check_logins_concurrently(&logins, |_| {});

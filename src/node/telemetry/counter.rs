@@ -203,6 +203,9 @@ entries! {
     "nacre_passwords_shared", "Password checks that joined an identical one in progress" {
         PasswordsShared [] = passwords.shared
     }
+    "nacre_passwords_learned", "Verified passwords that other members have passed to this one" {
+        PasswordsLearned [] = passwords.learned
+    }
     "nacre_auth_rejected", "Logins and tokens rejected at a limit, by reason" {
         AuthProviderQueueFull ["reason" = "provider_queue_full"] = passwords.provider_queue_full,
         AuthBaselinesFull ["reason" = "baselines_full"] = passwords.baselines_full,
