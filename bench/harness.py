@@ -614,8 +614,8 @@ class Server:
         """Opens and closes TLS connections one at a time: with full handshakes, then resumed."""
         context = ssl.create_default_context(cafile=self.data / "tls/authority.pem")
         context.set_alpn_protocols(["h2"])
-        # Some hosts prefer P-384, which would dominate the cost.
-        context.set_ecdh_curve("X25519")
+        # This is the curve that Java gets. Hosts differ in their default.
+        context.set_ecdh_curve("secp384r1")
         figures: Figures = {}
         session: ssl.SSLSession | None = None
         # The first pass is the warm-up.

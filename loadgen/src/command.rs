@@ -237,7 +237,8 @@ impl CommonArgs {
             token: self.obtain_token(address.grpc)?,
             ..Target::new(&address.name, address.grpc)
         };
-        let tls = self.tls.as_deref().map(|file| TlsConfig::from_ca_file(file, address.grpc.ip()));
+        let (ip, sdk) = (address.grpc.ip(), self.sdk.unwrap_or(Sdk::Go));
+        let tls = self.tls.as_deref().map(|file| TlsConfig::from_ca_file(file, ip, sdk));
         Ok(Target { bind: self.bind.clone(), tls: tls.transpose()?, server, ..target })
     }
 }

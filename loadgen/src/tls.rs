@@ -2,11 +2,12 @@
 //!
 //! Session resumption is disabled, so that each connection costs the server a full handshake.
 
+use crate::sdk::Sdk;
 use rustls::client::Resumption;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs::{self, kx_group};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, NamedGroup, RootCertStore};
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use std::io::{self, Read, Write};
 use std::net::IpAddr;
 use std::path::Path;
@@ -22,7 +23,7 @@ pub struct TlsConfig {
 
 impl TlsConfig {
     /// Creates a config that accepts only certificates for `server` signed by a CA in `ca_file`.
-    pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
+    pub fn from_ca_file(ca_file: &Path, server: IpAddr, sdk: Sdk) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
         let mut roots = RootCertStore::empty();
         let certificates = CertificateDer::pem_file_iter(ca_file);
@@ -34,11 +35,14 @@ impl TlsConfig {
         if roots.is_empty() {
             return Err(invalid("no certificate is in it".to_owned()));
         }
-        #[expect(deprecated, reason = "the server uses the same provider")]
-        let mut provider = ring::default_provider();
-        // The server selects P-384 if it is offered. That is so slow that one thread cannot finish
-        // the handshakes of a whole fleet's reconnect before they time out.
-        provider.kx_groups.retain(|group| group.name() == NamedGroup::X25519);
+
+        // A key share is sent only for the first group. The server prefers P-384 to X25519, so Java
+        // needs a second round trip.
+        let mut provider = aws_lc_rs::default_provider();
+        provider.kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+        if sdk != Sdk::Java {
+            provider.kx_groups.insert(0, kx_group::X25519MLKEM768);
+        }
 
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()
@@ -120,7 +124,7 @@ mod tests {
     #[test]
     fn file_without_a_ca_is_rejected() {
         let error_for = |path: &str| {
-            let result = TlsConfig::from_ca_file(Path::new(path), [127, 0, 0, 1].into());
+            let result = TlsConfig::from_ca_file(Path::new(path), [127, 0, 0, 1].into(), Sdk::Go);
             result.expect_err("there is no certificate").to_string()
         };
         let own = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");

@@ -2,8 +2,8 @@
 
 use super::limits::{LDAP_PASSWORD_CACHE_MS, PASSWORDS_CACHED_MAX};
 use arc_swap::ArcSwap;
+use aws_lc_rs::hmac;
 use nacre_shards::auth::{Fingerprint, Identities};
-use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -168,7 +168,7 @@ pub fn open_store_files(
 
 /// Returns a random ID that identifies a call in the KMS's logs.
 fn new_request_id() -> io::Result<String> {
-    use ring::rand::{SecureRandom, SystemRandom};
+    use aws_lc_rs::rand::{SecureRandom, SystemRandom};
     let mut bytes = [0; 16];
     SystemRandom::new()
         .fill(&mut bytes)

@@ -25,7 +25,6 @@ pub use socket::TlsSocket;
 pub const HANDSHAKE_BYTE: u8 = 22;
 
 /// The cryptography of every TLS connection of this program.
-#[expect(deprecated, reason = "rustls deprecates ring for its lack of a post-quantum key exchange")]
 pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    rustls::crypto::aws_lc_rs::default_provider()
 }

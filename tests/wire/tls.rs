@@ -6,6 +6,7 @@ use crate::wire::support::until;
 use nacre_loadgen::auth::AccessToken;
 use nacre_loadgen::scenario::idle::{self, Plan};
 use nacre_loadgen::scenario::{Target, production};
+use nacre_loadgen::sdk::Sdk;
 use nacre_loadgen::tls::TlsConfig;
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{get_text, send};
@@ -107,7 +108,8 @@ fn production_load_is_served_with_authentication_and_tls() {
     let error = AccessToken::log_in(http, "app", "wrong").expect_err("a wrong password");
     assert!(error.to_string().contains("failed to log in"), "{error}");
     let token = AccessToken::log_in(http, "app", "app-pw").expect("a token");
-    let tls = TlsConfig::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
+    let tls =
+        TlsConfig::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip(), Sdk::Java);
     let target =
         Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
     // The first deployment and config change happen immediately, so a short run is enough.
@@ -138,7 +140,8 @@ fn many_clients_over_tls_are_served() {
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };
     let ca_file = certificates.path("authority");
-    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
+    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip(), Sdk::Java)
+        .expect("a certificate");
     let target = Target { tls: Some(tls), ..Target::new("nacre", address) };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.is_success(), "{}", report.render());
@@ -147,7 +150,8 @@ fn many_clients_over_tls_are_served() {
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
     let untrusted = Certificates::generate();
     let ca_file = untrusted.path("authority");
-    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
+    let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip(), Sdk::Java)
+        .expect("a certificate");
     let target = Target { tls: Some(tls), ..target };
     let report = idle::run(&plan, &target).expect("a run");
     assert!(report.render().contains("invalid peer certificate"), "{}", report.render());

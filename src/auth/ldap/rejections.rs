@@ -3,9 +3,9 @@
 
 use super::code::DirectoryError;
 use crate::limits::DIRECTORY_REJECTIONS_MAX;
+use aws_lc_rs::hmac;
 use nacre_runtime::clock::Epoch;
 use nacre_transport::outbound::rejected_login_pause;
-use ring::hmac;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::{Mutex, OwnedMutexGuard};

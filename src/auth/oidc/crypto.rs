@@ -1,10 +1,10 @@
-//! Verifies token signatures with `ring`, which TLS already depends on.
+//! Verifies token signatures with `aws-lc-rs`, which TLS already depends on.
 
+use aws_lc_rs::signature as of;
 use jsonwebtoken::crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
 use jsonwebtoken::signature::{Error, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind, EncodingKey};
-use ring::signature as of;
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: unsupported_signer,
@@ -12,7 +12,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Makes `ring` the crypto provider of `jsonwebtoken`. Repeated calls have no effect.
+/// Makes `aws-lc-rs` the crypto provider of `jsonwebtoken`. Repeated calls have no effect.
 pub fn install_crypto_provider() {
     let _ = PROVIDER.install_default();
 }
@@ -26,7 +26,7 @@ enum SignatureScheme {
     Curve(&'static dyn of::VerificationAlgorithm),
 }
 
-struct RingVerifier {
+struct SignatureVerifier {
     algorithm: Algorithm,
     kind: SignatureScheme,
     key: DecodingKey,
@@ -46,10 +46,10 @@ fn create_verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn J
         // HMAC is not supported: with a shared secret, any verifier could also sign tokens.
         _ => return Err(ErrorKind::InvalidAlgorithm.into()),
     };
-    Ok(Box::new(RingVerifier { algorithm: *algorithm, kind, key: key.clone() }))
+    Ok(Box::new(SignatureVerifier { algorithm: *algorithm, kind, key: key.clone() }))
 }
 
-impl Verifier<Vec<u8>> for RingVerifier {
+impl Verifier<Vec<u8>> for SignatureVerifier {
     fn verify(&self, text: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
         let result = match (&self.kind, self.key.kind()) {
             (SignatureScheme::Rsa(params), DecodingKeyKind::RsaModulusExponent { n, e }) => {
@@ -64,7 +64,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
     }
 }
 
-impl JwtVerifier for RingVerifier {
+impl JwtVerifier for SignatureVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }

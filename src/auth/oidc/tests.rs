@@ -1,10 +1,10 @@
 use super::*;
+use aws_lc_rs::hmac;
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use nacre_shards::auth::identities::ROLE_ADMIN;
-use ring::hmac;
-use ring::rand::SystemRandom;
-use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 
 const ISSUER: &str = "https://id.example.org/main";
@@ -49,8 +49,7 @@ impl TestProvider {
         let random = SystemRandom::new();
         let algorithm = &ECDSA_P256_SHA256_FIXED_SIGNING;
         let pair = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("a key");
-        let pair =
-            EcdsaKeyPair::from_pkcs8(algorithm, pair.as_ref(), &random).expect("the same key");
+        let pair = EcdsaKeyPair::from_pkcs8(algorithm, pair.as_ref()).expect("the same key");
         let oidc = OidcProvider::new(rules);
         let mut provider = Self { pair, oidc };
         let set = json!({ "keys": [provider.jwk()] });

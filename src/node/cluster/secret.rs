@@ -8,7 +8,7 @@ use super::limits::SECRET_BYTES_MIN;
 use hmac::{Hmac, KeyInit, Mac};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
-use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{
     CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime,
 };
@@ -132,7 +132,7 @@ fn derive_key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     mac.update(PURPOSE);
     let mut pkcs8 = PKCS8_PREFIX.to_vec();
     pkcs8.extend_from_slice(&mac.finalize().into_bytes());
-    let key = ring::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(pkcs8))?;
+    let key = aws_lc_rs::sign::any_eddsa_type(&PrivatePkcs8KeyDer::from(pkcs8))?;
     let public = key.public_key().expect("Ed25519 keys have one").to_vec();
     Ok(Arc::new(CertifiedKey::new(vec![CertificateDer::from(public)], key)))
 }

@@ -5,9 +5,9 @@
 
 use super::limits::QUERY_RESPONSE_BYTES_MAX;
 use super::peer::ClientProtocol;
+use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::MysqlProbe;
-use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind, Read, Write};

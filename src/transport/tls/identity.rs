@@ -4,9 +4,9 @@ use super::ConfigError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p12_keystore::{KeyStore, KeyStoreEntry, Pkcs12ImportPolicy};
+use pkcs8::der::Decode;
 use pkcs8::der::asn1::AnyRef;
-use pkcs8::der::{Decode, Encode, Tag, TagNumber};
-use pkcs8::{EncryptedPrivateKeyInfoRef, PrivateKeyInfoRef, pkcs5};
+use pkcs8::{EncryptedPrivateKeyInfoRef, pkcs5};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
@@ -69,28 +69,14 @@ impl Identity {
         let first = self.chain.first().ok_or(ConfigError::NoCertificate)?;
         parsed.add(first.clone()).map_err(|_| ConfigError::InvalidCertificate)?;
         let public = &parsed.roots[0].subject_public_key_info;
-        let completed = embed_public_key(&self.key, public);
-        let load = |key| provider.key_provider.load_private_key(key).ok();
-        let key = load(self.key).or_else(|| load(completed?)).ok_or(ConfigError::UnsupportedKey)?;
+        let key = provider.key_provider.load_private_key(self.key);
+        let key = key.map_err(|_| ConfigError::UnsupportedKey)?;
         // Compare suffixes, because `public` lacks the outer SEQUENCE of a SubjectPublicKeyInfo.
         if key.public_key().is_some_and(|derived| !derived.ends_with(public)) {
             return Err(ConfigError::KeyMismatch);
         }
         Ok(CertifiedKey::new(self.chain, key))
     }
-}
-
-/// Adds the certificate's public key to an EC private key (RFC 5915). Java omits it, and ring
-/// requires it and verifies that the two match.
-fn embed_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyDer<'static>> {
-    let info = PrivateKeyInfoRef::try_from(key.secret_der()).ok()?;
-    let fields = Vec::<AnyRef<'_>>::from_der(info.private_key.as_bytes()).ok()?;
-    let [version, secret, ..] = fields[..] else { return None };
-    let public = AnyRef::new(Tag::Sequence, public).ok()?.to_der().ok()?;
-    let point = Vec::<AnyRef<'_>>::from_der(&public).ok()?.get(1)?.to_der().ok()?;
-    let tag = Tag::ContextSpecific { constructed: true, number: TagNumber(1) };
-    let sec1 = [version, secret, AnyRef::new(tag, &point).ok()?].to_der().ok()?;
-    Some(PrivateKeyDer::Sec1(sec1.into()))
 }
 
 /// Repairs copy-and-paste damage to PEM text that Java tolerates: indentation and joined sections.

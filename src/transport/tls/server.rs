@@ -3,7 +3,8 @@
 use super::{ConfigError, Identity};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature,
+    verify_tls13_signature,
 };
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -63,7 +64,7 @@ impl ServerOptions<'_> {
             config.send_tls13_tickets = 0;
         } else {
             // Session tickets let reconnecting clients skip the costly handshake signature.
-            config.ticketer = ring::Ticketer::new()?;
+            config.ticketer = aws_lc_rs::Ticketer::new()?;
         }
         // `Session` extracts the keys after the handshake and drops the rustls connection.
         config.enable_secret_extraction = true;

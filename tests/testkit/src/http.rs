@@ -137,8 +137,7 @@ impl Client {
             _ => None,
         };
         let roots: Vec<_> = parse_pem(&pem).filter_map(certificate).collect();
-        #[expect(deprecated, reason = "the server uses the same provider")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let tls = TlsConfig::builder()
             .root_certs(RootCerts::new_with_certs(&roots))
             .unversioned_rustls_crypto_provider(provider);

@@ -4,7 +4,7 @@
 //! costs about as much as loading it from main memory.
 
 use super::RECORD_BYTES_MAX;
-use ring::aead::{self, Aad, Algorithm, LessSafeKey, MAX_TAG_LEN, UnboundKey};
+use aws_lc_rs::aead::{self, Aad, Algorithm, LessSafeKey, MAX_TAG_LEN, UnboundKey};
 use rustls::crypto::cipher::{AeadKey, Iv, Nonce, make_tls13_aad};
 use rustls::{AlertDescription, ConnectionTrafficSecrets, ContentType, Error};
 

@@ -5,7 +5,7 @@
 
 use super::established::{SUITES, established_session, send_to_client};
 use super::*;
-use ring::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
+use aws_lc_rs::aead::{self, Aad, LessSafeKey, Nonce, UnboundKey};
 use rustls::client::UnbufferedClientConnection;
 use rustls::kernel::KernelConnection;
 use rustls::{ConnectionTrafficSecrets, ServerConnection};
