@@ -3,15 +3,12 @@
 use super::{ConfigError, parse_certificates};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SerialNumber, SignatureAlgorithm, date_time_ymd,
+    KeyUsagePurpose, SerialNumber, date_time_ymd,
 };
 use std::net::IpAddr;
 use std::time::Duration;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
-
-/// All clients support P-256, and its handshake is 25 % cheaper than rcgen's default, P-384.
-const KEY_ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -59,7 +56,7 @@ pub struct Authority {
 /// Generates the CA, a server certificate for `names`, and a client certificate.
 pub fn generate(names: &[String], unix_time: Duration) -> Result<[GeneratedCert; 3], ConfigError> {
     let name = format!("{CA_NAME_PREFIX}{:08x}", u32::from_be_bytes(random_bytes()?));
-    let mut ca = Authority { name, key: KeyPair::generate_for(KEY_ALGORITHM)?, expires_s: 0 };
+    let mut ca = Authority { name, key: KeyPair::generate()?, expires_s: 0 };
 
     Ok([
         ca.extend(unix_time)?,
@@ -125,7 +122,7 @@ impl Authority {
         };
         let key = match key {
             Some(pem) => parse_key(pem)?,
-            None => KeyPair::generate_for(KEY_ALGORITHM)?,
+            None => KeyPair::generate()?,
         };
 
         let expires_s = expiry_s(unix_time, VALID_DAYS);
