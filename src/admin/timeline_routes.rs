@@ -116,6 +116,7 @@ async fn list_events(
         oldest_first: request.oldest_first,
         merge_requests: request.merge_requests,
         limit: request.page_size.map(|size| size as usize),
+        large_pages: request.large_pages,
         cursor: request.cursor.unwrap_or_default(),
         ..selection(&request.filter, request.since.unwrap_or(0), request.until)
     };

@@ -28,6 +28,8 @@ pub struct TimelineRequest {
     /// Whether a request is a part of the rows of its effects, instead of a row of its own.
     pub merge_requests: bool,
     pub limit: Option<usize>,
+    /// Whether a page may have up to 5,000 rows, regardless of `limit`.
+    pub large_pages: bool,
     pub cursor: String,
 }
 

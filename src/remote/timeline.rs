@@ -76,6 +76,7 @@ impl TimelineArgs {
             oldest_first: true,
             merge_requests: false,
             limit: Some(PAGE_ROWS),
+            large_pages: true,
             cursor: String::new(),
         })
     }
@@ -102,6 +103,7 @@ pub fn fetch_page(client: &Client, request: &TimelineRequest) -> Result<Timeline
         oldest_first,
         merge_requests,
         page_size: Some(limit.unwrap_or(PAGE_ROWS) as u64),
+        large_pages: request.large_pages,
         cursor: text(request.cursor.clone()),
     };
     client.send(&request)

@@ -1,7 +1,8 @@
 //! Merges the nodes' records into a page of rows.
 //!
 //! Rows overlap in time, so a page cannot simply end at a record. All pages of one window of
-//! records therefore read and group that whole window, and only its end can split a row.
+//! records therefore read and group that whole window, and only its end can split a row. A reader
+//! of all rows asks for large pages, which end with their window, so that each is read once.
 
 use crate::filter::{DEPLOYMENT, KindSet};
 use crate::grouping::{Group, group};
@@ -77,7 +78,7 @@ impl PageRequest {
             window,
             first_row: window.from,
             has_next_window: false,
-            rows_max,
+            rows_max: if request.large_pages { WINDOW_RECORDS } else { rows_max },
             kinds,
             merge_requests: request.merge_requests,
         };

@@ -87,7 +87,7 @@ impl MemberTimelines {
 
         let gaps =
             self.lost.iter().filter_map(|it| Some(it.gap.within(&filter)?.to_record(&it.node)));
-        gaps.filter(|it| (window.from..=window.to).contains(&window.rank(it.position()))).collect()
+        gaps.filter(|it| window.contains(it.position())).collect()
     }
 }
 
@@ -110,6 +110,10 @@ impl Window {
 
     pub(crate) fn rank(&self, (time, id): Position) -> Rank {
         if self.oldest_first { (time, id) } else { (!time, !id) }
+    }
+
+    fn contains(&self, position: Position) -> bool {
+        (self.from..=self.to).contains(&self.rank(position))
     }
 
     fn ranks_of(&self, segment: &Segment) -> (Rank, Rank) {
@@ -160,7 +164,11 @@ impl Snapshot {
             }
 
             let mut matches = Vec::new();
-            scan.visit(segment, &mut buffer, |record| matches.push(record));
+            scan.visit(segment, &mut buffer, |record| {
+                if found.window.contains((record.time, record.id)) {
+                    matches.push(record);
+                }
+            });
             matches.sort_by_key(|it| window.rank((it.time, it.id)));
             for view in matches {
                 found.offer((view.time, view.id), || {
@@ -240,7 +248,7 @@ struct Selection {
 impl Selection {
     fn offer(&mut self, position: Position, record: impl FnOnce() -> Record) {
         let rank = self.window.rank(position);
-        if (self.window.from..=self.window.to).contains(&rank) {
+        if self.window.contains(position) {
             self.records.entry(rank).or_insert_with(record);
         }
         if self.records.len() > WINDOW_RECORDS {

@@ -94,6 +94,7 @@ requests! {
         oldest_first: bool,
         merge_requests: bool,
         page_size: Option<u64>,
+        large_pages: bool,
         cursor: Option<String>,
     }
 

@@ -330,3 +330,19 @@ fn an_on_call_user_cannot_tell_contents_apart_by_their_ids() {
     assert_ne!(id_of(1, None), id_of(255, None));
     assert_eq!(id_of(1, Some(&|_, _| true)), id_of(255, Some(&|_, _| true)));
 }
+
+#[test]
+fn large_pages_have_the_same_rows() {
+    let (store, _directory) = store_of(unrelated(1..12_000));
+    let request = TimelineRequest { oldest_first: true, ..TimelineRequest::default() };
+    let large = TimelineRequest { large_pages: true, ..request.clone() };
+
+    let first = crate::page::PageRequest::new(&large).unwrap();
+    let filter = crate::filter::Filter::from_request(&large).unwrap();
+    let records = store.snapshot(0).select(&filter, first.window, None, "");
+    assert!(first.build(vec![(String::new(), records)]).0.len() >= 2_500);
+
+    let times =
+        |request| Vec::from_iter(all_pages(&[&store], request, None).iter().map(|it| it.time));
+    assert_eq!(times(large), times(request));
+}

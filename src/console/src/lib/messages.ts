@@ -543,6 +543,12 @@ export interface TimelineRequest {
    */
   kinds?: string[];
   /**
+   * Whether a page may have up to 5,000 rows, regardless of `limit`.
+   *
+   * @default false
+   */
+  large_pages?: boolean;
+  /**
    * @default null
    */
   limit?: number | null;

@@ -765,6 +765,7 @@ export interface OwnRoutes {
       oldestFirst?: boolean | null;
       mergeRequests?: boolean | null;
       pageSize?: number | string | null;
+      largePages?: boolean | null;
       cursor?: string | null;
     };
     response: messages.TimelinePage;
