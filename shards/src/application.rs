@@ -62,8 +62,8 @@ pub fn deadlocks_on_early_redirect(sdk: &str) -> bool {
 /// Whether a redirect may name a member to the SDK. Java and Go follow it only if their own list
 /// has its host, so they never go around a load balancer. They use the port of the first such
 /// entry, which may be that of the node that they leave, and Go tries no other.
-pub fn accepts_redirect_target(sdk: &str, has_shared_host: bool) -> bool {
-    sdk.starts_with("Nacos-Java-Client") || sdk.starts_with("Nacos-Go-Client") && !has_shared_host
+pub fn accepts_redirect_target(sdk: &str, is_doubtful: bool) -> bool {
+    sdk.starts_with("Nacos-Java-Client") || sdk.starts_with("Nacos-Go-Client") && !is_doubtful
 }
 
 pub fn is_dubbo_interface(service: &str) -> bool {

@@ -15,6 +15,7 @@ use nacre_shards::limits::REBALANCE_SAMPLES_MAX;
 use nacre_shards::message::reset::{Destination, RedirectScope, Target};
 use nacre_shards::presence::Delay;
 use nacre_storage::raft::Group;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -34,10 +35,15 @@ pub fn stop_targets(node: &Node, cluster: &ClusterSurvey<'_>) -> StopTargets {
     let can_serve = |it: &&Hello| it.is_ready() && it.view.delay != Delay::Long;
     let peers: Vec<&Hello> = peers_with_all_modules(node, cluster).filter(can_serve).collect();
 
+    // A member that has just restarted has no clients, and should get the most.
+    let mut had_clients = node.members_with_clients.borrow_mut();
+    had_clients.retain(|it| cluster.status.members.iter().any(|(_, address, _)| address == it));
+    had_clients.extend(peers.iter().filter(|it| it.clients > 0).map(|it| it.address.clone()));
+
     let local = local_load(node);
     let ready = cluster.peers().filter(|it| it.is_ready()).count();
     StopTargets {
-        members: divide_work(cluster, local.work.max(1), &peers, local),
+        members: divide_work(cluster, local.work.max(1), &peers, local, &had_clients),
         are_incomplete: ready + 1 < cluster.status.members.len(),
     }
 }
@@ -60,7 +66,8 @@ pub async fn run_rebalance_loop(node: Rc<Node>, group: Group<Replica>) {
         match rebalancer.next_step(local, &loads) {
             RebalanceStep::Wait => {}
             RebalanceStep::Redirect(batch) => {
-                let targets = divide_work(&cluster, batch.work_max, &peers, local);
+                let targets =
+                    divide_work(&cluster, batch.work_max, &peers, local, &BTreeSet::new());
                 rebalancer.record_redirects(redirect_batch(&node, local, batch, targets).await);
             }
             RebalanceStep::BackOff => tracing::warn!(
@@ -120,10 +127,13 @@ fn divide_work(
     work: u64,
     peers: &[&Hello],
     local: Load,
+    had_clients: &BTreeSet<String>,
 ) -> Vec<Target> {
     let loads: Vec<Load> = peers.iter().map(|hello| peer_load(hello, local)).collect();
     let shares = peers.iter().zip(divide_among_peers(work, &loads));
-    shares.filter_map(|(hello, share)| redirect_target(cluster, hello, share)).collect()
+    shares
+        .filter_map(|(hello, share)| redirect_target(cluster, hello, share, had_clients))
+        .collect()
 }
 
 /// Returns the number of clients that the cores have chosen.

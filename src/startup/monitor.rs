@@ -225,8 +225,8 @@ impl ClusterMonitor {
         let ready = cluster.peers().filter(|hello| hello.accepts_clients(&assessment.late));
         let ready = ready.filter(|_| readiness.has_stale_store());
         let replacement = complete.or_else(|| least_loaded_peer(ready, mode));
-        readiness
-            .set_replacement(replacement.and_then(|it| redirect::redirect_target(cluster, it, 1)));
+        let to_target = |it| redirect::redirect_target(cluster, it, 1, &Default::default());
+        readiness.set_replacement(replacement.and_then(to_target));
         readiness.set_stop_targets(balance::stop_targets(&self.node, cluster));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
             StopPhase::Running => {

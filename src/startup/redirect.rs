@@ -13,6 +13,7 @@ use nacre_shards::message::call::Call;
 use nacre_shards::message::reset::{Destination, Redirect, RedirectScope, ServerAddr, Target};
 use nacre_shards::message::result::CallResult;
 use nacre_storage::raft::Group;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -81,12 +82,19 @@ pub async fn redirect_clients(
 }
 
 /// The member that has sent `hello`, as the target of a `share` of the clients; `None` if it is 0.
-pub fn redirect_target(cluster: &ClusterSurvey<'_>, hello: &Hello, share: u64) -> Option<Target> {
+/// `had_clients` has the members that count as reachable for clients even without any.
+pub fn redirect_target(
+    cluster: &ClusterSurvey<'_>,
+    hello: &Hello,
+    share: u64,
+    had_clients: &BTreeSet<String>,
+) -> Option<Target> {
     let address = ServerAddr::from_member(&hello.address).filter(|_| share > 0)?;
     let has_shared_host = cluster.status.members.iter().any(|(_, other, _)| {
         other
             .rsplit_once(':')
             .is_some_and(|(ip, port)| *ip == *address.ip && *port != *address.port)
     });
-    Some(Target { address, share, has_shared_host })
+    let is_reached = hello.clients > 0 || had_clients.contains(&hello.address);
+    Some(Target { address, share, is_doubtful: has_shared_host || !is_reached })
 }

@@ -194,7 +194,7 @@ impl Connections {
         let sdk = &self.profile(connection).client_version;
 
         let target = picker.pick(connection.work())?;
-        accepts_redirect_target(sdk, target.has_shared_host).then_some(&target.address)
+        accepts_redirect_target(sdk, target.is_doubtful).then_some(&target.address)
     }
 
     /// Sends a redirect that the client may ignore, because it may have no other server address.
