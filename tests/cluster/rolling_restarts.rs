@@ -147,7 +147,7 @@ fn rebalancing_evens_out_the_work_although_the_connections_are_even() {
         follow_redirects(&bed, &mut apps);
     }
 
-    // The 90 providers have 900 of 1,080 units of work, and a node may have 10 clients too many.
+    // The 90 providers have 900 of 1,080 units of work, of which a node may keep 400.
     let deadline = Instant::now() + Duration::from_secs(120);
     while let counts @ [(47..), ..] = on_each_node(&apps, |app| app.services > 0) {
         assert!(Instant::now() < deadline, "the providers are divided as {counts:?}");

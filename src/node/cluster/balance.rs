@@ -21,7 +21,10 @@ const TOLERATED_EXCESS_PERCENT: u64 = 10;
 const TOLERATED_SHORTFALL_PERCENT: u64 = 20;
 
 /// It may always exceed the average by the work of this many clients.
-const TOLERATED_CLIENTS: u64 = 10;
+const TOLERATED_CLIENTS: u64 = 3;
+
+/// A node keeps this many clients, because moving so few gains nothing.
+const KEPT_CLIENTS: u64 = 15;
 
 /// Rounds for which an imbalance must last, and after which the effect of redirects is checked.
 const WINDOW_ROUNDS: usize = 10;
@@ -162,6 +165,7 @@ impl Rebalancer {
 
         let work_max = work.checked_sub(average)?;
         let clients = work_max.saturating_sub(tolerated).div_ceil(local.work_per_client());
+        let clients = clients.min(local.clients.saturating_sub(KEPT_CLIENTS));
         (clients > 0 && self.window.len() == WINDOW_ROUNDS).then_some(Batch { clients, work_max })
     }
 

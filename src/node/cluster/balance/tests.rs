@@ -56,6 +56,8 @@ fn node_redirects_after_a_lasting_imbalance() {
         (light(1_000), &[950, 900], 0),
         (light(15), &[0, 0], 0),
         (light(16), &[0, 0], 1),
+        (light(24), &[24, 0], 1),
+        (light(23), &[20, 17], 0),
         (light(100_000), &[88_000, 90_000], 0),
         (light(110_000), &[80_000, 90_000], FIRST_BATCH_MAX),
         (light(0), &[500, 0], 0),
