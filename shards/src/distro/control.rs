@@ -126,10 +126,6 @@ impl Control {
     }
 }
 
-pub(super) fn is_retained(item: &[u8]) -> bool {
-    item.first() == Some(&RETAINED)
-}
-
 fn write_header(bytes: &mut Vec<u8>, kind: u8, run: RunId, left_ms: u32) {
     bytes.put_u8(kind);
     bytes.put_u64_le(run.node);

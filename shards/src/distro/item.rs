@@ -292,7 +292,7 @@ pub fn unpack(packed: &mut Bytes) -> Option<Items> {
     Some(items)
 }
 
-pub(super) fn unpack_one(packed: &mut Bytes) -> Option<SlotItem> {
+fn unpack_one(packed: &mut Bytes) -> Option<SlotItem> {
     let slot = packed.try_get_u16_le().ok()?;
     let length = packed.try_get_u32_le().ok()? as usize;
     (u32::from(slot) < SLOTS && length <= packed.len()).then(|| (slot, packed.split_to(length)))

@@ -1,8 +1,8 @@
 //! Replication messages between nodes, and their responses.
 
+use super::DigestSpan;
 use super::item::{self, Items};
 use super::link::SlotRange;
-use super::{DigestSpan, control};
 use crate::key::{Core, CoreMap, SLOTS};
 use bytes::{Buf, BufMut, Bytes};
 
@@ -52,14 +52,6 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<DigestSpan>)> {
         return None;
     }
     Some((items, Some(DigestSpan { first, digests })))
-}
-
-/// Whether a message is a page of whole slots or of retained publications, as opposed to changes.
-pub fn is_page(message: &Bytes) -> bool {
-    let mut rest = message.slice(size_of::<u32>().min(message.len())..);
-    // A page of slots begins with a revision.
-    let mut first_items = std::iter::from_fn(|| item::unpack_one(&mut rest)).take(2);
-    first_items.any(|(_, item)| item::is_full_slot(&item) || control::is_retained(&item))
 }
 
 pub fn split_by_core(

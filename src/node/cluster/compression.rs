@@ -1,12 +1,12 @@
-//! Compression of whole pages of replication items (`formats.md`), between nodes and in the
-//! `instances` file. The instances of a service repeat most of their bytes.
+//! Compression of pages and batches of replication items (`formats.md`), between nodes and in
+//! the `instances` file. The instances of a service repeat most of their bytes.
 //!
 //! Single changes are not compressed, because that would cost as much as their registration.
+//! Changes form a large batch only while their link is behind, as when clients move.
 
 use super::limits::MESSAGE_BYTES_MAX;
 use bytes::Bytes;
 use flate2::bufread::{DeflateDecoder, DeflateEncoder};
-use nacre_shards::distro::message;
 use nacre_transport::DEFLATE_LEVEL;
 use std::io::Read;
 
@@ -40,10 +40,10 @@ pub fn decompress(page: Bytes, bytes_max: usize) -> Option<Bytes> {
     (plain.len() <= bytes_max).then(|| plain.into())
 }
 
-/// Prepares a replication message for a peer. Compresses it if it is a page and that is allowed.
+/// Prepares a replication message for a peer. Compresses it if it is large and that is allowed.
 pub(super) fn encode_message(message: Bytes, peer_accepts: bool) -> Bytes {
     let has_suitable_size = (COMPRESSED_BYTES_MIN..=MESSAGE_BYTES_MAX).contains(&message.len());
-    if !(peer_accepts && has_suitable_size && message::is_page(&message)) {
+    if !(peer_accepts && has_suitable_size) {
         return message;
     }
 
@@ -79,7 +79,7 @@ pub(super) fn is_announced(response: &[u8]) -> bool {
 mod tests {
     use super::*;
     use nacre_shards::distro::item;
-    use nacre_shards::distro::message::SyncResponse;
+    use nacre_shards::distro::message::{self, SyncResponse};
 
     /// The sample in `formats.md`.
     #[test]
@@ -101,17 +101,14 @@ mod tests {
     }
 
     #[test]
-    fn only_pages_are_compressed_and_only_for_peers_that_accept_it() {
-        let pack = |second: Vec<u8>| {
-            let items = [item::encode_revision(1), second, vec![1; COMPRESSED_BYTES_MIN]];
-            Bytes::from(item::pack(&items.map(|item| (0, item.into())).to_vec()))
-        };
-        let (page, changes) = (pack(item::encode_full_slot(1)), pack(item::encode_clock(1)));
+    fn only_large_messages_are_compressed_and_only_for_peers_that_accept_it() {
+        let pack = |bytes| Bytes::from(item::pack(&vec![(0, vec![1; bytes].into())]));
+        let (large, small) = (pack(COMPRESSED_BYTES_MIN), pack(COMPRESSED_BYTES_MIN / 2));
 
-        assert!(is_compressed(&encode_message(page.clone(), true)));
-        assert_eq!(decode_message(encode_message(page.clone(), true)), Some(page.clone()));
-        assert_eq!(encode_message(page.clone(), false), page);
-        assert_eq!(encode_message(changes.clone(), true), changes);
+        assert!(is_compressed(&encode_message(large.clone(), true)));
+        assert_eq!(decode_message(encode_message(large.clone(), true)), Some(large.clone()));
+        assert_eq!(encode_message(large.clone(), false), large);
+        assert_eq!(encode_message(small.clone(), true), small);
     }
 
     #[test]
