@@ -2,6 +2,7 @@
 //!
 //! The current lag alone is a poor guide: it dips whenever a pass ends, and a new client causes
 //! most of its work later. So the limit falls with the highest lag of a period, and rises slowly.
+//! A lag that was there before the crowd, as from a flood of requests, does not count against it.
 
 use nacre_runtime::engine::AcceptRate;
 use nacre_types::lag::TOLERATED_LAG_MS;
@@ -35,6 +36,8 @@ pub(super) struct AdmissionInput {
 pub(super) struct AdmissionLimit {
     /// Connections per second; `None` unless a crowd has recently made the core lag.
     limit: Option<f64>,
+    /// The highest lag without a crowd or a limit, since the lag was last tolerated.
+    earlier_lag_ms: u64,
     turn_ms: u64,
     running_since_ms: u64,
     period: Period,
@@ -60,6 +63,13 @@ impl AdmissionLimit {
         self.period.was_crowded |= input.is_crowded;
 
         if now_ms >= self.period.started_ms + PERIOD_MS {
+            let Period { highest_lag_ms, was_crowded, .. } = self.period;
+            if highest_lag_ms <= TOLERATED_LAG_MS {
+                self.earlier_lag_ms = 0;
+            } else if !was_crowded && self.limit.is_none() {
+                self.earlier_lag_ms = self.earlier_lag_ms.max(highest_lag_ms);
+            }
+
             self.limit = self.next_limit(now_ms, input);
             self.period = Period {
                 started_ms: now_ms,
@@ -75,8 +85,9 @@ impl AdmissionLimit {
         let Period { highest_lag_ms: lag_ms, was_crowded, .. } = self.period;
         let seconds = (now_ms - self.period.started_ms) as f64 / 1e3;
         let admitted = (input.accepted - self.period.accepted_before) as f64 / seconds;
+        let added_ms = lag_ms.saturating_sub(self.earlier_lag_ms);
 
-        if was_crowded && lag_ms > LAG_MS_MAX {
+        if was_crowded && added_ms > LAG_MS_MAX {
             // The crowd may not be the cause, so it keeps the rate that this lag allows a whole
             // core, scaled to the CPU time that this one gets.
             let cpu_share = (input.cpu_us - self.period.cpu_us_before) as f64 / 1e6 / seconds;
@@ -88,7 +99,7 @@ impl AdmissionLimit {
         let limit = self.limit?;
         let raised = match was_crowded {
             // A limit that is not used has not been tried.
-            true if lag_ms <= TOLERATED_LAG_MS => limit.max(limit.min(admitted) * FAST_GROWTH),
+            true if added_ms <= TOLERATED_LAG_MS => limit.max(limit.min(admitted) * FAST_GROWTH),
             true => limit.max(limit.min(admitted) * SLOW_GROWTH),
             false => limit * FAST_GROWTH,
         };
@@ -146,6 +157,17 @@ mod tests {
         let allowed = AcceptRate::for_lag(600).unwrap().per_second();
         let limit = Core::new(100).run(60_000, 600, true);
         assert!((limit / allowed - 1.0).abs() < 0.05, "{limit} instead of {allowed}");
+    }
+
+    #[test]
+    fn a_crowd_is_limited_only_for_the_lag_that_it_adds() {
+        let mut core = Core::new(20);
+        core.run(5_000, 700, false);
+        assert_eq!(core.run(10_000, 900, true), f64::INFINITY);
+        assert!(core.run(1_000, 1_300, true).is_finite());
+
+        core.run(20_000, 0, false);
+        assert!(core.run(1_000, 900, true).is_finite(), "the flood has ended");
     }
 
     #[test]
