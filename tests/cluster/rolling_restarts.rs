@@ -157,8 +157,8 @@ fn rebalancing_evens_out_the_work_although_the_connections_are_even() {
 
     let [_, second, third] = on_each_node(&apps, |app| app.services > 0);
     assert!(second >= 15 && third >= 15, "{second} and {third} providers");
-    let moves: usize = apps.iter().map(|app| app.moves).sum();
-    assert!(moves <= 90, "{moves} moves");
+    assert!(apps.iter().all(|app| app.moves <= 1));
+    assert!(!bed[0].log().contains("rebalancing has no effect"));
 }
 
 /// A firewall may keep clients from such a member, and the Go SDK would try it forever.
