@@ -12,17 +12,11 @@ use std::collections::HashMap;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
-use std::thread::LocalKey;
 use std::time::{Duration, Instant};
 
 /// The cache is cleared once it has grown by min(this, heap limit / [`HEAP_DIVISOR`]) bytes.
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
 const HEAP_DIVISOR: u64 = 256;
-
-/// The same for the documents of whole namespaces. They have a cache of their own, because a client
-/// that has read one then queries each of its services, which would evict it.
-const NAMESPACE_GROWTH_BYTES_MAX: u64 = 64 << 20;
-const NAMESPACE_HEAP_DIVISOR: u64 = 32;
 
 /// Memory overhead of a cache entry, in addition to its document and tags.
 const ENTRY_BYTES: usize = 2 << 10;
@@ -79,26 +73,7 @@ struct Cache {
 }
 
 thread_local! {
-    static SERVICES: RefCell<Cache> = RefCell::default();
-    static NAMESPACES: RefCell<Cache> = RefCell::default();
-}
-
-impl CacheKey {
-    fn cache(&self) -> &'static LocalKey<RefCell<Cache>> {
-        match self {
-            Self::Service(..) => &SERVICES,
-            Self::Namespace { .. } => &NAMESPACES,
-        }
-    }
-
-    fn growth_bytes_max(&self) -> u64 {
-        match self {
-            Self::Service(..) => GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR),
-            Self::Namespace { .. } => {
-                NAMESPACE_GROWTH_BYTES_MAX.min(heap::limit() / NAMESPACE_HEAP_DIVISOR)
-            }
-        }
-    }
+    static CACHE: RefCell<Cache> = RefCell::default();
 }
 
 impl Cache {
@@ -107,18 +82,18 @@ impl Cache {
             return entry.clone();
         }
         if !std::mem::replace(&mut self.has_timer, true) {
-            spawn(evict_periodically(key.cache())).detach();
+            spawn(evict_periodically()).detach();
         }
         let tag_bytes = match key {
             CacheKey::Service(_, selection) => selection.tags.iter().map(String::len).sum(),
             CacheKey::Namespace { .. } => 0,
         };
-        self.record_growth(key, ENTRY_BYTES + tag_bytes);
+        self.record_growth(ENTRY_BYTES + tag_bytes);
         self.entries.entry(key.clone()).or_default().clone()
     }
 
-    fn record_growth(&mut self, key: &CacheKey, bytes: usize) {
-        if self.growth_bytes > key.growth_bytes_max() {
+    fn record_growth(&mut self, bytes: usize) {
+        if self.growth_bytes > GROWTH_BYTES_MAX.min(heap::limit() / HEAP_DIVISOR) {
             self.evict();
         }
         self.growth_bytes += bytes as u64;
@@ -131,10 +106,10 @@ impl Cache {
     }
 }
 
-async fn evict_periodically(cache: &'static LocalKey<RefCell<Cache>>) {
+async fn evict_periodically() {
     loop {
         sleep(EVICTION_INTERVAL).await;
-        cache.with_borrow_mut(Cache::evict);
+        CACHE.with_borrow_mut(Cache::evict);
     }
 }
 
@@ -155,7 +130,7 @@ pub async fn get(
     freshness: Freshness,
     build: impl AsyncFnOnce(Option<Rc<Document>>) -> Result<Document, CallError>,
 ) -> Result<CachedDocument, CallError> {
-    let entry = key.cache().with_borrow_mut(|cache| cache.entry(key));
+    let entry = CACHE.with_borrow_mut(|cache| cache.entry(key));
     entry.needed_revision.set(entry.needed_revision.get().max(revision));
     let mut has_waited = false;
     let is_usable = |cached: &CachedDocument| {
@@ -182,7 +157,7 @@ pub async fn get(
         (BuildGuard(&entry), entry.needed_revision.get(), now());
     let result = build(outdated).await.map(|document| {
         let counted = entry.bytes.replace(entry.bytes.get().max(document.bytes));
-        key.cache().with_borrow_mut(|cache| cache.record_growth(key, entry.bytes.get() - counted));
+        CACHE.with_borrow_mut(|cache| cache.record_growth(entry.bytes.get() - counted));
         let stale_deadline = now() + ((now() - started_at) * STALE_FACTOR).min(STALE_MAX);
         CachedDocument { document: Rc::new(document), revision, usable_until: stale_deadline }
     });
@@ -251,13 +226,13 @@ mod tests {
 
     #[test]
     fn cache_size_is_bounded() {
-        let entries_max = namespace_key("").growth_bytes_max() as usize / ENTRY_BYTES + 2;
+        let entries_max = GROWTH_BYTES_MAX as usize / ENTRY_BYTES + 2;
         run(async {
             for number in 0..3 * entries_max {
                 let (key, build) =
                     (namespace_key(&number.to_string()), async |_| Ok(Document::default()));
                 assert!(get(&key, 1, Freshness::Current, build).await.is_ok());
-                assert!(NAMESPACES.with_borrow(|cache| cache.entries.len()) <= entries_max);
+                assert!(CACHE.with_borrow(|cache| cache.entries.len()) <= entries_max);
             }
         })
         .unwrap();
