@@ -52,9 +52,17 @@ impl WakeModerator {
         }
     }
 
+    /// Later pushes do not extend the wait, or one missing reply would suspend batching for as long
+    /// as pushes continue.
     pub fn record_push(&mut self, now_ms: u64) {
-        let earlier = if now_ms < self.awaited_until_ms { self.awaited_replies } else { 0 };
-        (self.awaited_replies, self.awaited_until_ms) = (earlier + 1, now_ms + REPLY_MS);
+        if !self.awaits_reply(now_ms) {
+            (self.awaited_replies, self.awaited_until_ms) = (0, now_ms + REPLY_MS);
+        }
+        self.awaited_replies += 1;
+    }
+
+    fn awaits_reply(&self, now_ms: u64) -> bool {
+        self.awaited_replies > 0 && now_ms < self.awaited_until_ms
     }
 
     /// Returns how long the core may ignore its gRPC sockets, or `None` if they must wake it.
@@ -68,8 +76,8 @@ impl WakeModerator {
             self.window_start_ms = now_ms;
         }
 
-        let awaits_reply = self.awaited_replies > 0 && now_ms < self.awaited_until_ms;
-        (self.is_active && now_ms >= self.paused_until_ms && !awaits_reply).then_some(self.nap)
+        let is_paused = now_ms < self.paused_until_ms || self.awaits_reply(now_ms);
+        (self.is_active && !is_paused).then_some(self.nap)
     }
 }
 
@@ -110,6 +118,21 @@ mod tests {
         moderator.keepalives = 200;
         assert_eq!(moderator.next_nap(129 + REPLY_MS, 10_000), None);
         assert_eq!(moderator.next_nap(130 + REPLY_MS, 10_000), Some(NAP));
+    }
+
+    #[test]
+    fn a_missing_reply_times_out_although_pushes_continue() {
+        let mut moderator = WakeModerator::new(NAP);
+        let conn = ConnKey { home: Home(Core(0)), slot: 0, generation: 0 };
+        moderator.record_push(0);
+
+        for now_ms in (20..=REPLY_MS).step_by(20) {
+            moderator.record_push(now_ms);
+            moderator.record(&Message::Ack { conn, request_id: now_ms, accepted: true }, now_ms);
+        }
+
+        moderator.keepalives = 200;
+        assert_eq!(moderator.next_nap(REPLY_MS + QUIET_MS, 10_000), Some(NAP));
     }
 
     #[test]
