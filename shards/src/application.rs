@@ -59,11 +59,11 @@ pub fn deadlocks_on_early_redirect(sdk: &str) -> bool {
     sdk.starts_with("Nacos-Go-Client")
 }
 
-/// Whether a redirect may name a member to the SDK. Java and Go follow it only if their own list
-/// has its host, so they never go around a load balancer. They use the port of the first such
-/// entry, which may be that of the node that they leave, and Go tries no other.
-pub fn accepts_redirect_target(sdk: &str, is_doubtful: bool) -> bool {
-    sdk.starts_with("Nacos-Java-Client") || sdk.starts_with("Nacos-Go-Client") && !is_doubtful
+/// Whether a redirect may name a member to the SDK. Java follows it only if its own list has the
+/// host, so it never goes around a load balancer. Go follows it too, but then tries no other server,
+/// and would lose its instances if it cannot reach that one.
+pub fn accepts_redirect_target(sdk: &str) -> bool {
+    sdk.starts_with("Nacos-Java-Client")
 }
 
 pub fn is_dubbo_interface(service: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Chooses the members that get this node's clients: when it stops, and when it has too much work.
 
 use crate::startup::cluster::Node;
-use crate::startup::redirect::{redirect_clients, redirect_target};
+use crate::startup::redirect::redirect_clients;
 use nacre_node::cluster::balance::{
     Batch, Load, ROUND_SECONDS, RebalanceStep, Rebalancer, divide_among_cores, divide_among_peers,
 };
@@ -12,10 +12,9 @@ use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::{ReadinessState, StopTargets};
 use nacre_runtime::executor::{now, tick};
 use nacre_shards::limits::REBALANCE_SAMPLES_MAX;
-use nacre_shards::message::reset::{Destination, RedirectScope, Target};
+use nacre_shards::message::reset::{Destination, RedirectScope, ServerAddr, Target};
 use nacre_shards::presence::Delay;
 use nacre_storage::raft::Group;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -35,15 +34,10 @@ pub fn stop_targets(node: &Node, cluster: &ClusterSurvey<'_>) -> StopTargets {
     let can_serve = |it: &&Hello| it.is_ready() && it.view.delay != Delay::Long;
     let peers: Vec<&Hello> = peers_with_all_modules(node, cluster).filter(can_serve).collect();
 
-    // A member that has just restarted has no clients, and should get the most.
-    let mut had_clients = node.members_with_clients.borrow_mut();
-    had_clients.retain(|it| cluster.status.members.iter().any(|(_, address, _)| address == it));
-    had_clients.extend(peers.iter().filter(|it| it.clients > 0).map(|it| it.address.clone()));
-
     let local = local_load(node);
     let ready = cluster.peers().filter(|it| it.is_ready()).count();
     StopTargets {
-        members: divide_work(cluster, local.work.max(1), &peers, local, &had_clients),
+        members: divide_work(local.work.max(1), &peers, local),
         are_incomplete: ready + 1 < cluster.status.members.len(),
     }
 }
@@ -66,8 +60,7 @@ pub async fn run_rebalance_loop(node: Rc<Node>, group: Group<Replica>) {
         match rebalancer.next_step(local, &loads) {
             RebalanceStep::Wait => {}
             RebalanceStep::Redirect(batch) => {
-                let targets =
-                    divide_work(&cluster, batch.work_max, &peers, local, &BTreeSet::new());
+                let targets = divide_work(batch.work_max, &peers, local);
                 rebalancer.record_redirects(redirect_batch(&node, local, batch, targets).await);
             }
             RebalanceStep::BackOff => tracing::warn!(
@@ -122,18 +115,14 @@ fn peer_load(hello: &Hello, local: Load) -> Load {
     }
 }
 
-fn divide_work(
-    cluster: &ClusterSurvey<'_>,
-    work: u64,
-    peers: &[&Hello],
-    local: Load,
-    had_clients: &BTreeSet<String>,
-) -> Vec<Target> {
+fn divide_work(work: u64, peers: &[&Hello], local: Load) -> Vec<Target> {
     let loads: Vec<Load> = peers.iter().map(|hello| peer_load(hello, local)).collect();
+    let target = |(hello, share): (&&Hello, u64)| {
+        Some(Target { address: ServerAddr::from_member(&hello.address)?, share })
+    };
+
     let shares = peers.iter().zip(divide_among_peers(work, &loads));
-    shares
-        .filter_map(|(hello, share)| redirect_target(cluster, hello, share, had_clients))
-        .collect()
+    shares.filter(|(_, share)| *share > 0).filter_map(target).collect()
 }
 
 /// Returns the number of clients that the cores have chosen.

@@ -71,8 +71,6 @@ pub struct Node {
     pub awaits_clients: Cell<bool>,
     /// The share of the last second in which the busiest core was running.
     pub busy_percent: Cell<u8>,
-    /// The other members that have had clients since this node has started.
-    pub members_with_clients: RefCell<std::collections::BTreeSet<String>>,
     pub join_error: RefCell<Option<JoinError>>,
     /// The latest assessment of the cluster, updated by the monitor.
     pub assessment: RefCell<Rc<Assessment>>,
@@ -189,7 +187,6 @@ impl Node {
             is_member: Cell::new(false),
             awaits_clients: Cell::new(false),
             busy_percent: Cell::new(0),
-            members_with_clients: RefCell::default(),
             join_error: RefCell::default(),
             assessment: RefCell::default(),
             roster: RefCell::default(),

@@ -17,6 +17,7 @@ use nacre_runtime::executor::{lateness, now, tick};
 use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
+use nacre_shards::message::reset::{ServerAddr, Target};
 use nacre_shards::presence::Reach;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, RaftRole};
@@ -225,7 +226,8 @@ impl ClusterMonitor {
         let ready = cluster.peers().filter(|hello| hello.accepts_clients(&assessment.late));
         let ready = ready.filter(|_| readiness.has_stale_store());
         let replacement = complete.or_else(|| least_loaded_peer(ready, mode));
-        let to_target = |it| redirect::redirect_target(cluster, it, 1, &Default::default());
+        let to_target =
+            |it: &Hello| Some(Target { address: ServerAddr::from_member(&it.address)?, share: 1 });
         readiness.set_replacement(replacement.and_then(to_target));
         readiness.set_stop_targets(balance::stop_targets(&self.node, cluster));
         self.group.set_ineligible(match self.node.shared.stop.phase() {

@@ -3,17 +3,15 @@
 use crate::startup::cluster::Node;
 use nacre_node::cluster::hello::Hello;
 use nacre_node::cluster::redirect_backoff::{ROUND_SECONDS, RedirectBackoff};
-use nacre_node::cluster::survey::ClusterSurvey;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::reset::{Destination, Redirect, RedirectScope, ServerAddr, Target};
+use nacre_shards::message::reset::{Destination, Redirect, RedirectScope};
 use nacre_shards::message::result::CallResult;
 use nacre_storage::raft::Group;
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -79,22 +77,4 @@ pub async fn redirect_clients(
         }
     }
     redirected
-}
-
-/// The member that has sent `hello`, as the target of a `share` of the clients; `None` if it is 0.
-/// `had_clients` has the members that count as reachable for clients even without any.
-pub fn redirect_target(
-    cluster: &ClusterSurvey<'_>,
-    hello: &Hello,
-    share: u64,
-    had_clients: &BTreeSet<String>,
-) -> Option<Target> {
-    let address = ServerAddr::from_member(&hello.address).filter(|_| share > 0)?;
-    let has_shared_host = cluster.status.members.iter().any(|(_, other, _)| {
-        other
-            .rsplit_once(':')
-            .is_some_and(|(ip, port)| *ip == *address.ip && *port != *address.port)
-    });
-    let is_reached = hello.clients > 0 || had_clients.contains(&hello.address);
-    Some(Target { address, share, is_doubtful: has_shared_host || !is_reached })
 }

@@ -2,7 +2,6 @@
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::testbed::{Testbed, wait_for, wait_until};
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 const ALL: [usize; 3] = [0, 1, 2];
@@ -159,35 +158,4 @@ fn rebalancing_evens_out_the_work_although_the_connections_are_even() {
     assert!(second >= 15 && third >= 15, "{second} and {third} providers");
     assert!(apps.iter().all(|app| app.moves <= 1));
     assert!(!bed[0].log().contains("rebalancing has no effect"));
-}
-
-/// A firewall may keep clients from such a member, and the Go SDK would try it forever.
-#[test]
-fn go_clients_are_not_sent_to_a_member_that_never_had_a_client() {
-    let bed = Testbed::start_direct_cluster();
-    let connect = |node: usize| {
-        let version = "Nacos-Go-Client:v2.3.5".to_owned();
-        let profile = Profile { version, ..Profile::for_module("config") };
-        Client::connect(bed[node].endpoint().grpc(), profile).expect("connect")
-    };
-    let _on_second = connect(1);
-    let clients = Vec::from_iter((0..12).map(|_| connect(0)));
-    wait_until("the first node knows the clients of the second", || {
-        let (_, body) =
-            bed[0].endpoint().get("/nacos/v3/admin/core/loader/cluster").expect("loads");
-        let json: serde_json::Value = serde_json::from_str(&body).expect("JSON");
-        json["data"]["detail"].as_array().into_iter().flatten().any(|it| it["sdkConCount"] == 1)
-    });
-
-    bed[0].signal(rustix::process::Signal::TERM);
-    let named = BTreeSet::from_iter(clients.iter().filter_map(|client| {
-        let push = wait_for("a redirect", || {
-            let mut pushes = client.drain_pushes().into_iter();
-            pushes.find(|it| it.kind == "ConnectResetRequest").ok_or("none")
-        });
-        let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
-        body["serverIp"].as_str().map(str::to_owned)
-    }));
-
-    assert_eq!(named, BTreeSet::from([bed[1].endpoint().ip().to_string()]));
 }

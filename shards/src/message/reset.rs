@@ -27,14 +27,11 @@ pub struct Target {
     pub address: ServerAddr,
     /// Its part of the clients' work, relative to the other targets. It is not 0.
     pub share: u64,
-    /// Whether a client may fail to reach it by its host: another member has the same host, or no
-    /// client has been seen there.
-    pub is_doubtful: bool,
 }
 
 impl From<ServerAddr> for Target {
     fn from(address: ServerAddr) -> Self {
-        Self { address, share: 1, is_doubtful: false }
+        Self { address, share: 1 }
     }
 }
 

@@ -191,10 +191,11 @@ impl Connections {
         conn: ConnKey,
     ) -> Option<&'a ServerAddr> {
         let connection = self.registered(conn).filter(|_| !self.proxied.contains(conn))?;
-        let sdk = &self.profile(connection).client_version;
+        if !accepts_redirect_target(&self.profile(connection).client_version) {
+            return None;
+        }
 
-        let target = picker.pick(connection.work())?;
-        accepts_redirect_target(sdk, target.is_doubtful).then_some(&target.address)
+        picker.pick(connection.work()).map(|target| &target.address)
     }
 
     /// Sends a redirect that the client may ignore, because it may have no other server address.

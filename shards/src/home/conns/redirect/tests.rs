@@ -13,7 +13,7 @@ fn cluster_node() -> Fixture {
 
 fn target(ip: &str, share: u64) -> Target {
     let address = ServerAddr { ip: ip.into(), port: "8848".into() };
-    Target { address, share, is_doubtful: false }
+    Target { address, share }
 }
 
 fn set_up(core: &mut Fixture, conn: ConnKey, sdk: &'static str, module: &'static str) {
@@ -65,14 +65,9 @@ fn a_stopping_node_divides_the_work_by_the_shares() {
 
 #[test]
 fn a_member_is_named_only_to_clients_that_cannot_go_astray() {
-    for (sdk, is_proxied, is_doubtful, is_named) in [
-        (JAVA, false, false, true),
-        (JAVA, false, true, true),
-        (JAVA, true, false, false),
-        (GO, false, false, true),
-        (GO, false, true, false),
-        ("Some-Client:v1", false, false, false),
-    ] {
+    for (sdk, is_proxied, is_named) in
+        [(JAVA, false, true), (JAVA, true, false), (GO, false, false), ("Client:v1", false, false)]
+    {
         let mut core = cluster_node();
         let conn = core.connect(0);
         if is_proxied {
@@ -80,9 +75,9 @@ fn a_member_is_named_only_to_clients_that_cannot_go_astray() {
         }
         set_up(&mut core, conn, sdk, "config");
 
-        let hosts = stop(&mut core, vec![Target { is_doubtful, ..target("a", 1) }]);
+        let hosts = stop(&mut core, vec![target("a", 1)]);
 
-        assert_eq!(hosts[&0].is_some(), is_named, "{sdk}, {is_proxied}, {is_doubtful}");
+        assert_eq!(hosts[&0].is_some(), is_named, "{sdk}, {is_proxied}");
     }
 }
 
