@@ -2,7 +2,7 @@
 //!
 //! The current lag alone is a poor guide: it dips whenever a pass ends, and a new client causes
 //! most of its work later. So the limit falls with the highest lag of a period, and rises slowly.
-//! A lag that was there before the crowd, as from a flood of requests, does not count against it.
+//! The lag from a flood of requests does not count against the crowd.
 
 use nacre_runtime::engine::AcceptRate;
 use nacre_types::lag::TOLERATED_LAG_MS;
@@ -20,6 +20,9 @@ const SLOW_GROWTH: f64 = 1.2;
 /// A core that has not run for this long has stalled, which says nothing about its capacity.
 const STALL_MS: u64 = 1_000;
 
+/// An SDK mostly waits for each response. More calls than this in one read belong to a flood.
+const CALLS_PER_READ_MAX: usize = 2;
+
 /// What a core observes in one turn.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct AdmissionInput {
@@ -36,8 +39,6 @@ pub(super) struct AdmissionInput {
 pub(super) struct AdmissionLimit {
     /// Connections per second; `None` unless a crowd has recently made the core lag.
     limit: Option<f64>,
-    /// The highest lag without a crowd or a limit, since the lag was last tolerated.
-    earlier_lag_ms: u64,
     turn_ms: u64,
     running_since_ms: u64,
     period: Period,
@@ -50,9 +51,19 @@ struct Period {
     cpu_us_before: u64,
     highest_lag_ms: u64,
     was_crowded: bool,
+    ordinary_calls: usize,
+    flood_calls: usize,
 }
 
 impl AdmissionLimit {
+    /// Records the number of calls that one read from a connection has contained.
+    pub fn record_read(&mut self, calls: usize) {
+        match calls {
+            ..=CALLS_PER_READ_MAX => self.period.ordinary_calls += calls,
+            _ => self.period.flood_calls += calls,
+        }
+    }
+
     /// Call this in each turn. Returns the limit, if there is one.
     pub fn update(&mut self, now_ms: u64, input: AdmissionInput) -> Option<AcceptRate> {
         if now_ms > std::mem::replace(&mut self.turn_ms, now_ms) + STALL_MS {
@@ -63,13 +74,6 @@ impl AdmissionLimit {
         self.period.was_crowded |= input.is_crowded;
 
         if now_ms >= self.period.started_ms + PERIOD_MS {
-            let Period { highest_lag_ms, was_crowded, .. } = self.period;
-            if highest_lag_ms <= TOLERATED_LAG_MS {
-                self.earlier_lag_ms = 0;
-            } else if !was_crowded && self.limit.is_none() {
-                self.earlier_lag_ms = self.earlier_lag_ms.max(highest_lag_ms);
-            }
-
             self.limit = self.next_limit(now_ms, input);
             self.period = Period {
                 started_ms: now_ms,
@@ -82,12 +86,12 @@ impl AdmissionLimit {
     }
 
     fn next_limit(&self, now_ms: u64, input: AdmissionInput) -> Option<f64> {
-        let Period { highest_lag_ms: lag_ms, was_crowded, .. } = self.period;
+        let Period { was_crowded, ordinary_calls, flood_calls, .. } = self.period;
+        let lag_ms = if flood_calls > ordinary_calls { 0 } else { self.period.highest_lag_ms };
         let seconds = (now_ms - self.period.started_ms) as f64 / 1e3;
         let admitted = (input.accepted - self.period.accepted_before) as f64 / seconds;
-        let added_ms = lag_ms.saturating_sub(self.earlier_lag_ms);
 
-        if was_crowded && added_ms > LAG_MS_MAX {
+        if was_crowded && lag_ms > LAG_MS_MAX {
             // The crowd may not be the cause, so it keeps the rate that this lag allows a whole
             // core, scaled to the CPU time that this one gets.
             let cpu_share = (input.cpu_us - self.period.cpu_us_before) as f64 / 1e6 / seconds;
@@ -99,7 +103,7 @@ impl AdmissionLimit {
         let limit = self.limit?;
         let raised = match was_crowded {
             // A limit that is not used has not been tried.
-            true if added_ms <= TOLERATED_LAG_MS => limit.max(limit.min(admitted) * FAST_GROWTH),
+            true if lag_ms <= TOLERATED_LAG_MS => limit.max(limit.min(admitted) * FAST_GROWTH),
             true => limit.max(limit.min(admitted) * SLOW_GROWTH),
             false => limit * FAST_GROWTH,
         };
@@ -117,12 +121,13 @@ mod tests {
         accepted: f64,
         per_second: f64,
         cpu_percent: u64,
+        calls_per_read: usize,
     }
 
     impl Core {
         fn new(cpu_percent: u64) -> Self {
             let (limit, per_second) = (AdmissionLimit::default(), f64::INFINITY);
-            Self { limit, now_ms: 0, accepted: 0.0, per_second, cpu_percent }
+            Self { limit, now_ms: 0, accepted: 0.0, per_second, cpu_percent, calls_per_read: 1 }
         }
 
         /// Runs a turn every 100 ms, accepts up to 4,000 clients a second, and returns the limit.
@@ -133,6 +138,7 @@ mod tests {
                 let (accepted, cpu_us) =
                     (self.accepted as u64, self.now_ms * 10 * self.cpu_percent);
                 let input = AdmissionInput { lag_ms, is_crowded, accepted, cpu_us };
+                self.limit.record_read(self.calls_per_read);
                 let limit = self.limit.update(self.now_ms, input);
                 self.per_second = limit.map_or(f64::INFINITY, AcceptRate::per_second);
             }
@@ -153,21 +159,26 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_leaves_a_whole_core_the_rate_of_its_lag() {
+    fn a_whole_core_keeps_the_rate_that_its_lag_allows() {
         let allowed = AcceptRate::for_lag(600).unwrap().per_second();
         let limit = Core::new(100).run(60_000, 600, true);
         assert!((limit / allowed - 1.0).abs() < 0.05, "{limit} instead of {allowed}");
     }
 
     #[test]
-    fn a_crowd_is_limited_only_for_the_lag_that_it_adds() {
+    fn a_flood_does_not_limit_a_crowd_whichever_begins_first() {
         let mut core = Core::new(20);
-        core.run(5_000, 700, false);
-        assert_eq!(core.run(10_000, 900, true), f64::INFINITY);
-        assert!(core.run(1_000, 1_300, true).is_finite());
+        core.calls_per_read = 9;
+        for _burst in 0..3 {
+            assert_eq!(core.run(3_000, 900, true), f64::INFINITY);
+            core.run(1_000, 0, true);
+        }
 
-        core.run(20_000, 0, false);
-        assert!(core.run(1_000, 900, true).is_finite(), "the flood has ended");
+        core.calls_per_read = 1;
+        assert!(core.run(1_000, 900, true).is_finite());
+
+        core.calls_per_read = 9;
+        assert_eq!(core.run(5_000, 900, true), f64::INFINITY);
     }
 
     #[test]

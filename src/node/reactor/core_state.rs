@@ -391,6 +391,7 @@ impl CoreState {
         let mut result = None;
         let write = |out: &mut Vec<u8>| result = Some(work(grpc, codec, out, &mut incoming));
         secured::send_maybe_encrypted(sends, socket, &mut link.tls, write);
+        self.admission.record_read(self.new_calls.len());
         self.read_ns = self.clock.precise_ns();
         self.send_postponed_responses(sends, socket);
         self.run_effects(sends);
