@@ -1,13 +1,12 @@
 //! Builds a Consul response's encoded rows incrementally, to be shared by all clients that get it.
 
-use super::instance::truncate_digest;
 use super::pace::wait_for_budget;
 use bytes::Bytes;
 use nacre_node::memory::unsent::UnsentResponseGuard;
 use nacre_shards::message::result::CallError;
-use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use twox_hash::XxHash3_64;
 
 pub const CHUNK_BYTES: usize = 128 << 10;
 
@@ -21,7 +20,7 @@ const ROW_OVERHEAD_BYTES: usize = 96;
 pub struct Document {
     pub chunks: Vec<Bytes>,
     pub bytes: usize,
-    /// A digest of the rows that is the same on every node; 0 if there are no rows.
+    /// A 48-bit digest of the rows that is the same on every node; 0 if there are no rows.
     pub digest: u64,
     /// The rows that a later document can reuse, as slices of `chunks`, ordered by their source.
     reusable_rows: Vec<(Source, Bytes)>,
@@ -77,7 +76,7 @@ impl Rows {
             return Ok(Document::default());
         }
 
-        let (mut chunks, mut reusable_rows, mut hasher) = (Vec::new(), Vec::new(), Sha256::new());
+        let (mut chunks, mut reusable_rows, mut hash) = (Vec::new(), Vec::new(), 0);
         let mut rows = self.rows.into_iter().peekable();
         while rows.peek().is_some() {
             wait_for_budget(4 * self.bytes.min(CHUNK_BYTES)).await;
@@ -88,14 +87,14 @@ impl Rows {
                 chunk.extend(rows.peek().map(|_| b','));
             }
 
-            hasher.update(&chunk);
+            hash = XxHash3_64::oneshot_with_seed(hash, &chunk);
             let chunk = Bytes::from(chunk.into_boxed_slice());
             reusable_rows.extend(ranges.into_iter().map(|(it, range)| (it, chunk.slice(range))));
             chunks.push(chunk);
         }
 
         reusable_rows.sort_unstable_by_key(|(source, _)| *source);
-        let (bytes, digest) = (self.bytes - 1, truncate_digest(&hasher.finalize()));
+        let (bytes, digest) = (self.bytes - 1, hash >> 16);
         Ok(Document { chunks, bytes, digest, reusable_rows, _memory: self.memory })
     }
 }

@@ -27,11 +27,7 @@ const SLOTS_PER_STEP: u32 = 64;
 
 /// A 48-bit hash that is the same on every node and in every release.
 pub fn stable_hash(bytes: &[u8]) -> u64 {
-    truncate_digest(&Sha256::digest(bytes))
-}
-
-pub fn truncate_digest(sha256: &[u8]) -> u64 {
-    sha256[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+    Sha256::digest(bytes)[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
 /// Returns an opaque ID for a user. It is a hash, because any reader of the service can see it.
