@@ -3,16 +3,21 @@
 //! `RLIMIT_DATA` and `RLIMIT_AS` count mapped memory, which mimalloc maps in advance and keeps
 //! after a free. Under such a limit, premapping is off and each large block has its own mapping.
 
-use libmimalloc_sys::{mi_option_set, mi_option_t};
+use libmimalloc_sys::{mi_option_set, mi_option_set_default, mi_option_t};
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 use std::alloc::{GlobalAlloc, Layout};
 use std::ptr::null_mut;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// The numbers of `mi_option_eager_commit` and `mi_option_arena_reserve`, which the binding lacks.
+/// The numbers of the options, which the binding lacks.
 const EAGER_COMMIT: mi_option_t = 3;
+const PURGE_DELAY: mi_option_t = 15;
 const ARENA_RESERVE: mi_option_t = 23;
+
+/// How long freed pages are kept. With the default of 10 ms, a burst of writes returns and faults
+/// in the same pages at each checkpoint.
+const PURGE_DELAY_MS: libc::c_long = 250;
 
 /// Allocations of at least this size get their own memory mapping.
 const LARGE_BYTES: usize = 128 << 10;
@@ -25,9 +30,12 @@ static HAS_RLIMIT: AtomicBool = AtomicBool::new(false);
 
 #[used]
 #[unsafe(link_section = ".init_array")]
-static BEFORE_MAIN: extern "C" fn() = configure_for_rlimit;
+static BEFORE_MAIN: extern "C" fn() = configure;
 
-extern "C" fn configure_for_rlimit() {
+extern "C" fn configure() {
+    // SAFETY: the option exists, and no other thread runs yet.
+    unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS) };
+
     if [Resource::Data, Resource::As].into_iter().any(|limit| getrlimit(limit).current.is_some()) {
         HAS_RLIMIT.store(true, Relaxed);
         // SAFETY: both options exist, and no other thread runs yet.
