@@ -105,5 +105,5 @@ const fn too_low_message(required: u16) -> &'static str {
             }
         };
     }
-    for_versions!(11)
+    for_versions!(11 12)
 }

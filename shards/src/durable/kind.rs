@@ -85,6 +85,8 @@ pub(super) struct ApplyContext {
     pub tables: Arc<Tables>,
     pub scope: StateScope,
     pub index: u64,
+    /// The cluster version before the current command.
+    pub version: u16,
     /// Memory use by namespace.
     pub ledger: Ledger,
     /// Incremented by every change. It also supplies config ids and history row numbers.

@@ -40,7 +40,8 @@ impl ReplicatedState {
 
     pub fn with_scope(tables: Arc<Tables>, scope: StateScope) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
-        let cx = ApplyContext { tables, scope, index: 0, ledger, revision: 0, records: Vec::new() };
+        let (version, records) = (version::UNSET, Vec::new());
+        let cx = ApplyContext { tables, scope, index: 0, version, ledger, revision: 0, records };
         Self { kinds: Kinds::default(), cx }
     }
 
@@ -49,6 +50,7 @@ impl ReplicatedState {
     /// `index` numbers the commands, several of which may share a Raft entry. 1 KiB takes 5 µs.
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
+        self.cx.version = self.cluster_version();
         let before = self.cx.revision;
         let reply = match Command::decode(command) {
             Ok(command) if replay::is_needed(self) => replay::apply(self, command),

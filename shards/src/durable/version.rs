@@ -25,7 +25,10 @@ pub const OLDEST: u16 = 11;
 pub const PREVIOUS_RELEASE: &str = "0.7.0";
 
 /// The highest cluster version that this binary supports.
-pub const SUPPORTED: u16 = 11;
+pub const SUPPORTED: u16 = 12;
+
+/// The first cluster version in which a deletion in a batch also ends the config's gray releases.
+pub const WHOLE_DELETIONS: u16 = 12;
 
 /// The key of the version record, in [`Table::Cluster`].
 pub const KEY: &[u8] = b"version";

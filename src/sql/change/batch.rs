@@ -7,9 +7,10 @@ use crate::session::{Session, SqlError};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::batch::{Batch, ItemOperation};
-use nacre_shards::durable::command::{Command, Publish};
+use nacre_shards::durable::command::{Command, Publish, Remove};
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
+use std::collections::BTreeSet;
 
 /// Locks the batch's configs and validates the whole batch, then performs its writes one by one.
 pub fn execute_batch(
@@ -37,18 +38,18 @@ pub fn execute_batch(
         // The client must be able to read the conflicting contents immediately.
         return Ok(TransactionResult { entries, ..done });
     }
-    for item in batch.items() {
-        // An absent row cannot be locked. No content has this MD5, so the publish fails if another
-        // server has created the config meanwhile.
-        let base = item.base.unwrap_or(Md5([0; 16])).to_hex();
-        let command = match (item.operation, item.command()) {
-            (ItemOperation::Publish(mut publish), _) => {
-                publish.limits.quotas = None;
-                Command::Publish(Publish { cas_md5: base.as_str(), ..publish })
-            }
-            (_, Some(command)) => command,
-            (_, None) => continue,
-        };
+    // An absent row cannot be locked. No content has this MD5, so the publish fails if another
+    // server has created the config meanwhile.
+    let bases = Vec::from_iter(batch.items().map(|it| it.base.unwrap_or(Md5([0; 16])).to_hex()));
+    let items = batch.items().zip(&bases).filter_map(|(item, base)| match item.operation {
+        ItemOperation::Publish(mut publish) => {
+            publish.limits.quotas = None;
+            Some(Command::Publish(Publish { cas_md5: base, ..publish }))
+        }
+        _ => item.command(),
+    });
+
+    for command in gray_removals(batch, &entries).into_iter().chain(items) {
         let written = configs::execute_config_command(session, scratch, tenants, &command)?;
         if let CommandReply::Rejected(rejection) = written.reply {
             return Err(SqlError::Conflict(rejection.text.into_owned()));
@@ -57,4 +58,17 @@ pub fn execute_batch(
         done.history.extend(written.history);
     }
     Ok(done)
+}
+
+/// The commands that end the gray releases of the configs that a batch deletes.
+fn gray_removals<'a>(batch: &Batch<'a>, entries: &'a [ConfigRows]) -> Vec<Command<'a>> {
+    let mut removals = Vec::new();
+    for command in batch.commands() {
+        let Command::Remove(remove) = command else { continue };
+        let rows = entries.iter().filter(|it| it.key.name() == remove.name);
+
+        let names = BTreeSet::from_iter(rows.flat_map(|it| &it.grays).map(|it| &*it.value.name));
+        removals.extend(names.into_iter().map(|gray| Command::Remove(Remove { gray, ..remove })));
+    }
+    removals
 }

@@ -10,11 +10,11 @@ use crate::config::sharing::sites::MIRROR_SOURCE;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::{self, Batch};
 use crate::durable::capacity::{self, ConfigCounts};
-use crate::durable::command::{GrayDraft, Publish, Remove};
+use crate::durable::command::{Command, GrayDraft, Publish, Remove};
 use crate::durable::configs::{Author, Configs, DirtyConfig, Removal};
 use crate::durable::history::{NewRow, Operation, Row, RowKind};
 use crate::durable::kind::{ApplyContext, StateScope};
-use crate::durable::{Table, record};
+use crate::durable::{Table, record, version};
 use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
@@ -118,6 +118,10 @@ impl Configs {
         {
             return rejection;
         }
+        // They go first, because the items' revisions are derived from that of the reply.
+        if cx.version >= version::WHOLE_DELETIONS {
+            self.end_gray_releases(batch, cx);
+        }
         for item in batch.items() {
             let (reply, md5, claims) = match item.operation {
                 batch::ItemOperation::Publish(mut publish) => {
@@ -134,6 +138,18 @@ impl Configs {
             }
         }
         cx.done_reply()
+    }
+
+    /// Removes the gray releases of the configs that a batch deletes.
+    fn end_gray_releases(&mut self, batch: &Batch<'_>, cx: &mut ApplyContext) {
+        for command in batch.commands() {
+            let Command::Remove(remove) = command else { continue };
+            let Some(entry) = self.entries.get(remove.name).cloned() else { continue };
+
+            for gray in entry.gray_releases() {
+                self.remove(&Remove { gray: &gray.name, ..remove }, cx);
+            }
+        }
     }
 
     /// Runs the checks that depend on the replicated state: CAS, gray variant count and capacity.
