@@ -36,7 +36,7 @@ pub(super) fn apply(state: &mut ReplicatedState, command: Command<'_>) -> Comman
     let order = if version < FAIR_HISTORY { Order::OldestFirst } else { Order::Largest };
     state.kinds.configs.history.set_order(order);
 
-    let reply = match command {
+    match command {
         Command::Publish(publish) if version < NO_HISTORY => {
             let limits = with_history(publish.limits);
             state.apply_decoded(&Command::Publish(Publish { limits, ..publish }))
@@ -55,12 +55,7 @@ pub(super) fn apply(state: &mut ReplicatedState, command: Command<'_>) -> Comman
             }
         }
         _ => state.apply_decoded(&command),
-    };
-
-    if !is_needed(state) {
-        state.kinds.configs.history.set_order(Order::default());
     }
-    reply
 }
 
 /// A write that asked for no history kept one row.

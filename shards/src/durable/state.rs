@@ -16,13 +16,15 @@ use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
 use crate::durable::capacity::Capacities;
 use crate::durable::command::Command;
-use crate::durable::history::History;
+use crate::durable::history::{History, Order};
 use crate::durable::kind::ApplyContext;
 use crate::durable::kinds::Kinds;
 use crate::durable::locks::{self, Locks};
 use crate::durable::namespace::Namespaces;
 use crate::durable::sharing::guard::SharingValidator;
-use crate::durable::{Record, RecordError, Table, namespace_cleanup, record, replay, sites};
+use crate::durable::{
+    Record, RecordError, Table, namespace_cleanup, record, replay, sites, version,
+};
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,7 +56,12 @@ impl ReplicatedState {
         let before = self.cx.revision;
         let reply = match Command::decode(command) {
             Ok(command) if replay::is_needed(self) => replay::apply(self, command),
-            Ok(command) => self.apply_decoded(&command),
+            Ok(command) => {
+                let is_held = self.cx.version < version::RECENT_HISTORY;
+                let order = if is_held { Order::LastContents } else { Order::RecentVersions };
+                self.kinds.configs.history.set_order(order);
+                self.apply_decoded(&command)
+            }
             Err(reason) => CommandReply::rejected(Code::ServerError, reason),
         };
         records.append(&mut self.cx.records);

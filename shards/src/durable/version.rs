@@ -30,6 +30,9 @@ pub const SUPPORTED: u16 = 12;
 /// The first cluster version in which a deletion in a batch also ends the config's gray releases.
 pub const WHOLE_DELETIONS: u16 = 12;
 
+/// The first cluster version in which the history's size limit spares the versions of the last day.
+pub const RECENT_HISTORY: u16 = 12;
+
 /// The key of the version record, in [`Table::Cluster`].
 pub const KEY: &[u8] = b"version";
 

@@ -49,7 +49,7 @@ impl RowChain {
     pub fn holding(&self, config: u32, order: Order) -> Option<Holding> {
         Some(Holding {
             has_repeats: self.repeats > 0,
-            is_last_content: order == Order::LastContents && self.has_only_last_content(),
+            is_last_content: order >= Order::LastContents && self.has_only_last_content(order),
             bytes: self.bytes,
             oldest: Reverse(self.rows.front()?.number()),
             rows: self.rows.len() as u32,
@@ -59,24 +59,26 @@ impl RowChain {
 
     /// Whether no row can go without the config's last different content. For a config that has had
     /// only one content, its creation takes that place.
-    fn has_only_last_content(&self) -> bool {
+    fn has_only_last_content(&self, order: Order) -> bool {
         let kind = |at| self.rows.get(at).map(|row| row.kind());
 
         matches!(
             [0, 1, 2].map(kind),
             [Some(RowKind::Version | RowKind::Deletion | RowKind::Creation), None, _]
                 | [Some(RowKind::Deletion), Some(RowKind::Creation), None]
-        ) || is_recreation(self.rows.iter().map(|row| row.kind()))
+        ) || is_deletion_after_an_edit(self.rows.iter().map(|row| row.kind()), order)
     }
 
     /// If the oldest row is the last content, returns the position of the oldest row of a gray
     /// release below `end`.
-    fn gray_row_after_last_content(&self, end: usize) -> Option<usize> {
+    fn gray_row_after_last_content(&self, end: usize, order: Order) -> Option<usize> {
         let mut kinds = self.rows.iter().map(|row| row.kind());
         let oldest = kinds.next()?;
         let is_content = oldest.replaces_content() || oldest == RowKind::Creation;
         let formal = self.rows.iter().map(|row| row.kind()).filter(|kind| *kind != RowKind::Gray);
-        if !is_content || kinds.any(RowKind::replaces_content) && !is_recreation(formal) {
+        if !is_content
+            || kinds.any(RowKind::replaces_content) && !is_deletion_after_an_edit(formal, order)
+        {
             return None;
         }
 
@@ -95,7 +97,9 @@ impl RowChain {
             .or_else(|| find(RowKind::AttributeEdit, self.attribute_edits))
             .or_else(|| match order {
                 Order::OldestFirst | Order::Largest => None,
-                Order::LastContents => self.gray_row_after_last_content(end),
+                Order::LastContents | Order::RecentVersions => {
+                    self.gray_row_after_last_content(end, order)
+                }
             })
             .unwrap_or(0)
     }
@@ -132,15 +136,16 @@ impl RowChain {
     }
 }
 
-/// Whether the rows are one earlier content, the deletion of the next, and a new creation. That may
-/// have restored the deleted content, which the index cannot tell. So the earlier one stays too.
-fn is_recreation(kinds: impl Iterator<Item = RowKind>) -> bool {
+/// Whether the rows are one earlier content, the deletion of the next, and perhaps a new creation.
+/// That may restore the deleted content, which the index cannot tell. So the earlier one stays too.
+fn is_deletion_after_an_edit(kinds: impl Iterator<Item = RowKind>, order: Order) -> bool {
     use RowKind::{Creation, Deletion, Version};
 
     let mut kinds = kinds.fuse();
-    matches!(
-        [(); 5].map(|()| kinds.next()),
+    match [(); 5].map(|()| kinds.next()) {
         [Some(Version), Some(Deletion), Some(Creation), None, _]
-            | [Some(Deletion), Some(Creation), Some(Deletion), Some(Creation), None]
-    )
+        | [Some(Deletion), Some(Creation), Some(Deletion), Some(Creation), None] => true,
+        [Some(Version), Some(Deletion), None, ..] => order >= Order::RecentVersions,
+        _ => false,
+    }
 }

@@ -5,7 +5,8 @@
 //! because it shows how far back the history reaches.
 //!
 //! The row with a config's last different content outlasts all other
-//! rows of its namespace, including those of its own gray releases.
+//! rows of its namespace, including those of its own gray releases. At the size limit, however, a
+//! version of the last day outlasts every older row of its namespace.
 
 use super::horizon::{ALL_NAMESPACES, Marker};
 use super::losses::HistoryLimit;
@@ -17,6 +18,12 @@ use crate::durable::Record;
 use crate::durable::replay::encoding;
 use crate::key::ConfigKey;
 use std::collections::{BTreeMap, BinaryHeap};
+
+/// A version is recent for this long after it was replaced.
+const RECENT_MS: u64 = 24 * 3_600_000;
+
+/// A config with more rows loses its recent ones too, or a job could displace all older history.
+const RECENT_ROWS_MAX: usize = 10;
 
 #[derive(Debug, Clone, Copy)]
 pub struct NewRow<'a> {
@@ -84,7 +91,7 @@ impl History {
     /// The config and number of the newest row, if that exceeds the size limit by itself. As the
     /// youngest last content, it would otherwise displace its whole namespace, and still not fit.
     fn oversized_row(&self, bytes_max: u64) -> Option<(u32, u64)> {
-        let newest = self.items.back().filter(|_| self.order == Order::LastContents)?;
+        let newest = self.items.back().filter(|_| self.order >= Order::LastContents)?;
         (u64::from(newest.size?.bytes()) > bytes_max).then_some((newest.config, newest.number))
     }
 
@@ -99,15 +106,35 @@ impl History {
     /// Evicts down to `bytes_max`. Stops at the row `protected`, rather than take from the others.
     fn evict_largest(&mut self, bytes_max: u64, protected: Option<u64>, records: &mut Vec<Record>) {
         while self.bytes > bytes_max
-            && let Some(Holding { config, .. }) = self.shares.largest()
+            && let Some((config, at)) = self.next_for_size()
         {
-            let chain = &self.chains[config];
-            let at = chain.first_to_evict(chain.rows.len(), self.order);
-            if Some(chain.rows[at].number()) == protected {
+            if Some(self.chains[config].rows[at].number()) == protected {
                 return;
             }
             self.evict(config, at, HistoryLimit::Bytes, records);
         }
+    }
+
+    /// The config and the position of the row that the size limit deletes next.
+    fn next_for_size(&self) -> Option<(u32, usize)> {
+        let Holding { config, .. } = self.shares.largest()?;
+        let chain = &self.chains[config];
+        let at = chain.first_to_evict(chain.rows.len(), self.order);
+
+        // The newest row stands in for the clock, which differs between the members.
+        let recent_ms = self.items.back()?.at_ms.saturating_sub(RECENT_MS);
+        let is_spared = self.order >= Order::RecentVersions
+            && chain.rows.len() <= RECENT_ROWS_MAX
+            && chain.rows[at].kind().replaces_content()
+            && self.time_ms(chain.rows[at]) >= recent_ms;
+        if is_spared {
+            let number = self.shares.oldest_row(chain.key.name().namespace)?;
+            let oldest = &self.items[self.position(number)];
+            if oldest.at_ms < recent_ms {
+                return Some((oldest.config, 0));
+            }
+        }
+        Some((config, at))
     }
 
     /// Returns the command's limits if the history exceeds its size or its memory limit.
@@ -154,9 +181,9 @@ impl History {
         let floor = self.len().saturating_sub(SWEEP_ROWS_MAX);
         while self.len() > floor
             && self.exceeds_size(trim.bytes_max)
-            && let Some(Holding { config, .. }) = self.shares.largest()
+            && let Some((config, at)) = self.next_for_size()
         {
-            self.evict_from(config, HistoryLimit::Bytes, records);
+            self.evict(config, at, HistoryLimit::Bytes, records);
         }
 
         let floor = floor.max(usize::try_from(trim.rows_max).unwrap_or(usize::MAX));

@@ -8,16 +8,18 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-/// Which config of a namespace loses a row, once none has repeats. Only the replay of an old log
+/// Which config of a namespace loses a row, once none has repeats. Only a lower cluster version
 /// selects another order than the default.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::durable) enum Order {
     /// The oldest row of all namespaces, unless the command asks for [`Self::Largest`].
     OldestFirst,
     Largest,
     /// The largest of those with more than their last different content; then the oldest.
-    #[default]
     LastContents,
+    /// The same, but a recent version outlasts the rows that are older than a day.
+    #[default]
+    RecentVersions,
 }
 
 /// The history of one config. The greatest holding is the first to lose a row.
@@ -25,7 +27,7 @@ pub(in crate::durable) enum Order {
 #[repr(Rust, packed)]
 pub(super) struct Holding {
     pub has_repeats: bool,
-    /// The next row to go is the config's last different content. Only in [`Order::LastContents`].
+    /// The next row to go is the config's last different content. From [`Order::LastContents`] on.
     pub is_last_content: bool,
     pub bytes: u64,
     /// The number of the oldest row. It is unique, so no two holdings have the same rank.
@@ -54,12 +56,14 @@ impl PartialOrd for Holding {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct NamespaceShare {
     name: Arc<str>,
     bytes: u64,
     rows: u64,
     configs: BTreeSet<Holding>,
+    /// The number of each config's oldest row.
+    oldest_rows: BTreeSet<u64>,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,7 +95,7 @@ impl Shares {
         let share = match self.namespaces.get_mut(namespace) {
             Some(share) => share,
             None => self.namespaces.entry(namespace.into()).or_insert_with_key(|name| {
-                NamespaceShare { name: name.clone(), bytes: 0, rows: 0, configs: BTreeSet::new() }
+                NamespaceShare { name: name.clone(), ..NamespaceShare::default() }
             }),
         };
         if let Some(rank) = share.rank() {
@@ -100,11 +104,13 @@ impl Shares {
 
         if let Some(old) = old {
             share.configs.remove(&old);
+            share.oldest_rows.remove(&{ old.oldest }.0);
             share.bytes -= old.bytes;
             share.rows -= u64::from(old.rows);
         }
         if let Some(new) = new {
             share.configs.insert(new);
+            share.oldest_rows.insert({ new.oldest }.0);
             share.bytes += new.bytes;
             share.rows += u64::from(new.rows);
         }
@@ -119,6 +125,10 @@ impl Shares {
     /// any config has repeats, only such configs are considered.
     pub fn largest(&self) -> Option<Holding> {
         self.namespaces[&self.ranks.last()?.name].configs.last().copied()
+    }
+
+    pub fn oldest_row(&self, namespace: &str) -> Option<u64> {
+        self.namespaces.get(namespace)?.oldest_rows.first().copied()
     }
 
     /// Each namespace's number of rows, and its name.

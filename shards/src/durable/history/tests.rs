@@ -327,3 +327,39 @@ fn memory_limit_deletes_the_oldest_last_content_first() {
     writer.history.trim(trim, &mut Vec::new());
     assert_eq!((writer.rows("a/recreated"), writer.rows("a/job-8")), (vec![11, 12], vec![10]));
 }
+
+/// Appends rows of 100 bytes, each as config, kind and hour. Returns the numbers of those deleted.
+fn deleted_at_size_limit(order: Order, rows_max: u64, rows: &[(u8, RowKind, u64)]) -> Vec<u64> {
+    let (mut history, mut records) = (History { order, ..History::default() }, Vec::new());
+    for (number, &(config, kind, hour)) in (1..).zip(rows) {
+        let (at_ms, size) = (hour * 3_600_000, RowSize::new(100, false));
+        let row = NewRow { key: &key(config), number, at_ms, size, kind };
+        history.append(row, &limits(1_000, 100 * rows_max), &mut records);
+    }
+
+    let deleted = records.iter().filter(|it| it.table == Table::History && it.value.is_none());
+    deleted.map(|it| record::read_history_key(&it.key).unwrap()).collect()
+}
+
+#[test]
+fn a_version_of_the_last_day_outlasts_older_ones() {
+    let rows = [(1, Version, 1), (2, Version, 2), (3, Version, 50), (3, Version, 51)];
+
+    assert_eq!(deleted_at_size_limit(Order::RecentVersions, 3, &rows), [1]);
+    assert_eq!(deleted_at_size_limit(Order::LastContents, 3, &rows), [3]);
+}
+
+#[test]
+fn a_busy_config_keeps_only_ten_recent_versions_at_the_cost_of_others() {
+    let rows = [vec![(1, Version, 1)], vec![(2, Version, 50); 13]].concat();
+
+    assert_eq!(deleted_at_size_limit(Order::RecentVersions, 11, &rows), [2, 3, 4]);
+}
+
+#[test]
+fn a_deleted_config_keeps_the_content_before_its_last_edit() {
+    let rows = [(1, Version, 1), (2, Version, 1), (2, Deletion, 1), (3, Version, 1)];
+
+    assert_eq!(deleted_at_size_limit(Order::RecentVersions, 3, &rows), [1]);
+    assert_eq!(deleted_at_size_limit(Order::LastContents, 3, &rows), [2]);
+}
