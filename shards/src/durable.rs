@@ -15,7 +15,7 @@ pub mod command;
 mod configs;
 pub mod drain;
 mod enforcement;
-mod footprint;
+pub mod footprint;
 pub mod history;
 pub mod identity;
 mod kind;

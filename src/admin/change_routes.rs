@@ -222,7 +222,7 @@ fn parse_draft(
         namespace: session.namespace.to_owned(),
         source: source.unwrap_or_default(),
         apply: apply.map(parse_apply).transpose()?,
-        dry_run: false,
+        dry_run: None,
         items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
     };
     let needs_check = plan.as_ref().is_some_and(|plan| plan.check);

@@ -113,8 +113,8 @@ pub fn conditional_write_call(
         namespace: namespace.to_owned(),
         source: String::new(),
         apply: None,
-        dry_run: false,
-        items: vec![BatchItem { action, base_md5, request }],
+        dry_run: None,
+        items: vec![BatchItem { action, base_md5, request, is_verbatim: false }],
     });
     Call::Config(message::config::Call::Batch { batch, source: write_source() })
 }

@@ -44,6 +44,9 @@ pub struct ItemRequest {
     pub encrypted_data_key: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comment: Option<String>,
+    /// Stores the content of a `cipher-` config as it is, as for a copy of a plain one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verbatim: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

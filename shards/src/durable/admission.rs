@@ -168,10 +168,20 @@ impl AdmissionControl {
 }
 
 /// Checks an encoded batch against the published tables without proposing it to Raft. Fails with
-/// the rejection or commit error that a real proposal would produce.
-pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
-    AdmissionControl::default().admit(tables, encoded)?;
-    let batch = match Command::decode(encoded) {
+/// the rejection or commit error that a real proposal would produce, after other writes have
+/// added `earlier` to the batch's namespace.
+pub fn dry_run(
+    tables: &Tables,
+    encoded: &[u8],
+    earlier: Amount,
+) -> Result<(), Result<CommandReply, CommitError>> {
+    let (command, mut control) = (Command::decode(encoded), AdmissionControl::default());
+    if let Ok(Command::Batch(batch)) = &command {
+        control.add_pending(batch.namespace, earlier);
+    }
+    control.admit(tables, encoded)?;
+
+    let batch = match command {
         Ok(Command::Batch(batch)) => {
             batch
                 .commands()

@@ -1,5 +1,6 @@
 //! Request types for all config operations except plain reads.
 
+use crate::budget::usage::Amount;
 use crate::durable::applies::ApplyLogEntry;
 use crate::durable::command::{CapacityLimits, Scope};
 use crate::key::{ConfigKey, ConfigName, Core};
@@ -72,8 +73,8 @@ pub struct ConfigBatchRequest {
     pub source: String,
     /// The entry to append to the log of `config apply` runs that is kept for `source`.
     pub apply: Option<ApplyLogEntry<String>>,
-    /// If true, the batch is only validated and is not proposed to Raft.
-    pub dry_run: bool,
+    /// If set, the batch is only validated, as if its namespace had grown by this much before.
+    pub dry_run: Option<Amount>,
     pub items: Vec<BatchItem>,
 }
 
@@ -84,6 +85,8 @@ pub struct BatchItem {
     pub base_md5: String,
     /// The config to publish; `cas_md5` is unset. Actions other than `Publish` use only the name.
     pub request: ConfigPublishRequest<'static>,
+    /// The content is a copy of a stored one, so it is not encrypted, whatever its name.
+    pub is_verbatim: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

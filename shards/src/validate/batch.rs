@@ -65,8 +65,17 @@ pub fn build_command(
         added.map_err(|error| item.add_name_to_error(error))?;
     }
     let command = builder.finish(&batch.namespace, &batch.source, apply);
+
+    // A single item may be as large as a single write.
+    if batch.items.len() > 1 {
+        check_size(&command)?;
+    }
+    Ok(command)
+}
+
+pub fn check_size(command: &[u8]) -> Result<(), CallError> {
     match command.len() {
-        ..=BATCH_BYTES_MAX => Ok(command),
+        ..=BATCH_BYTES_MAX => Ok(()),
         bytes => {
             Err(size_error(format!("the batch has {bytes} bytes; the limit is {BATCH_BYTES_MAX}")))
         }

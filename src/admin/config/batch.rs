@@ -18,6 +18,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
+use nacre_shards::budget::usage::Amount;
 use nacre_shards::config::attributes::ConfigAttributes;
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::applies;
@@ -30,6 +31,9 @@ use nacre_shards::validate;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+
+/// Above any quota, and far below an overflow.
+const EARLIER_BYTES_MAX: u64 = 1 << 50;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "struct Body")]
@@ -104,7 +108,12 @@ pub fn parse_item(item: ItemRequest, namespace: &str) -> BatchItem {
         ItemAction::Keep => BatchAction::Keep,
         ItemAction::Claim => BatchAction::Claim,
     };
-    BatchItem { action, base_md5: item.base_md5, request }
+    BatchItem {
+        action,
+        base_md5: item.base_md5,
+        request,
+        is_verbatim: item.verbatim.unwrap_or(false),
+    }
 }
 
 pub(super) async fn apply_batch(
@@ -134,11 +143,16 @@ async fn submit_batch(api: &Api, input: &Input<'_>, request: ApplyBatch) -> Hand
     }
     let action = ConfigAction::BatchRequest { items: items.len(), is_dry_run: dry_run };
     audit::describe_change(AuditAction::Config(action), Object::Namespace(namespace.to_string()));
+    let earlier = Amount {
+        configs: request.earlier_configs.unwrap_or(0).max(0).into(),
+        stored_bytes: request.earlier_bytes.unwrap_or(0).min(EARLIER_BYTES_MAX) as i64,
+        ..Amount::default()
+    };
     let mut batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: request.source.clone().unwrap_or_default(),
         apply: apply.map(parse_apply).transpose()?,
-        dry_run,
+        dry_run: dry_run.then_some(earlier),
         items: items.into_iter().map(|item| parse_item(item, namespace)).collect(),
     };
     api.info.plugins.prepare_batch(&api.tables, &mut batch).await?;

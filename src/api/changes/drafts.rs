@@ -81,7 +81,7 @@ impl ChangeSession<'_> {
         let save = ChangeOperation::Save { replaces: None, digest, plan };
 
         let command = self.request(save, &comment)?.encode(&batch);
-        match admission::dry_run(self.tables, &command) {
+        match admission::dry_run(self.tables, &command, Default::default()) {
             Ok(()) => Ok(change),
             Err(Err(error)) => Err(error.into()),
             Err(Ok(reply)) => to_result(self.metrics, reply).map(|_| change),
@@ -142,6 +142,7 @@ impl ChangeSession<'_> {
         let now = self.authenticator.now();
         let caller = validate::config::Caller { client_ip, user: self.user(), now };
         let encoded = validate::batch::build_command(&batch, self.tables, self.settings, caller);
+        let encoded = encoded.and_then(|it| validate::batch::check_size(&it).map(|()| it));
         encoded.map_err(|error| match error.reason {
             ErrorKind::TooLarge => over_limit_error(self.metrics, error.text.into_owned()),
             _ => error,

@@ -81,7 +81,7 @@ pub async fn save_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
         comment,
         plan: plan.as_ref().map(parse_plan).transpose()?,
         needs_check: plan.is_some_and(|plan| plan.check),
-        batch: ConfigBatchRequest { namespace, source, apply: None, dry_run: false, items },
+        batch: ConfigBatchRequest { namespace, source, apply: None, dry_run: None, items },
     };
     let tenant = Tenant::new(session.user(), session.namespace);
     let stored = tenant.scope(pin!(session.save_draft(draft))).await?;

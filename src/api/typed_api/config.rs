@@ -172,7 +172,7 @@ pub async fn write_batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
         namespace,
         source: String::new(),
         apply: None,
-        dry_run: validate_only,
+        dry_run: validate_only.then(Default::default),
         items,
     };
     tenant.scope(pin!(api.plugins.prepare_batch(&api.tables, &mut batch))).await?;
@@ -201,7 +201,7 @@ pub(super) fn to_batch_item(write: ConfigWrite, name: ConfigName<'_>) -> BatchIt
         ..Default::default()
     };
     let action = if write.remove { BatchAction::Delete } else { BatchAction::Publish };
-    BatchItem { action, base_md5: write.base_md5, request }
+    BatchItem { action, base_md5: write.base_md5, request, is_verbatim: false }
 }
 
 /// The type is the only attribute that the typed API sets.

@@ -81,6 +81,9 @@ requests! {
         source: Option<String>,
         #[serde(deserialize_with = "form::verbatim")]
         dry_run: bool,
+        /// For a dry run: the configs and the stored bytes that the preceding batches would add.
+        earlier_configs: Option<i32>,
+        earlier_bytes: Option<u64>,
     }
 
     GetBaselines() -> Value: Get "/v3/console/cs/config/baselines" {

@@ -67,7 +67,9 @@ impl PluginSettings {
             {
                 item.base_md5 = stored;
             }
-            if item.action == BatchAction::Publish {
+            let is_stored_form =
+                item.is_verbatim && encryption::uses_encryption(item.name().data_id);
+            if item.action == BatchAction::Publish && !is_stored_form {
                 let prepared = self.prepare(tables, &mut item.request).await;
                 prepared.map_err(|error| item.add_name_to_error(error))?;
             }

@@ -97,7 +97,7 @@ fn one_failed_check_rejects_the_whole_batch() {
     ] {
         let command = encode_batch("s", &[["a", "1", "2"], ["c", "", "1"], item]);
         let Err(Ok(CommandReply::Rejected(predicted))) =
-            admission::dry_run(state.tables(), &command)
+            admission::dry_run(state.tables(), &command, Default::default())
         else {
             panic!("the dry run accepts {item:?}")
         };
@@ -105,7 +105,7 @@ fn one_failed_check_rejects_the_whole_batch() {
     }
     // The quota applies to the state after the batch.
     let command = encode_batch("s", &[["c", "", "1"], ["d", "", "1"], ["a", "1", ""]]);
-    assert_eq!(admission::dry_run(state.tables(), &command), Ok(()));
+    assert_eq!(admission::dry_run(state.tables(), &command, Default::default()), Ok(()));
     apply(&mut state, &command).unwrap();
     assert_eq!(state.config_count("n"), 3);
 }

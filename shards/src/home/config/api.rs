@@ -125,8 +125,8 @@ impl HomeState {
         let (tables, rules) = (&self.cx.env.tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
         let command = validate::batch::build_command(batch, tables, rules, caller)?;
-        if batch.dry_run {
-            let outcome = admission::dry_run(tables, &command);
+        if let Some(earlier) = batch.dry_run {
+            let outcome = admission::dry_run(tables, &command, earlier);
             turn.reply(ticket, outcome.map_or_else(CallResult::Proposed, |()| CallResult::Done));
             return Ok(());
         }

@@ -77,7 +77,7 @@ pub(super) async fn submit(
             namespace: session.namespace.to_owned(),
             source: String::new(),
             apply: None,
-            dry_run: false,
+            dry_run: None,
             items: items.into_iter().map(|item| parse_item(item, session.namespace)).collect(),
         };
         let plan = requested_plan.clone().or_else(|| minimum_plan(&session, summaries));
