@@ -229,9 +229,10 @@ pub fn context_without_prompt<'a>(
     Ok(new_context(login, resolved))
 }
 
-fn new_context(login: Auth, Resolved { environment, .. }: &Resolved) -> Context<'_> {
+pub fn new_context(login: Auth, Resolved { environment, name }: &Resolved) -> Context<'_> {
     Context {
         environment,
+        name: name.as_deref(),
         login,
         check_format: find_format_problems,
         read_text: prompt::read_text_file,

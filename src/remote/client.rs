@@ -6,6 +6,7 @@ use crate::explain::DenialReason;
 use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
+use crate::{Context, pasted};
 use nacre_messages::expiry::{self, Expiry};
 use nacre_messages::requests::{ChangeParams, NamespaceParam, ServiceParams};
 use nacre_proto::list;
@@ -79,6 +80,7 @@ pub struct Client {
     lacks_administrator: AtomicBool,
     has_api_token: bool,
     ca_expiry: Option<Expiry>,
+    connection_options: String,
 }
 
 struct ClusterNode {
@@ -91,10 +93,10 @@ impl Client {
     /// Validates the options without connecting. The long-poll time `hold` extends the timeout.
     pub fn new(
         options: &ConnectionArgs,
-        environment: &Environment,
-        login: &Auth,
+        context: &Context<'_>,
         hold: Duration,
     ) -> Result<Self, Error> {
+        let Context { environment, login, name, .. } = context;
         let (endpoints, trust) = parse_servers(options, environment)?;
         let has_credentials = !matches!(login, Auth::None);
         if has_credentials && endpoints.iter().any(|it| !is_tls(it) && !it.is_loopback()) {
@@ -118,6 +120,7 @@ impl Client {
             lacks_administrator,
             ca_expiry: trust.as_ref().and_then(ca_expiry),
             has_api_token: login.is_api_token(),
+            connection_options: pasted::connection_options(options, environment, *name, &endpoints),
         })
     }
 
@@ -129,6 +132,10 @@ impl Client {
     /// When the first of the CAs expires that verify the servers.
     pub fn ca_expiry(&self) -> Option<&Expiry> {
         self.ca_expiry.as_ref()
+    }
+
+    pub(crate) fn connection_options(&self) -> &str {
+        &self.connection_options
     }
 
     pub fn servers(&self) -> Vec<&HttpClient> {

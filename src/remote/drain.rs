@@ -25,7 +25,7 @@ pub fn run(
     args: &DrainArgs,
 ) -> Result<(), Error> {
     let hold = Duration::from_secs(if args.wait { args.wait_timeout } else { 0 });
-    let client = Client::new(connection, context.environment, &context.login, hold)?;
+    let client = Client::new(connection, context, hold)?;
     let Some(address) = &args.address else {
         let request = ListDrains { namespace_id: scope.namespace.clone() };
         return send(&client, &Encoded::new(&request), scope, "drained:").map(drop);

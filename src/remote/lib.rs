@@ -29,6 +29,7 @@ mod namespace;
 mod outage;
 pub mod output;
 pub mod parallel;
+mod pasted;
 pub mod request;
 pub mod resolver;
 mod restarts;
@@ -63,6 +64,8 @@ use variable::Environment;
 
 pub struct Context<'a> {
     pub environment: &'a Environment,
+    /// The saved context that has supplied the environment.
+    pub name: Option<&'a str>,
     pub login: Auth,
     pub check_format: FormatCheck,
     pub read_text: site::ReadText,
@@ -223,7 +226,7 @@ fn run_config(
 
 /// Validates the options, and returns a client that connects with its first request.
 pub fn connect(connection: &ConnectionArgs, context: &Context<'_>) -> Result<Client, Error> {
-    Client::new(connection, context.environment, &context.login, Duration::ZERO)
+    Client::new(connection, context, Duration::ZERO)
 }
 
 fn new_session(
@@ -233,7 +236,7 @@ fn new_session(
 ) -> Result<Session, Error> {
     let inherited = variable::get_variable(context.environment, variable::NAMESPACE);
     let session = Session {
-        client: Client::new(&options.connection, context.environment, &context.login, hold)?,
+        client: Client::new(&options.connection, context, hold)?,
         namespace: options.namespace.as_deref().or(inherited).unwrap_or(PUBLIC).to_owned(),
         output: Output { json: options.json },
     };

@@ -14,17 +14,16 @@ mod state;
 mod upload;
 mod workspace;
 
-use crate::args::{ApplyArgs, DiffArgs, PullArgs};
+use crate::args::{ApplyArgs, DiffArgs, DirectoryScope, PullArgs};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, ContentValidator, FormatCheck};
 use crate::config::delivery::{self, ExpectedVersion};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS, format_list};
 use crate::output::{note, note_lines};
-use crate::{key_text, links, parallel};
+use crate::{key_text, links, parallel, pasted};
 use batch::NO_BASELINES;
 use directory::ConfigDirectory;
-use nacre_runtime::escape;
 use nacre_terminal::colour::mark_diff;
 use order::OutdatedReason;
 use pending::OpenChanges;
@@ -242,26 +241,12 @@ fn expected_versions(items: &[Item]) -> Vec<ExpectedVersion> {
 }
 
 fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -> String {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
-    let quote = |word: &str| match word.chars().all(is_plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", escape::one_line(word).replace('\'', r"'\''")),
-    };
-    let servers: Vec<_> = session.client.servers().iter().map(|http| http.base_url()).collect();
-    let mut arguments = quote(&options.scope.directory.to_string_lossy());
-    for (flag, value) in [
-        ("--server", Some(&servers.join(","))),
-        ("--namespace", Some(&session.namespace)),
-        ("--group", options.scope.group.as_ref()),
-        ("--source", options.scope.source.as_ref()),
-    ] {
-        arguments.extend(value.map(|value| format!(" {flag} {}", quote(value))));
-    }
+    let arguments = scope_arguments(&options.scope);
     let mut conflicts = workspace.items.iter().filter(|item| item.action.is_conflict());
     let other_source = conflicts.clone().find_map(|item| match &item.versions.owner {
         Owner::Other(source) if item.versions.baseline.is_none() => Some(format!(
             "\nIf the directory is a copy of another source, name that source:\n  --source {}",
-            quote(source)
+            pasted::quote(source)
         )),
         _ => None,
     });
@@ -278,17 +263,24 @@ fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -
             "Apply a commit that contains the last applied one; undo changes with git revert.\n"
         }
     };
-    let revision = options.revision.as_ref().map(|id| format!(" --revision {}", quote(id)));
+    let revision = pasted::option("--revision", options.revision.as_ref());
+    let pull = format!("config pull {arguments}{deletes}{}", flag(needs_force, " --force"));
+    let apply = format!("config apply {arguments}{}{revision}", flag(options.prune, " --prune"));
     format!(
-        "{outdated}To adopt the server's versions{}, run this and commit the files:\n  \
-         nacre config pull {arguments}{deletes}{}\nTo overwrite them:\n  \
-         nacre config apply {arguments}{}{} --force{}",
+        "{outdated}To adopt the server's versions{}, run this and commit the files:\n  {}\n\
+         To overwrite them:\n  {} --force{}",
         flag(needs_force, " in place of all unapplied edits"),
-        flag(needs_force, " --force"),
-        flag(options.prune, " --prune"),
-        revision.unwrap_or_default(),
+        session.command(&pull),
+        session.command(&apply),
         other_source.unwrap_or_default(),
     )
+}
+
+/// The arguments that select the same files and the same source again.
+fn scope_arguments(scope: &DirectoryScope) -> String {
+    pasted::quote(&scope.directory.to_string_lossy())
+        + &pasted::option("--group", scope.group.as_ref())
+        + &pasted::option("--source", scope.source.as_ref())
 }
 
 fn warn_if_comment_is_unused(items: &[Item]) {

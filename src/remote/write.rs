@@ -20,6 +20,8 @@ use serde_json::{Value, json};
 /// A change also stores what it replaces, so it takes no further item beyond this size.
 const FILL_BYTES_MAX: usize = BATCH_BYTES_MAX / 2;
 
+pub const PROPOSAL_HINT: &str = "To propose it, add --propose.";
+
 /// How a command writes without `--propose` and `--rollout`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Route {
@@ -163,7 +165,7 @@ pub fn explain_denial(session: &Session, items: &[ItemRequest], error: Error) ->
     let draft = DraftRequest { items: items.to_vec(), comment: None, plan: None, apply: None };
 
     match proposal::check_draft(session, "", &draft) {
-        Ok(_) => Error::Denied(format!("{text}\nTo propose it, add --propose.")),
+        Ok(_) => Error::Denied(format!("{text}\n{PROPOSAL_HINT}")),
         Err(_) => error,
     }
 }
@@ -210,8 +212,8 @@ pub fn follow_rollout(
     }
 
     if change.is_draft() && change.plan.as_ref().is_some_and(|plan| plan.check) {
-        let id = change.id;
-        note(&format!("the command is not saved: use `nacre change publish {id} --check COMMAND`"));
+        let publish = session.command(&format!("change publish {} --check COMMAND", change.id));
+        note(&format!("the command is not saved: use `{publish}`"));
     }
     Ok(())
 }

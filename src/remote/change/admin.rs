@@ -100,7 +100,7 @@ pub fn has_policies(session: &Session) -> bool {
 }
 
 /// Writes a stage as on the command line.
-fn format_stage(stage: &RolloutStage) -> String {
+pub(crate) fn format_stage(stage: &RolloutStage) -> String {
     match stage.clients {
         Some(clients) => format!("{clients}:{}s", stage.bake_seconds),
         None => format!("{}%:{}s", stage.percent.unwrap_or(0), stage.bake_seconds),

@@ -30,16 +30,17 @@ pub fn follow(
 ) -> Result<(), Error> {
     let id = change.id;
     let runner = Runner::new(session, change, check);
+    let resume = session.command(&format!("change resume {id} --check COMMAND"));
     match (&change.plan, &runner) {
         (None, Some(_)) => note(&format!("warning: change {id} has no stages, so no check ran")),
-        (Some(plan), None) if plan.check && change.has_rollout() => note(&format!(
-            "change {id} needs a check; unless a command is running it, use \
-             `nacre change resume {id} --check COMMAND`"
-        )),
-        (Some(_), Some(_)) => note(&format!(
-            "keep this command running; if it is interrupted, use \
-             `nacre change resume {id} --check COMMAND`"
-        )),
+        (Some(plan), None) if plan.check && change.has_rollout() => {
+            note(&format!(
+                "change {id} needs a check; unless a command is running it, use `{resume}`"
+            ));
+        }
+        (Some(_), Some(_)) => {
+            note(&format!("keep this command running; if it is interrupted, use `{resume}`"));
+        }
         _ => {}
     }
 

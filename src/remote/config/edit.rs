@@ -5,18 +5,18 @@ use super::content::{ContentValidator, FormatCheck};
 use super::editor::{Editor, PrivateFile};
 use super::single::SingleWrite;
 use super::{not_found_error, reject_client_encrypted};
-use crate::args::{CommonArgs, EditorArgs};
+use crate::args::EditorArgs;
 use crate::client::Session;
 use crate::error::Error;
 use crate::key_text::{self, Review};
 use crate::output::{note, note_lines};
+use crate::pasted::quote;
 use crate::risk;
-use clap::{Args, Command};
+use crate::write::PROPOSAL_HINT;
 use nacre_messages::changes::{ItemContents, ItemVersion};
 use nacre_runtime::escape;
 use nacre_terminal::colour::mark_diff;
 use serde_json::Value;
-use std::ffi::OsString;
 use std::time::Duration;
 
 /// An editor that exits sooner has probably left the file open in a window.
@@ -52,8 +52,7 @@ impl Edit<'_> {
             return result;
         }
 
-        let is_conflict = matches!(result, Err(Error::Conflict(_)));
-        let recovery = describe_recovery(session, &base, &file, is_conflict);
+        let recovery = self.describe_recovery(session, &base, &file, result.as_ref().err());
         result.map_err(|error| error.with_hint(&recovery))?;
         note_lines(&escape::multiline(&recovery));
         Ok(())
@@ -129,59 +128,38 @@ impl Edit<'_> {
         }
         session.output.print(&Value::Null, || heading + &mark_diff(&review.hunks) + &keys)
     }
-}
 
-/// Says where the text is, and which command publishes it.
-fn describe_recovery(
-    session: &Session,
-    base: &Config,
-    file: &PrivateFile,
-    is_conflict: bool,
-) -> String {
-    let Key { group, data_id } = &base.key;
-    let path = file.path();
-    let path = path.display();
-    let put = format!("{} {path}", put_command(std::env::args_os()));
+    /// Says where the text is, and which command publishes it.
+    fn describe_recovery(
+        &self,
+        session: &Session,
+        base: &Config,
+        file: &PrivateFile,
+        error: Option<&Error>,
+    ) -> String {
+        let name = format!("{} -g {}", quote(&base.key.data_id), quote(&base.key.group));
+        let path = file.path().display().to_string();
 
-    let steps = if is_conflict {
-        let get = format!("nacre config get {data_id} -g {group} -n {}", session.namespace);
-        format!(
-            "Merge the server's version into it. `{get} --json` shows that, and its MD5. \
-                 Then publish it:\n  {put} --if-md5 MD5"
-        )
-    } else {
-        format!("To publish it:\n  {put} --if-md5 {}", base.md5)
-    };
-    let secrecy = if base.key.is_encrypted() { ", which is not encrypted" } else { "" };
-    let directory = file.directory().display();
-    format!("Your text is kept in {path}\n{steps}\nThen delete {directory}{secrecy}.")
-}
+        let mut mode = self.args.mode.clone();
+        if matches!(error, Some(Error::Denied(text)) if text.ends_with(PROPOSAL_HINT)) {
+            (mode.proposal.propose, mode.wait) = (true, false);
+        }
+        let validation = if self.args.no_validate { " --no-validate" } else { "" };
+        let options = format!("{validation}{}", mode.to_options());
+        let put = session.command(&format!("config put {name} {}{options}", quote(&path)));
 
-/// Turns the `words` of a `config edit` into a `config put` with the same options.
-fn put_command(words: impl Iterator<Item = OsString>) -> String {
-    let mut words = Vec::from_iter(words.skip(1).map(|word| word.to_string_lossy().into_owned()));
-    words.retain(|word| !["--dry-run", "--show-secrets"].contains(&word.as_str()));
-
-    // An option before the command can have the value `edit`.
-    let is_verb = |at: &usize| words[*at] == "edit" && !expects_value(&words[at - 1]);
-    if let Some(verb) = (1..words.len()).find(is_verb) {
-        words[verb] = "put".to_owned();
+        let steps = match error {
+            Some(Error::Conflict(_)) => format!(
+                "Merge the server's version into it. `{} --json` shows that, and its MD5. Then \
+                 publish it:\n  {put} --if-md5 MD5",
+                session.command(&format!("config get {name}"))
+            ),
+            _ => format!("To publish it:\n  {put} --if-md5 {}", base.md5),
+        };
+        let secrecy = if base.key.is_encrypted() { ", which is not encrypted" } else { "" };
+        let directory = file.directory().display();
+        format!("Your text is kept in {path}\n{steps}\nThen delete {directory}{secrecy}.")
     }
-
-    // This fails only for a null character, which no argument contains.
-    let arguments = shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default();
-    format!("nacre {arguments}")
-}
-
-/// Whether `word` is a common option whose value is the next word.
-fn expects_value(word: &str) -> bool {
-    let common = CommonArgs::augment_args(Command::new("common"));
-    let mut options = common.get_arguments().filter(|option| option.get_action().takes_values());
-
-    options.any(|option| {
-        option.get_long().is_some_and(|long| word == format!("--{long}"))
-            || option.get_short().is_some_and(|short| word == format!("-{short}"))
-    })
 }
 
 /// Many editors add a final line break when they save. It would change a value such as `true`.

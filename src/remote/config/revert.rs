@@ -13,7 +13,6 @@ fn key_of(item: &ChangeItem) -> Key {
 
 /// Describes the revert that returns `key` to the content with this MD5, if there is one.
 pub fn offer(session: &Session, key: &Key, md5: &str) -> Result<Option<String>, Error> {
-    let namespace = &*session.namespace;
     let all =
         session.client.send(&ListChanges { namespace: session.namespace_param(), open: false })?;
     let latest_of = |key: &Key| {
@@ -43,7 +42,7 @@ pub fn offer(session: &Session, key: &Key, md5: &str) -> Result<Option<String>, 
         count => format!(", and also rolls back {}", pluralize(count, "other config")),
     };
     Ok(Some(format!(
-        "The rollback of change {id} returns to this version without approval{others}:\n  \
-         nacre change rollback {id} -n {namespace}"
+        "The rollback of change {id} returns to this version without approval{others}:\n  {}",
+        session.command(&format!("change rollback {id}"))
     )))
 }

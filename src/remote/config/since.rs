@@ -83,13 +83,14 @@ fn list_users(users: &[String]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-fn skip_reason(item: &RollbackItem, namespace: &str) -> String {
+fn skip_reason(item: &RollbackItem, session: &Session) -> String {
     match (&*item.reason, item.rollout) {
         ("history", _) => "its history does not reach that far".to_owned(),
         ("other-editor", _) => format!("also edited by {}", list_users(&item.other_editors)),
         ("forbidden", _) => "no permission to write it".to_owned(),
         ("rollout", Some(id)) => {
-            format!("change {id} is rolling it out; run: nacre change rollback {id} -n {namespace}")
+            let command = session.command(&format!("change rollback {id}"));
+            format!("change {id} is rolling it out; run: {command}")
         }
         ("modified", _) => "it has changed while the command ran".to_owned(),
         ("too-large", _) => "it exceeds the size of a change; roll it back by its name".to_owned(),
@@ -264,8 +265,7 @@ impl Rollback<'_> {
             note(&format!("this is a preview; to submit it, use {} --yes", self.since_option()));
         }
         if is_finished && self.changes.iter().any(|change| change.state == "completed") {
-            let namespace = &self.session.namespace;
-            note(&format!("to roll back a change: nacre change rollback ID -n {namespace}"));
+            note(&format!("to roll back a change: {}", self.session.command("change rollback ID")));
         }
         Ok(())
     }
@@ -302,7 +302,7 @@ impl Rollback<'_> {
         let mut problems = Vec::new();
         let skipped = self.plan.items.iter().filter(|item| item.is_skipped());
         let skipped: Vec<_> = skipped
-            .map(|item| format!("{}: {}", key_of(item), skip_reason(item, &self.session.namespace)))
+            .map(|item| format!("{}: {}", key_of(item), skip_reason(item, self.session)))
             .collect();
         if !skipped.is_empty() {
             problems.push(format_list("these configs are left alone", &skipped));

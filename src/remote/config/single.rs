@@ -29,9 +29,8 @@ impl SingleWrite<'_> {
             && (self.is_unchanged() || !self.continues_rollout(session, id)?)
         {
             return Err(Error::Conflict(format!(
-                "change {id} is rolling out {key}; wait for it, or run: nacre change rollback {id} \
-                 -n {}",
-                session.namespace
+                "change {id} is rolling out {key}; wait for it, or run: {}",
+                session.command(&format!("change rollback {id}"))
             )));
         }
         if self.is_unchanged() {
