@@ -41,6 +41,9 @@ pub fn pull(session: &Session, pull: &PullArgs) -> Result<(), Error> {
     let decide = |versions: &_| plan::decide_pull(versions, pull.prune, pull.force);
     let mut workspace =
         Workspace::load(session, &pull.scope, ConfigDirectory::open(path)?, decide)?;
+    if let Some(group) = pull.scope.group.as_ref().filter(|_| workspace.items.is_empty()) {
+        return Err(Error::Input(format!("group {group} has no configs")));
+    }
     if !pull.force {
         workspace.check_sync_target("use --force")?;
     }

@@ -131,7 +131,7 @@ impl Rollback<'_> {
         }
     }
 
-    /// Points out a namespace, group or user that may be mistyped.
+    /// Fails if the namespace, the group or the user matches nothing.
     fn check_scope(&self) -> Result<(), Error> {
         let RollbackPlan { items, unchanged, editors, is_partial, .. } = &self.plan;
         let is_unwritten = items.is_empty() && *unchanged == 0;
@@ -145,14 +145,17 @@ impl Rollback<'_> {
             note("warning: this covers only the configs that you may read");
         }
         if let Some(group) = self.args.group.as_ref().filter(|_| is_unwritten) {
-            note(&format!("warning: no config of group {group} was written since then"));
+            if api::list_visible_configs(self.session, Some(group))?.is_empty() {
+                return Err(Error::Input(format!("group {group} has no configs")));
+            }
+            note(&format!("no config of group {group} was written since then"));
         }
         if let Some(user) = self.args.by.as_ref().filter(|user| !editors.contains(user)) {
             let others = match editors.is_empty() {
                 true => String::new(),
                 false => format!("; there are edits by {}", list_users(editors)),
             };
-            note(&format!("warning: found no edit by {user} since then{others}"));
+            return Err(Error::Input(format!("found no edit by {user} since then{others}")));
         }
         Ok(())
     }

@@ -106,6 +106,11 @@ fn read_source(session: &Session, args: &CopyArgs) -> Result<BTreeMap<Key, Confi
     if configs.is_empty() {
         return Err(Error::NotFound(format!("namespace {} has no configs to copy", args.id)));
     }
+    if let Some((old, _)) = &args.rename
+        && configs.iter().all(|(key, config)| *key == config.key)
+    {
+        return Err(Error::Input(format!("--rename changes no name: no data ID ends with {old}")));
+    }
     Ok(configs)
 }
 
