@@ -5,6 +5,7 @@ pub mod content;
 pub mod delivery;
 pub mod edit;
 pub mod editor;
+pub mod gray;
 mod revert;
 pub mod since;
 mod single;

@@ -219,6 +219,7 @@ fn run_config(
             return sync::diff(session, changes, *show_secrets, check);
         }
         ConfigCommand::Apply(apply) => sync::apply(session, apply, check)?,
+        ConfigCommand::Gray(command) => config::gray::run(session, command)?,
         ConfigCommand::Key(it) => return keys::run(session, it, options.namespace.is_some()),
     }
     Ok(SUCCESS)

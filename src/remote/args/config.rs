@@ -28,7 +28,7 @@ pub enum ConfigCommand {
     ///
     /// If it cannot be published, your text is kept in a file that only you can read.
     Edit(EditorArgs),
-    /// Delete a config
+    /// Delete a config and its gray releases
     Delete {
         #[command(flatten)]
         name: ConfigName,
@@ -64,14 +64,31 @@ pub enum ConfigCommand {
     },
     /// Publish the files of a directory, unless a config has changed since the last pull or diff
     Apply(ApplyArgs),
+    /// List and stop gray releases
+    #[command(subcommand)]
+    Gray(GrayCommand),
     #[command(flatten)]
     Key(keys::KeyCommand),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+pub enum GrayCommand {
+    /// List the gray releases of a namespace, also those whose config was deleted
+    List(ListFilter),
+    /// Stop a gray release, so that its clients receive the config itself
+    Stop {
+        #[command(flatten)]
+        name: ConfigName,
+        /// Name of the release [default: the only one]
+        release: Option<String>,
+    },
 }
 
 impl ConfigCommand {
     pub(super) fn is_write(&self) -> bool {
         match self {
             Self::Key(command) => command.is_write(),
+            Self::Gray(command) => matches!(command, GrayCommand::Stop { .. }),
             Self::Rollback(it) => it.since.is_none() || it.yes,
             _ => {
                 matches!(self, Self::Put(_) | Self::Edit(_) | Self::Delete { .. } | Self::Apply(_))

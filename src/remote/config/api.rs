@@ -248,6 +248,28 @@ pub fn list_visible_configs(
     Ok(all)
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GrayNames {
+    #[serde(flatten)]
+    pub key: Key,
+    pub gray_names: Vec<String>,
+}
+
+/// Lists the readable configs that have gray releases: all of the namespace, or only `key`. An
+/// orphan has no content apart from them.
+pub fn list_gray_names(
+    session: &Session,
+    key: Option<&Key>,
+    is_orphan_required: bool,
+) -> Result<Vec<GrayNames>, Error> {
+    let mut pairs = key.map_or(vec![("namespaceId", &*session.namespace)], |key| {
+        key.query_params(session).to_vec()
+    });
+    pairs.push((if is_orphan_required { "orphanedGrays" } else { "grays" }, "true"));
+    session.client.get_paged(&format!("{CONFIG_PATH}/list"), &pairs, usize::MAX)
+}
+
 /// Returns the groups in which the user may read a config with this data ID.
 pub fn find_groups(session: &Session, data_id: &str) -> Result<Vec<String>, Error> {
     let pairs = [("namespaceId", &*session.namespace), ("dataId", data_id), ("search", "accurate")];

@@ -255,11 +255,12 @@ impl Rollback<'_> {
         });
         self.session.output.print(&json, || self.text())?;
 
-        for item in self.writes().filter(|item| item.has_gray_releases) {
+        for item in self.writes().filter(|it| it.has_gray_releases && it.action != "delete") {
             note(&format!("warning: {} has gray releases, which are still served", key_of(item)));
         }
         if !self.plan.gray_releases.is_empty() {
-            note("warning: a rollback leaves gray releases alone; stop them in the console");
+            let list = self.session.command("config gray list");
+            note(&format!("warning: a rollback leaves gray releases alone; see `{list}`"));
         }
         if !self.args.yes && self.writes().any(|item| item.has_policy) {
             note("an approval policy covers some of these configs");

@@ -97,7 +97,7 @@ pub static OPERATIONS: &[Operation] = &[
     reader!(|api, input| search::list_configs(api, input, is_exact_search(input)).await)
         .filters_rows()
         .with_v2_format(ReplyFormat::Json)
-        .takes(&["2/dataId! 2/group! search 3/orphanedGrays:b", FILTER, PAGES])
+        .takes(&["2/dataId! 2/group! search 3/orphanedGrays:b 3/grays:b", FILTER, PAGES])
         .legacy_route(Get, "/v2/cs/config/searchDetail", Console, READ)
         .route(Get, "/v3/admin/cs/config/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/config/list", READ_CONSOLE)

@@ -178,8 +178,9 @@ pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerR
     }
     let (number, size) = page_params(input)?;
     let from = (number - 1).saturating_mul(size);
-    if input.version == Version::V3 && input.flag("orphanedGrays")? == Some(true) {
-        let all = find_gray_only(api, input).await?;
+    let is_set = |name| input.flag(name).map(|it| it == Some(true));
+    if input.version == Version::V3 && (is_set("orphanedGrays")? || is_set("grays")?) {
+        let all = find_with_grays(api, input, is_set("orphanedGrays")?).await?;
         let item = |entry: Arc<Entry>| {
             let name = entry.key.name();
             let grays = render::gray_names(&entry);
@@ -236,12 +237,16 @@ pub async fn page_reply(
     Ok(pages::respond_without_envelope(input, document)?)
 }
 
-/// Finds the readable configs that have gray releases but no formal content, sorted by name.
+/// Finds the readable configs that have gray releases, sorted by name. Orphans lack formal content.
 /// Searches the whole namespace unless the request names one config.
-async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
+async fn find_with_grays(
+    api: &Api,
+    input: &Input<'_>,
+    is_orphan_required: bool,
+) -> Result<Vec<Arc<Entry>>, HandlerError> {
     let (reader, requested) = (ReadAccess::new(api, input), namespace_param(input).to_owned());
     let is_listed = move |entry: &Entry| {
-        entry.formal.is_none()
+        (entry.formal.is_none() || !is_orphan_required && !entry.gray_releases().is_empty())
             && entry.key.name().namespace == requested
             && reader.may_read_config(&entry.key)
     };

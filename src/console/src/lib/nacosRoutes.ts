@@ -1104,6 +1104,7 @@ export interface NacosRoutes {
     parameters: {
       search?: string | null;
       orphanedGrays?: boolean | null;
+      grays?: boolean | null;
       dataId?: string | null;
       groupName?: string | null;
       namespaceId?: string | null;
@@ -1137,6 +1138,7 @@ export interface NacosRoutes {
     parameters: {
       search?: string | null;
       orphanedGrays?: boolean | null;
+      grays?: boolean | null;
       dataId?: string | null;
       groupName?: string | null;
       namespaceId?: string | null;
